@@ -18,12 +18,17 @@ from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
-from plasmatui.nix.failures import LAST_LINES, find, find_ignored, find_unfinished
-from plasmatui.nix.fleet_output import Fleet
-from plasmatui.nix.lines import is_noise, shown
+from plasmatui.nix.failures import (
+    MAX_ANALYSED_LINES,
+    explain_unfinished_output,
+    find_failure,
+    find_ignored_boot_loader_failure,
+)
+from plasmatui.nix.fleet_output import LineAttributor
+from plasmatui.nix.lines import display_line, is_noise
 from plasmatui.nix.output_tail import is_finished
-from plasmatui.nix.plain_output import printed_lines
-from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.nix.plain_output import plain_text_lines
+from plasmatui.nix.progress import NixosAnywhereParser
 from plasmatui.watch.bundle.bundle import INSTALLATIONS, Bundle, BundleError, BundleFile, read_bundle
 from plasmatui.watch.bundle.replay import replay_bundle
 
@@ -37,9 +42,9 @@ Warn = Callable[[str], None]
 class _Installation:
     """Data of one output. `places`: by stage the lines that begin it; `last`: number and text of the last lines."""
 
-    progress: AnywhereProgress = field(default_factory=AnywhereProgress)
+    progress: NixosAnywhereParser = field(default_factory=NixosAnywhereParser)
     places: dict[Stage, list[Evidence]] = field(default_factory=dict)
-    last: deque[tuple[int, str]] = field(default_factory=lambda: deque(maxlen=LAST_LINES))
+    last: deque[tuple[int, str]] = field(default_factory=lambda: deque(maxlen=MAX_ANALYSED_LINES))
 
     @property
     def lines(self) -> list[str]:
@@ -82,10 +87,10 @@ def join_installations(
 
 def _named(file: BundleFile, names: Sequence[str]) -> list[str]:
     """Return the nodes that an output names before its lines."""
-    fleet = Fleet(names)
+    fleet = LineAttributor(names)
     for line in _lines(file):
-        fleet.about(shown(line))
-    return [name for name in names if name in fleet.seen]
+        fleet.nodes_for_line(display_line(line))
+    return [name for name in names if name in fleet.named_nodes]
 
 
 def _lines(file: BundleFile) -> Iterator[bytes]:
@@ -99,11 +104,11 @@ def _lines(file: BundleFile) -> Iterator[bytes]:
 def _read(file: BundleFile, node: str, names: Sequence[str]) -> _Installation:
     """Read what an output says about a node. `names`: the nodes in the output, if there are several."""
     installation = _Installation()
-    fleet = Fleet(names)
-    own = (line if not names or node in fleet.about(shown(line)) else b"" for line in _lines(file))
-    for number, line in printed_lines(own):
+    fleet = LineAttributor(names)
+    own = (line if not names or node in fleet.nodes_for_line(display_line(line)) else b"" for line in _lines(file))
+    for number, line in plain_text_lines(own):
         before = installation.progress.state
-        state = installation.progress.take(line)
+        state = installation.progress.process_line(line)
         if state.stage is not None and (state.stage is not before.stage or state.text != before.text):
             places = installation.places.setdefault(state.stage, [])
             if len(places) < EVIDENCE_KEPT:
@@ -154,9 +159,13 @@ def _finding(installation: _Installation, name: str, *, unfinished: bool = False
     its most suspicious lines instead."""
     state = installation.progress.state
     lines = installation.lines
-    failure = find_ignored(lines) if state.done else (find_unfinished if unfinished else find)(lines, state.stage)
+    failure = (
+        find_ignored_boot_loader_failure(lines)
+        if state.done
+        else (explain_unfinished_output if unfinished else find_failure)(lines, state.stage)
+    )
     if failure is None and lines and lines[-1].strip() == "installation finished!":  # nixos-install alone
-        failure = find_ignored(lines)
+        failure = find_ignored_boot_loader_failure(lines)
     if failure is None:
         return None
     kind = FINDINGS[failure.id]

@@ -14,17 +14,17 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.power_report import ChassisFlag, PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 
-OnFlags = Callable[[str, dict[ChassisFlag, bool]], None]
+ChassisFlagsCallback = Callable[[str, dict[ChassisFlag, bool]], None]
 """Receives a node and the flags that its BMC has reported, without being asked for them, while the machine runs."""
 
 
 @dataclass(frozen=True)
-class _Named:
+class _WithNodeName:
     node: str
 
 
 @dataclass(frozen=True)
-class BmcTarget(BmcEntry, _Named):
+class BmcTarget(BmcEntry, _WithNodeName):
     """Address and settings of a node's BMC.
 
     Attributes:
@@ -34,11 +34,11 @@ class BmcTarget(BmcEntry, _Named):
     power: PowerCommands | None = None
 
     @property
-    def dear(self) -> bool:
+    def is_costly_to_poll(self) -> bool:
         """Whether each power query needs a login or starts a program."""
         return not self.keep_session or self.power is not None
 
-    def by_ipmi(self, port: int | None = None) -> BmcTarget:
+    def as_ipmi_target(self, port: int | None = None) -> BmcTarget:
         """Return the IPMI settings of a BMC that uses another driver. `port`: the IPMI port that the BMC reports."""
         own = self.console
         return replace(
@@ -83,7 +83,7 @@ class BmcError(Exception):
         self.retry_after = retry_after
 
     @property
-    def lost(self) -> bool:
+    def is_answer_lost(self) -> bool:
         """Whether no answer came, so that it is unknown whether the request took effect."""
         return not self.temporary and self.id in ("bmc-unreachable", "bmc-reset", "timeout")
 
@@ -105,11 +105,11 @@ class Console(Protocol):
     once.
 
     Attributes:
-        note: what the user should know about it while it is open, else "".
+        notice: what the user should know about it while it is open, else "".
     """
 
     @property
-    def note(self) -> str: ...
+    def notice(self) -> str: ...
 
     def write(self, data: bytes) -> None:
         """Queue bytes for the machine."""
@@ -190,16 +190,16 @@ class Controller(Protocol):
 
 @dataclass(frozen=True)
 class Backoff:
-    """Delays between attempts: `first`, doubled up to `longest`. Each gets a random extra of up to the share
-    `jitter`. `floor`: shortest delays by the error's id."""
+    """Delays between attempts: `first_delay`, doubled up to `max_delay`. Each gets a random extra of up to the share
+    `jitter`. `min_delay_by_error`: shortest delays by the error's id."""
 
-    first: float = 1.0
-    longest: float = 60.0
+    first_delay: float = 1.0
+    max_delay: float = 60.0
     jitter: float = 0.25
-    floor: dict[str, float] = field(default_factory=lambda: {"bmc-session-limit": 60.0})
+    min_delay_by_error: dict[str, float] = field(default_factory=lambda: {"bmc-session-limit": 60.0})
 
-    def pause(self, failures: int, id: str = "") -> float:  # noqa: A002 - as in `BmcError`
+    def delay_after(self, failures: int, id: str = "") -> float:  # noqa: A002 - as in `BmcError`
         """Return the seconds until the next attempt after so many consecutive failures, the last one with this id."""
-        pause = min(self.first * 2.0 ** min(failures - 1, 30), self.longest)
+        pause = min(self.first_delay * 2.0 ** min(failures - 1, 30), self.max_delay)
         pause *= 1 + self.jitter * random.random()  # noqa: S311 - spreads tries
-        return max(pause, self.floor.get(id, 0.0))
+        return max(pause, self.min_delay_by_error.get(id, 0.0))

@@ -11,65 +11,69 @@ from typing import Final
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.inventory.secrets import Secret, SecretError
 
-LIMIT: Final = 12.0
+SECRET_READ_TIMEOUT: Final = 12.0
 """Seconds to read a password; slightly more than `Secret` allows a command."""
-SHARED: Final = 3.0
+SECRET_CACHE_SECONDS: Final = 3.0
 """Seconds for which a result or failure is reused. Short, so that a corrected password is used soon."""
 
 
 @dataclass(frozen=True)
-class _Fetch:
+class _SecretFetch:
     task: asyncio.Task[str]
-    begun: float
+    started_at: float
 
 
-_fetches: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, dict[Secret, _Fetch]] = weakref.WeakKeyDictionary()
+_fetches_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, dict[Secret, _SecretFetch]] = (
+    weakref.WeakKeyDictionary()
+)
 
 
-async def reveal(secret: Secret) -> str:
+async def reveal_secret(secret: Secret) -> str:
     """Return the secret's value without blocking the event loop.
 
     Raises:
         SecretError: it is not available.
-        TimeoutError: it took more than `LIMIT` seconds.
+        TimeoutError: it took more than `SECRET_READ_TIMEOUT` seconds.
     """
     if secret.literal is not None:
         return secret.reveal()  # it does not block, and has the secret masked
-    fetches = _fetches.setdefault(asyncio.get_running_loop(), {})
+    fetches = _fetches_by_loop.setdefault(asyncio.get_running_loop(), {})
     now = time.monotonic()
-    for old in [each for each, fetch in fetches.items() if fetch.task.done() and now - fetch.begun > SHARED]:
+    for old in [
+        each for each, fetch in fetches.items() if fetch.task.done() and now - fetch.started_at > SECRET_CACHE_SECONDS
+    ]:
         del fetches[old]
     fetch = fetches.get(secret)
     if fetch is None:
         task = asyncio.create_task(asyncio.to_thread(secret.reveal), name=f"secret {secret.origin}")
-        task.add_done_callback(_seen)
-        fetch = fetches[secret] = _Fetch(task, now)
+        task.add_done_callback(_mark_exception_retrieved)
+        fetch = fetches[secret] = _SecretFetch(task, now)
     # Shielded: one cancelled caller must not cancel it for the others.
-    async with asyncio.timeout(LIMIT):
+    async with asyncio.timeout(SECRET_READ_TIMEOUT):
         return await asyncio.shield(fetch.task)
 
 
-async def password_of(target: BmcTarget, where: str) -> str:
-    """Return the password of a BMC. An error message begins with `where`. Raises as `secret_of`."""
-    return await secret_of(target.password, f"{where} was not asked")
+async def read_password(target: BmcTarget, where: str) -> str:
+    """Return the password of a BMC. An error message begins with `where`. Raises as `read_login_secret`."""
+    return await read_login_secret(target.password, f"{where} was not asked")
 
 
-async def secret_of(secret: Secret, what: str) -> str:
+async def read_login_secret(secret: Secret, what: str) -> str:
     """Return a secret that a login needs.
 
     Raises:
         BmcError: "bmc-login": it is not available; the message begins with `what`.
     """
     try:
-        return await reveal(secret)
+        return await reveal_secret(secret)
     except (SecretError, TimeoutError) as error:
-        why = str(error) or f"the secret did not arrive within {LIMIT:.0f} s"
+        why = str(error) or f"the secret did not arrive within {SECRET_READ_TIMEOUT:.0f} s"
         # The user's shell may have the variable, while the engine was started without it.
         cure = " in the engine. Export it, and run `plasmatui engine stop`" if secret.env else ""
         raise BmcError("bmc-login", f"{what}: {why}{cure}") from error
 
 
-def _seen(task: asyncio.Task[str]) -> None:
+def _mark_exception_retrieved(task: asyncio.Task[str]) -> None:
     """Mark a failure as handled: if all callers are gone, asyncio would report it as never retrieved."""
     if not task.cancelled():
         task.exception()

@@ -13,7 +13,7 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
 from plasmatui.bmc.fleet_controller import FleetController
-from plasmatui.bmc.fleet_member import Clock, FleetOptions, Member
+from plasmatui.bmc.fleet_member import Clock, FleetMember, FleetOptions
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.event import Event
@@ -24,12 +24,12 @@ from plasmatui.model.words import BmcStatus, Power, PowerAction
 log = logging.getLogger(__name__)
 
 _Listing = tuple[SensorReading, ...] | tuple[SelEntry, ...] | tuple[FruField, ...]
-Answer = Bios | Power | BootDevice | RestorePolicy | _Listing | None
+QueryResult = Bios | Power | BootDevice | RestorePolicy | _Listing | None
 
-MANY: Final = 250
+MAX_BMCS_AT_FULL_RATE: Final = 250
 """Number of BMCs up to which each is polled at the configured interval. With twice as many, the interval doubles."""
-POLL_SOON: Final = 10.0
-"""Seconds of fast polling after a call of `poll_soon`."""
+FAST_POLL_SECONDS: Final = 10.0
+"""Seconds of fast polling after a call of `start_fast_polling`."""
 LOCKOUT_WINDOW: Final = 60.0
 """Seconds for which a BMC stays paused after a password change that failed: that has used up the refusals that it
 allows."""
@@ -38,33 +38,33 @@ allows."""
 class Fleet:
     """Owns the controllers of all nodes that have a BMC.
 
-    `make` creates the controller for a target. `emit` receives `PowerSeen` and `BmcChanged`, only when something
-    changed. After an outage of the BMC its power is reported again, because it was unknown meanwhile.
+    `make_controller` creates the controller for a target. `emit` receives `PowerSeen` and `BmcChanged`, only when
+    something changed. After an outage of the BMC its power is reported again, because it was unknown meanwhile.
     """
 
     def __init__(
         self,
         targets: Mapping[str, BmcTarget],
-        make: Callable[[BmcTarget], Controller],
+        make_controller: Callable[[BmcTarget], Controller],
         emit: Callable[[Event], None],
         *,
         options: FleetOptions | None = None,
-        wall: Callable[[], float] = time.time,
-        mono: Callable[[], float] = time.monotonic,
+        wall_clock: Callable[[], float] = time.time,
+        monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._make = make
+        self._make_controller = make_controller
         self._emit = emit
         self._options = options or FleetOptions()
-        self._clock = Clock(wall, mono)
-        self._logons = asyncio.Semaphore(self._options.logons)
-        self._members: dict[str, Member] = {}
+        self._clock = Clock(wall_clock, monotonic)
+        self._login_slots = asyncio.Semaphore(self._options.max_parallel_logins)
+        self._members: dict[str, FleetMember] = {}
         self._targets = dict(targets)
 
     def start(self) -> None:
         """Start to log in and poll."""
-        self._admit(self._targets)
+        self._start_members(self._targets)
 
-    async def retarget(self, targets: Mapping[str, BmcTarget]) -> None:
+    async def apply_inventory(self, targets: Mapping[str, BmcTarget]) -> None:
         """Use a changed inventory. Sessions with unchanged targets stay open, others are closed or opened.
 
         BMCs that were given up are tried again, because a file that the inventory names may have been corrected. Not
@@ -72,18 +72,18 @@ class Fleet:
         """
         gone = [name for name, member in self._members.items() if targets.get(name) != member.target]
         leaving = [self._members.pop(name) for name in gone]
-        await self._stop(leaving)
+        await self._stop_members(leaving)
         for member in self._members.values():
             if member.state.status is BmcStatus.REFUSED and member.state.finding != "bmc-auth":
                 member.retry()
         self._targets = dict(targets)
-        self._admit({name: target for name, target in targets.items() if name not in self._members})
+        self._start_members({name: target for name, target in targets.items() if name not in self._members})
 
     async def close(self) -> None:
         """Close all sessions at once, so that their slots on the BMCs are free."""
         members = list(self._members.values())
         self._members.clear()
-        await self._stop(members)
+        await self._stop_members(members)
 
     # --- nodes ---------------------------------------------------------------------------------------------------
 
@@ -95,54 +95,54 @@ class Fleet:
         Raises:
             BmcError: "unsupported": the node has no BMC.
         """
-        return FleetController(self._member(node), self._clock, by)
+        return FleetController(self._require_member(node), self._clock, by)
 
-    def obstacle(self, node: str) -> BmcError | None:
+    def why_unusable(self, node: str) -> BmcError | None:
         """Return why the BMC of `node` cannot be used now, or None if it is worth a try."""
         member = self._members.get(node)
-        return _no_bmc(node) if member is None else member.obstacle()
+        return _no_bmc_error(node) if member is None else member.why_unusable()
 
     def state(self, node: str) -> BmcState:
         member = self._members.get(node)
         return BmcState(status=BmcStatus.NONE) if member is None else member.state
 
-    def power(self, node: str) -> Power:
+    def last_known_power(self, node: str) -> Power:
         """Return the last known power state."""
         member = self._members.get(node)
-        return Power.UNKNOWN if member is None else member.reading.power
+        return Power.UNKNOWN if member is None else member.power_reading.power
 
-    def describe(self, node: str, action: PowerAction | BootDevice | str) -> str:
+    def describe_call(self, node: str, action: PowerAction | BootDevice | str) -> str:
         """Return the exact call that an action makes, whether or not the BMC works now."""
-        return self._member(node).controller.describe(action)
+        return self._require_member(node).controller.describe(action)
 
     def retry(self, node: str) -> None:
         """Retry at once a BMC that is in back-off or has refused the login."""
-        self._member(node).retry()
+        self._require_member(node).retry()
 
     @contextlib.contextmanager
-    def paused(self, node: str) -> Iterator[None]:
+    def pause_polling(self, node: str) -> Iterator[None]:
         """Do not poll a BMC within the block. After a change of its password, each login would be a refused one."""
-        member = self._member(node)
+        member = self._require_member(node)
         member.paused_until, rest = math.inf, LOCKOUT_WINDOW
         try:
             yield
             rest = 0.0
         finally:
-            member.paused_until = self._clock.mono() + rest
+            member.paused_until = self._clock.monotonic() + rest
 
-    def poll_soon(self, node: str) -> None:
+    def start_fast_polling(self, node: str) -> None:
         """Poll fast for a while, because the power is about to change."""
-        self._member(node).poll_soon(POLL_SOON)
+        self._require_member(node).start_fast_polling(FAST_POLL_SECONDS)
 
-    def heard(self, node: str) -> None:
+    def on_console_output(self, node: str) -> None:
         """Poll now if the machine was off, because its console showed something: somebody may have switched it on."""
         member = self._members.get(node)
-        if member is None or member.reading.power is not Power.OFF:
+        if member is None or member.power_reading.power is not Power.OFF:
             return
-        if self._clock.mono() - member.reading.asked > self._options.fast:
-            member.poll_soon(0.0)
+        if self._clock.monotonic() - member.power_reading.queried_at > self._options.fast_poll_interval:
+            member.start_fast_polling(0.0)
 
-    async def query(self, node: str, what: str) -> Answer:
+    async def query(self, node: str, what: str) -> QueryResult:
         """Query the BMC now: "power", "bootdev", "sensors", "sel", "inventory", "bios", "firmware" (the same
         with all versions), "restore-policy", or "refresh", which returns the power and also retries a BMC that refused
         the login.
@@ -151,13 +151,13 @@ class Fleet:
             BmcError: as the controller; at once while the BMC is known not to work.
         """
         if what == "refresh":
-            return await self._refresh(node)
+            return await self._retry_and_read_power(node)
         controller = self.controller(node)
         asks: dict[str, Callable[[], object]] = {
             "power": controller.power,
             "bootdev": controller.boot_device,
             "sensors": controller.sensors,
-            "background-sensors": controller.background_sensors,
+            "background-sensors": controller.read_sensors_in_background,
             "sel": controller.sel,
             "restore-policy": controller.restore_policy,
             "inventory": controller.inventory,
@@ -166,101 +166,106 @@ class Fleet:
         }
         if what not in asks:
             raise BmcError("unsupported", f"{node}: a BMC is not asked for {what!r}")
-        answer: Answer = await asks[what]()  # type: ignore[misc]
+        answer: QueryResult = await asks[what]()  # type: ignore[misc]
         return answer
 
-    async def _refresh(self, node: str) -> Power:
-        member = self._member(node)
-        asked = self._clock.mono()
+    async def _retry_and_read_power(self, node: str) -> Power:
+        member = self._require_member(node)
+        asked = self._clock.monotonic()
         member.retry()
-        while member.reading.asked < asked:
-            if (error := member.obstacle()) is not None:
+        while member.power_reading.queried_at < asked:
+            if (error := member.why_unusable()) is not None:
                 raise error
-            await member.changed()
-            self._still(member)
-        return member.reading.power
+            await member.wait_for_change()
+            self._require_still_member(member)
+        return member.power_reading.power
 
     # --- waiting -------------------------------------------------------------------------------------------------
 
-    async def watch_power(self, node: str) -> AsyncGenerator[Power, None]:
+    async def power_readings(self, node: str) -> AsyncGenerator[Power, None]:
         """Yield each power reading from now on, with fast polling.
 
         Raises:
             BmcError: the BMC refuses. While it does not answer, nothing is yielded.
         """
-        member = self._member(node)
-        since = self._clock.mono()
-        member.waiting_for_power += 1
-        member.poll_soon(0.0)
+        member = self._require_member(node)
+        since = self._clock.monotonic()
+        member.power_waiter_count += 1
+        member.start_fast_polling(0.0)
         try:
             while True:
-                if member.reading.asked >= since:
-                    since = member.reading.asked + 1e-9
-                    yield member.reading.power
-                if member.state.status is BmcStatus.REFUSED and (error := member.obstacle()) is not None:
+                if member.power_reading.queried_at >= since:
+                    since = member.power_reading.queried_at + 1e-9
+                    yield member.power_reading.power
+                if member.state.status is BmcStatus.REFUSED and (error := member.why_unusable()) is not None:
                     raise error
-                await member.changed()
-                self._still(member)
+                await member.wait_for_change()
+                self._require_still_member(member)
         finally:
-            member.waiting_for_power -= 1
+            member.power_waiter_count -= 1
 
-    async def wait_power(self, node: str, wanted: Power, limit: float) -> bool:
-        """Whether the BMC reports `wanted` within `limit` seconds. Readings from before the call do not count.
+    async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
+        """Whether the BMC reports `wanted` within `timeout` seconds. Readings from before the call do not count.
 
         Raises:
             BmcError: it refuses, or does not answer when the time is up.
         """
-        member = self._member(node)
+        member = self._require_member(node)
         try:
-            async with asyncio.timeout(limit), contextlib.aclosing(self.watch_power(node)) as readings:
+            async with asyncio.timeout(timeout), contextlib.aclosing(self.power_readings(node)) as readings:
                 async for power in readings:
                     if power is wanted:
                         return True
         except TimeoutError:
-            if (error := member.obstacle()) is not None:
+            if (error := member.why_unusable()) is not None:
                 raise error from None
-            if not member.up:  # another attempt to reach it is under way
-                raise BmcError("bmc-unreachable", f"{node}: its BMC did not answer within {limit:g} s") from None
+            if not member.is_up:  # another attempt to reach it is under way
+                raise BmcError("bmc-unreachable", f"{node}: its BMC did not answer within {timeout:g} s") from None
         return False
 
-    async def changed(self, node: str) -> None:
+    async def wait_for_change(self, node: str) -> None:
         """Wait for the node's next power reading, or for a change in whether its BMC works.
 
         Raises:
             BmcError: the node has no BMC, or its BMC was removed or changed during the wait.
         """
-        member = self._member(node)
-        await member.changed()
-        self._still(member)
+        member = self._require_member(node)
+        await member.wait_for_change()
+        self._require_still_member(member)
 
     # --- inside --------------------------------------------------------------------------------------------------
 
-    def _member(self, node: str) -> Member:
+    def _require_member(self, node: str) -> FleetMember:
         member = self._members.get(node)
         if member is None:
-            raise _no_bmc(node)
+            raise _no_bmc_error(node)
         return member
 
-    def _still(self, member: Member) -> None:
+    def _require_still_member(self, member: FleetMember) -> None:
         """Raise an error if the BMC was removed or changed in the inventory during a wait."""
         if self._members.get(member.node) is not member:
             raise BmcError("bmc-unreachable", f"{member.node}: its BMC was taken out of the inventory, or changed")
 
-    def _admit(self, targets: Mapping[str, BmcTarget]) -> None:
-        options = replace(self._options, period=self._options.period * max(1.0, len(self._targets) / MANY))
-        now = self._clock.mono()
-        spacing = min(options.logon_spacing, options.period / max(1, len(targets)))
+    def _start_members(self, targets: Mapping[str, BmcTarget]) -> None:
+        options = replace(
+            self._options,
+            poll_interval=self._options.poll_interval * max(1.0, len(self._targets) / MAX_BMCS_AT_FULL_RATE),
+        )
+        now = self._clock.monotonic()
+        spacing = min(options.login_spacing, options.poll_interval / max(1, len(targets)))
         for index, name in enumerate(sorted(targets)):
-            member = Member(targets[name], self._make(targets[name]), self._emit, options, self._clock, self._logons)
+            member = FleetMember(
+                targets[name], self._make_controller(targets[name]), self._emit, options, self._clock, self._login_slots
+            )
             self._members[name] = member
-            phase = options.period * index / len(targets)
-            member.start(index * spacing, now + phase - phase % options.together)
+            phase = options.poll_interval * index / len(targets)
+            member.start(index * spacing, now + phase - phase % options.poll_batch_window)
 
-    async def _stop(self, members: list[Member]) -> None:
+    async def _stop_members(self, members: list[FleetMember]) -> None:
         tasks = [asyncio.create_task(member.stop(), name=f"close bmc {member.node}") for member in members]
         if not tasks:
             return
-        _, late = await asyncio.wait(tasks, timeout=self._options.close_limit)
+        _, late = await asyncio.wait(tasks, timeout=self._options.close_timeout)
         for task in late:
             task.cancel()
         if late:
@@ -268,5 +273,5 @@ class Fleet:
             await asyncio.wait(late)
 
 
-def _no_bmc(node: str) -> BmcError:
+def _no_bmc_error(node: str) -> BmcError:
     return BmcError("unsupported", f"{node}: the inventory names no BMC")

@@ -11,7 +11,7 @@ from typing import TypeVar
 from plasmatui.base import sent
 from plasmatui.bmc import retries
 from plasmatui.bmc.controller import BmcError, Console
-from plasmatui.bmc.fleet_member import REFUSED, Clock, Member
+from plasmatui.bmc.fleet_member import LOGIN_REFUSED_ERRORS, Clock, FleetMember
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
@@ -24,145 +24,146 @@ T = TypeVar("T")
 class FleetController:
     """A `Controller`. While the BMC is known not to work, every call raises the known error without contacting it."""
 
-    def __init__(self, member: Member, clock: Clock, by: str) -> None:
+    def __init__(self, member: FleetMember, clock: Clock, by: str) -> None:
         self.target = member.target
         self._member = member
         self._controller = member.controller
         self._clock = clock
-        self._by = by
+        self._operator = by
 
-    def _begin(self) -> None:
-        if (known := self._member.obstacle()) is not None:
+    def _begin_call(self) -> None:
+        if (known := self._member.why_unusable()) is not None:
             raise known
-        if self._member.background is not None:
-            self._member.background.cancel()
+        if self._member.background_task is not None:
+            self._member.background_task.cancel()
 
     @asynccontextmanager
-    async def _watched(self) -> AsyncIterator[None]:
-        self._begin()
+    async def _tracked_call(self) -> AsyncIterator[None]:
+        self._begin_call()
         try:
             yield
         except BmcError as error:
-            self._member.failed(error)
+            self._member.record_failure(error)
             raise
 
-    async def _reading(self, ask: Callable[[], Awaitable[T]]) -> T:
+    async def _run_query(self, query: Callable[[], Awaitable[T]]) -> T:
         """Run a query that changes nothing. If the BMC was restarted meanwhile, report that and repeat the query:
         its session is open again then."""
-        async with self._watched():
+        async with self._tracked_call():
             try:
-                return await retries.retried(ask)
+                return await retries.retry_while_busy(query)
             except BmcError as error:
                 if error.id != "bmc-reset":
                     raise
-                self._member.failed(error)
-                answer = await retries.retried(ask)
-                self._member.answers()
+                self._member.record_failure(error)
+                answer = await retries.retry_while_busy(query)
+                self._member.record_answer()
                 return answer
 
     async def connect(self) -> None:
-        async with self._watched():
-            await retries.retried(self._controller.connect)
+        async with self._tracked_call():
+            await retries.retry_while_busy(self._controller.connect)
 
     async def power(self) -> Power:
         async def ask() -> Power:
-            asked = self._clock.mono()
+            asked = self._clock.monotonic()
             power = await self._controller.power()
-            self._member.saw(power, asked)
+            self._member.record_power(power, asked)
             return power
 
-        return await self._reading(ask)
+        return await self._run_query(ask)
 
     async def order_power(self, action: PowerAction) -> str:
-        async with self._watched():
-            self._member.ordered(action, self._by)
+        async with self._tracked_call():
+            self._member.record_power_command(action, self._operator)
             sent.note(self.describe(action))
             try:
-                return await retries.order_power(self._controller, action)
+                return await retries.send_power_command(self._controller, action)
             except BmcError as error:
                 if error.id in ("rejected", "unsupported"):  # otherwise it may have taken effect
-                    self._member.not_ordered()
+                    self._member.forget_power_command()
                 raise
 
     async def boot_device(self) -> BootDevice | None:
-        return await self._reading(self._controller.boot_device)
+        return await self._run_query(self._controller.boot_device)
 
     async def set_boot_device(self, boot: BootDevice) -> None:
-        async with self._watched():
+        async with self._tracked_call():
             await retries.change_setting(self._controller, lambda: self._controller.set_boot_device(boot))
 
     async def identify(self, seconds: int) -> None:
-        async with self._watched():
-            await retries.retried(lambda: self._controller.identify(seconds))
+        async with self._tracked_call():
+            await retries.retry_while_busy(lambda: self._controller.identify(seconds))
 
     async def bios(self, *, versions: bool = False) -> Bios:
-        return await self._reading(lambda: self._controller.bios(versions=versions))
+        return await self._run_query(lambda: self._controller.bios(versions=versions))
 
     async def set_bios(self, settings: Mapping[str, str]) -> None:
-        async with self._watched():
+        async with self._tracked_call():
             await retries.change_setting(self._controller, lambda: self._controller.set_bios(settings))
 
     async def set_password(self, password: str) -> None:
-        async with self._watched():
-            await retries.retried(lambda: self._controller.set_password(password))
+        async with self._tracked_call():
+            await retries.retry_while_busy(lambda: self._controller.set_password(password))
 
     async def restart(self) -> None:
-        async with self._watched():
-            await retries.retried(self._controller.restart)
+        async with self._tracked_call():
+            await retries.retry_while_busy(self._controller.restart)
 
     async def sensors(self) -> tuple[SensorReading, ...]:
-        return await self._reading(self._controller.sensors)
+        return await self._run_query(self._controller.sensors)
 
-    async def background_sensors(self) -> tuple[SensorReading, ...]:
+    async def read_sensors_in_background(self) -> tuple[SensorReading, ...]:
         """Read the sensors in one attempt. Any other call cancels the calling task, so that it need not wait."""
         member = self._member
-        if not member.up or self._clock.mono() < member.paused_until:
+        if not member.is_up or self._clock.monotonic() < member.paused_until:
             return ()
-        member.background = task = asyncio.current_task()
+        member.background_task = task = asyncio.current_task()
         try:
             return await self._controller.sensors()
         except BmcError as error:
-            if error.id in REFUSED:  # slow sensors do not make a BMC unusable, but every refused login counts
-                member.failed(error)
+            # Slow sensors do not make a BMC unusable, but every refused login counts.
+            if error.id in LOGIN_REFUSED_ERRORS:
+                member.record_failure(error)
             raise
         finally:
-            if member.background is task:
-                member.background = None
+            if member.background_task is task:
+                member.background_task = None
 
     async def sel(self) -> tuple[SelEntry, ...]:
-        return await self._reading(self._controller.sel)
+        return await self._run_query(self._controller.sel)
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
         member, task = self._member, asyncio.current_task()
-        self._begin()
-        if self._clock.mono() < member.paused_until:
+        self._begin_call()
+        if self._clock.monotonic() < member.paused_until:
             raise BmcError("rejected", f"{member.node}: its BMC is not asked while its password is being changed")
         if gives_way:
-            member.background = task
+            member.background_task = task
         try:
-            return await retries.retried(self._controller.power_report)
+            return await retries.retry_while_busy(self._controller.power_report)
         except BmcError as error:
-            if error.id in REFUSED:  # a BMC that ignores the requests for its log is not broken
-                member.failed(error)
+            if error.id in LOGIN_REFUSED_ERRORS:  # a BMC that ignores the requests for its log is not broken
+                member.record_failure(error)
             raise
         finally:
-            if member.background is task:
-                member.background = None
+            if member.background_task is task:
+                member.background_task = None
 
     async def restore_policy(self) -> RestorePolicy | None:
-        return await self._reading(self._controller.restore_policy)
+        return await self._run_query(self._controller.restore_policy)
 
     async def identity(self, *, full: bool = False) -> Identity:
-        self._begin()
+        self._begin_call()
         return await self._controller.identity(full=full)  # a BMC that ignores this optional request is not broken
 
     async def inventory(self) -> tuple[FruField, ...]:
-        return await self._reading(self._controller.inventory)
+        return await self._run_query(self._controller.inventory)
 
     async def open_console(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
     ) -> Console:
-        async with self._watched():
+        async with self._tracked_call():
             return await self._controller.open_console(on_data, on_down, takeover=takeover)
 
     async def close(self) -> None:

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 import msgspec
 
 from plasmatui.bmc.controller import Backoff, BmcError, BmcTarget, Controller
-from plasmatui.bmc.retries import relogin_pause, retried
-from plasmatui.bmc.wakeup import Alarm
+from plasmatui.bmc.retries import relogin_delay, retry_while_busy
+from plasmatui.bmc.wakeup import WakeupEvent
 from plasmatui.model.event import BmcChanged, Event, Payload, PowerSeen
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import BmcState
@@ -23,15 +23,15 @@ from plasmatui.trace import surprises
 
 log = logging.getLogger(__name__)
 
-REFUSED = frozenset({"bmc-auth", "bmc-login", "bmc-old-tls", "certificate-untrusted"})
+LOGIN_REFUSED_ERRORS = frozenset({"bmc-auth", "bmc-login", "bmc-old-tls", "certificate-untrusted"})
 """Errors after which an automatic retry would be harmful (a locked account) or useless. Only a password that has
 worked is tried again, rarely."""
-_ANSWERS = frozenset({"rejected", "unsupported"})
+_UNUSABLE_BMC_ERRORS = frozenset({"rejected", "unsupported"})
 """Errors of a BMC that answers but does not support what a login needs."""
-BROKEN = REFUSED | {"bmc-unreachable", "bmc-session-limit", "bmc-reset"}
+BROKEN_BMC_ERRORS = LOGIN_REFUSED_ERRORS | {"bmc-unreachable", "bmc-session-limit", "bmc-reset"}
 """Errors that mean that the BMC does not work, whatever the request was. A slow reading does not."""
 
-_EXPECTED = {
+_EXPECTED_POWER_STATES = {
     PowerAction.ON: (Power.ON,),
     PowerAction.OFF: (Power.OFF,),
     PowerAction.SOFT: (Power.OFF,),
@@ -39,8 +39,8 @@ _EXPECTED = {
     PowerAction.RESET: (Power.OFF, Power.ON),  # if the driver replaces it by these
 }
 
-_SMOOTHING = 0.25
-_NOTABLE_MS = 20.0
+_LATENCY_SMOOTHING = 0.25
+_MIN_LATENCY_CHANGE_MS = 20.0
 
 
 @dataclass(frozen=True)
@@ -48,36 +48,39 @@ class FleetOptions:
     """Intervals and limits of the fleet, in seconds.
 
     Attributes:
-        period: between two polls of a BMC, longer in large fleets. The polls of all BMCs are spread over it.
-        longest_ipmi: the most that this grows to over IPMI: an idle session would need a keep-alive as well.
-        together: polls that are due within so many seconds are made at once: to wake up costs more than a poll.
-        rare: between two polls if each starts a program or needs a login, which many BMCs write to their logs.
-        fast: between two polls while a caller waits for a power change.
-        logons: number of BMCs to log in to at once. slow_logon: a login that takes longer does not count any more: it
-            waits for its BMC, and must not hold back others.
-        logon_spacing: between two first logins.
-        attribution: how long after a power command a power change counts as its effect.
-        close_limit: for closing all sessions.
-        steady: how long a BMC must have answered before its failures are forgotten. So an unstable BMC is retried
-            less and less often, and does not fill the journal.
-        booting_pause: longest pause between two logins within `attribution` of a power command. A BMC that shares the
-            machine's network port is away while the machine starts, and its console is needed most then.
-        busy: how long a poll is repeated while the BMC answers "not now".
+        poll_interval: between two polls of a BMC, longer in large fleets. The polls of all BMCs are spread over it.
+        max_ipmi_poll_interval: the most that this grows to over IPMI: an idle session would need a keep-alive as well.
+        poll_batch_window: polls that are due within so many seconds are made at once: to wake up costs more than a
+            poll.
+        costly_poll_interval: between two polls if each starts a program or needs a login, which many BMCs write to
+            their logs.
+        fast_poll_interval: between two polls while a caller waits for a power change.
+        max_parallel_logins: number of BMCs to log in to at once. slow_login_seconds: a login that takes longer does not
+            count any more: it waits for its BMC, and must not hold back others.
+        login_spacing: between two first logins.
+        attribution_window: how long after a power command a power change counts as its effect.
+        close_timeout: for closing all sessions.
+        min_stable_seconds: how long a BMC must have answered before its failures are forgotten. So an unstable BMC is
+            retried less and less often, and does not fill the journal.
+        max_retry_delay_in_boot: longest pause between two logins within `attribution_window` of a power command. A BMC
+            that shares the machine's network port is away while the machine starts, and its console is needed most
+            then.
+        busy_retry_seconds: how long a poll is repeated while the BMC answers "not now".
     """
 
-    period: float = 5.0
-    longest_ipmi: float = 14.5
-    together: float = 0.5
-    rare: float = 60.0
-    fast: float = 0.5
-    logons: int = 256
-    slow_logon: float = 1.0
-    logon_spacing: float = 0.0015
-    attribution: float = 300.0
-    close_limit: float = 5.0
-    steady: float = 60.0
-    booting_pause: float = 2.0
-    busy: float = 10.0
+    poll_interval: float = 5.0
+    max_ipmi_poll_interval: float = 14.5
+    poll_batch_window: float = 0.5
+    costly_poll_interval: float = 60.0
+    fast_poll_interval: float = 0.5
+    max_parallel_logins: int = 256
+    slow_login_seconds: float = 1.0
+    login_spacing: float = 0.0015
+    attribution_window: float = 300.0
+    close_timeout: float = 5.0
+    min_stable_seconds: float = 60.0
+    max_retry_delay_in_boot: float = 2.0
+    busy_retry_seconds: float = 10.0
     backoff: Backoff = field(default_factory=Backoff)
 
 
@@ -86,31 +89,31 @@ class Clock:
     """Wall time (Unix seconds) and monotonic seconds."""
 
     wall: Callable[[], float]
-    mono: Callable[[], float]
+    monotonic: Callable[[], float]
 
 
 @dataclass(frozen=True)
-class Reading:
+class PowerReading:
     """A power state, and the monotonic time at which the BMC was queried."""
 
     power: Power
-    asked: float
+    queried_at: float
 
 
 @dataclass(frozen=True)
-class _Order:
-    by: str
-    expected: tuple[Power, ...]
-    until: float
+class _PowerCommand:
+    operator: str
+    expected_states: tuple[Power, ...]
+    expires_at: float
 
 
-def _finding(id_: str) -> str:
+def _finding_id_of(id_: str) -> str:
     if id_ in FINDINGS:
         return id_
-    return "bmc-unusable" if id_ in _ANSWERS else "bmc-unreachable"
+    return "bmc-unusable" if id_ in _UNUSABLE_BMC_ERRORS else "bmc-unreachable"
 
 
-class Member:
+class FleetMember:
     """One BMC's state, and the task that keeps it up to date."""
 
     def __init__(
@@ -120,30 +123,30 @@ class Member:
         emit: Callable[[Event], None],
         options: FleetOptions,
         clock: Clock,
-        logons: asyncio.Semaphore,
+        login_slots: asyncio.Semaphore,
     ) -> None:
         self.target = target
         self.controller = controller
         self.state = BmcState(since=clock.wall())
-        self.reading = Reading(Power.UNKNOWN, 0.0)
-        self.waiting_for_power = 0  # number of callers that wait for a change
-        self.background: asyncio.Task[object] | None = None  # a reading that gives way to every other call
+        self.power_reading = PowerReading(Power.UNKNOWN, 0.0)
+        self.power_waiter_count = 0  # number of callers that wait for a change
+        self.background_task: asyncio.Task[object] | None = None  # a reading that gives way to every other call
         self.paused_until = 0.0  # monotonic; no polls and no logins, because its password is being changed
         self._emit_event = emit
         self._options = options
         self._clock = clock
-        self._logons = logons
+        self._login_slots = login_slots
         self._retry_at = 0.0  # monotonic
         self._failures = 0
-        self._refusals: int | None = None  # of a password since it last worked; None if it never did
+        self._password_refusals: int | None = None  # of a password since it last worked; None if it never did
         self._booting_until = 0.0
         self._up_since = 0.0  # monotonic
         self._error: BmcError | None = None
-        self._order: _Order | None = None
-        self._soon_until = 0.0
-        self._latency = 0.0  # milliseconds, smoothed
-        self._wake = Alarm()
-        self._watchers: set[asyncio.Future[None]] = set()
+        self._pending_power_command: _PowerCommand | None = None
+        self._fast_poll_until = 0.0
+        self._latency_ms = 0.0  # milliseconds, smoothed
+        self._wakeup = WakeupEvent()
+        self._change_waiters: set[asyncio.Future[None]] = set()
         self._task: asyncio.Task[None] | None = None
         self._closed = False
 
@@ -152,7 +155,7 @@ class Member:
         return self.target.node
 
     @property
-    def up(self) -> bool:
+    def is_up(self) -> bool:
         return self.state.status is BmcStatus.UP
 
     def start(self, delay: float, phase: float) -> None:
@@ -162,7 +165,7 @@ class Member:
     async def stop(self) -> None:
         """Stop the task and close the session. Never raises."""
         self._closed = True
-        self._notify()
+        self._wake_waiters()
         task, self._task = self._task, None
         if task is not None:
             task.cancel()
@@ -171,154 +174,156 @@ class Member:
 
     # --- the breaker ---------------------------------------------------------------------------------------------
 
-    def obstacle(self) -> BmcError | None:
+    def why_unusable(self) -> BmcError | None:
         """Return why the BMC cannot be used now, or None if a call is worth a try. It is worth a try if the BMC has
         only lost a session, as after its restart: only the polls pause for that."""
-        error = self._standing()
+        error = self._current_error()
         return None if error is None or error.id == "bmc-reset" else error
 
-    def _standing(self) -> BmcError | None:
-        if self._error is None or self.up:
+    def _current_error(self) -> BmcError | None:
+        if self._error is None or self.is_up:
             return None
         if self.state.status is BmcStatus.REFUSED:
             return self._error
-        return self._error if self._clock.mono() < self._retry_at else None
+        return self._error if self._clock.monotonic() < self._retry_at else None
 
     def retry(self) -> None:
         """Forget the failures and retry now, even if the BMC refused the login."""
-        if not self.up:
+        if not self.is_up:
             self._error = None
             self._retry_at = 0.0
             self._failures = 0
-            self._change(status=BmcStatus.CONNECTING, finding="", message="", retry_at=0.0, failures=0, sessions=False)
-        self._wake.set()
+            self._update_state(
+                status=BmcStatus.CONNECTING, finding="", message="", retry_at=0.0, failures=0, sessions=False
+            )
+        self._wakeup.set()
 
-    def failed(self, error: BmcError, *, poll: bool = False) -> None:
+    def record_failure(self, error: BmcError, *, poll: bool = False) -> None:
         """Record that a call, a poll or its login failed. Errors that do not mean that the BMC is broken change
         nothing. An outage counts once."""
         surprises.bmc_failed(self.node, error.message)
-        if self._closed or self._standing() is not None or not (poll or error.id in BROKEN):
+        if self._closed or self._current_error() is not None or not (poll or error.id in BROKEN_BMC_ERRORS):
             return
-        now = self._clock.mono()
-        if self.up and now - self._up_since >= self._options.steady:
+        now = self._clock.monotonic()
+        if self.is_up and now - self._up_since >= self._options.min_stable_seconds:
             self._failures = 0
         self._failures += 1
-        refused = error.id in REFUSED
-        pause = self._pause(error)
+        refused = error.id in LOGIN_REFUSED_ERRORS
+        pause = self._retry_delay(error)
         self._error = error
         self._retry_at = math.inf if pause is None else now + pause
-        self.reading = Reading(Power.UNKNOWN, self.reading.asked)
-        self._change(
+        self.power_reading = PowerReading(Power.UNKNOWN, self.power_reading.queried_at)
+        self._update_state(
             status=BmcStatus.REFUSED if refused else BmcStatus.WAITING,
-            finding=_finding(error.id),
+            finding=_finding_id_of(error.id),
             message=clean_line(error.message),
             retry_at=0.0 if pause is None else self._clock.wall() + pause,
             failures=self._failures,
             sessions=False,
         )
-        self._wake.set()
+        self._wakeup.set()
 
-    def _pause(self, error: BmcError) -> float | None:
+    def _retry_delay(self, error: BmcError) -> float | None:
         """Return the seconds until the next attempt after this error, or None if only a user may start one."""
-        if error.id == "bmc-auth" and self._refusals is not None:
-            self._refusals += 1
-            return relogin_pause(self._refusals)
-        if error.id in REFUSED:
+        if error.id == "bmc-auth" and self._password_refusals is not None:
+            self._password_refusals += 1
+            return relogin_delay(self._password_refusals)
+        if error.id in LOGIN_REFUSED_ERRORS:
             return None
-        pause = self._options.backoff.pause(self._failures, error.id)
-        booting = error.lost and self._clock.mono() < self._booting_until
-        return min(pause, self._options.booting_pause) if booting else pause
+        pause = self._options.backoff.delay_after(self._failures, error.id)
+        booting = error.is_answer_lost and self._clock.monotonic() < self._booting_until
+        return min(pause, self._options.max_retry_delay_in_boot) if booting else pause
 
-    def answers(self) -> None:
+    def record_answer(self) -> None:
         """Record that the BMC answered a call after a failure."""
-        if not self._closed and not self.up:
-            self._is_up(self._latency)
+        if not self._closed and not self.is_up:
+            self._mark_up(self._latency_ms)
 
     # --- power ---------------------------------------------------------------------------------------------------
 
-    def ordered(self, action: PowerAction, by: str) -> None:
+    def record_power_command(self, action: PowerAction, by: str) -> None:
         """Record that a power command is about to be sent, so that the power changes it causes are attributed to
         `by`."""
-        self._booting_until = self._clock.mono() + self._options.attribution
-        self._order = _Order(by, _EXPECTED[action], self._booting_until)
+        self._booting_until = self._clock.monotonic() + self._options.attribution_window
+        self._pending_power_command = _PowerCommand(by, _EXPECTED_POWER_STATES[action], self._booting_until)
 
-    def not_ordered(self) -> None:
+    def forget_power_command(self) -> None:
         """Record that the power command failed."""
-        self._order = None
+        self._pending_power_command = None
 
-    def saw(self, power: Power, asked: float) -> None:
-        """Record the power state that the BMC reported to a query made at monotonic time `asked`."""
-        if asked < self.reading.asked:
+    def record_power(self, power: Power, queried_at: float) -> None:
+        """Record the power state that the BMC reported to a query made at monotonic time `queried_at`."""
+        if queried_at < self.power_reading.queried_at:
             return
-        changed = power is not self.reading.power
-        self.reading = Reading(power, asked)
+        changed = power is not self.power_reading.power
+        self.power_reading = PowerReading(power, queried_at)
         if changed:
-            self._emit(PowerSeen(power, by=self._by(power)))
-        self._notify()
+            self._emit(PowerSeen(power, by=self._attribute_power_change(power)))
+        self._wake_waiters()
 
-    def _by(self, power: Power) -> str:
-        order = self._order
-        if order is None or self._clock.mono() > order.until or power not in order.expected:
+    def _attribute_power_change(self, power: Power) -> str:
+        order = self._pending_power_command
+        if order is None or self._clock.monotonic() > order.expires_at or power not in order.expected_states:
             return ""
-        if order.expected[-1] is power:
-            self._order = None
-        return order.by
+        if order.expected_states[-1] is power:
+            self._pending_power_command = None
+        return order.operator
 
-    def poll_soon(self, seconds: float) -> None:
+    def start_fast_polling(self, seconds: float) -> None:
         """Poll fast for this many seconds."""
-        self._soon_until = max(self._soon_until, self._clock.mono() + seconds)
-        self._wake.set()
+        self._fast_poll_until = max(self._fast_poll_until, self._clock.monotonic() + seconds)
+        self._wakeup.set()
 
-    async def changed(self) -> None:
+    async def wait_for_change(self) -> None:
         """Wait for the next reading, or for a change in whether the BMC works."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._watchers.add(future)
+        self._change_waiters.add(future)
         try:
             await future
         finally:
-            self._watchers.discard(future)
+            self._change_waiters.discard(future)
 
     # --- the task ------------------------------------------------------------------------------------------------
 
     async def _run(self, delay: float, phase: float) -> None:
         await self._sleep(delay)
         while True:
-            self._wake.clear()
-            await self._round()
-            await self._sleep(self._until_next(phase))
+            self._wakeup.clear()
+            await self._log_in_and_poll()
+            await self._sleep(self._seconds_until_next_poll(phase))
 
-    async def _round(self) -> None:
-        if self.state.status is BmcStatus.REFUSED and self._clock.mono() >= self._retry_at:
+    async def _log_in_and_poll(self) -> None:
+        if self.state.status is BmcStatus.REFUSED and self._clock.monotonic() >= self._retry_at:
             self._error = None
-        if self._standing() is not None or self._clock.mono() < self.paused_until:
+        if self._current_error() is not None or self._clock.monotonic() < self.paused_until:
             return
         try:
-            if self.up or await self._log_on():
+            if self.is_up or await self._log_in():
                 await self._poll()
         except BmcError as error:
-            if error.id in BROKEN or error.id == "timeout":
-                self.failed(error, poll=True)
+            if error.id in BROKEN_BMC_ERRORS or error.id == "timeout":
+                self.record_failure(error, poll=True)
             else:
-                self._power_unknown(error)
+                self._record_power_unknown(error)
         # A bug in a driver must not end this task: it is logged, and the BMC is tried again later.
         except Exception as error:
             log.exception("%s: BMC driver failed", self.node)
             why = f"{self.node}: internal error in the BMC driver: {type(error).__name__}"
-            self.failed(BmcError("timeout", why), poll=True)
+            self.record_failure(BmcError("timeout", why), poll=True)
 
-    async def _log_on(self) -> bool:
+    async def _log_in(self) -> bool:
         """Open a session. Return whether that worked."""
         if self.state.status is BmcStatus.UNKNOWN:
-            self._change(status=BmcStatus.CONNECTING)
-        await self._logons.acquire()
+            self._update_state(status=BmcStatus.CONNECTING)
+        await self._login_slots.acquire()
         try:
             with contextlib.ExitStack() as place:
-                place.callback(self._logons.release)
-                slow = asyncio.get_running_loop().call_later(self._options.slow_logon, place.close)
+                place.callback(self._login_slots.release)
+                slow = asyncio.get_running_loop().call_later(self._options.slow_login_seconds, place.close)
                 place.callback(slow.cancel)
                 await self.controller.connect()
         except BmcError as error:
-            self.failed(error, poll=True)
+            self.record_failure(error, poll=True)
             return False
         self._error = None
         return True
@@ -328,66 +333,69 @@ class Member:
 
         def ask() -> Awaitable[Power]:
             nonlocal asked
-            asked = self._clock.mono()
+            asked = self._clock.monotonic()
             return self.controller.power()
 
-        power = await retried(ask, self._options.busy)
-        self._is_up((self._clock.mono() - asked) * 1000)
-        self.saw(power, asked)
+        power = await retry_while_busy(ask, self._options.busy_retry_seconds)
+        self._mark_up((self._clock.monotonic() - asked) * 1000)
+        self.record_power(power, asked)
 
-    def _power_unknown(self, error: BmcError) -> None:
+    def _record_power_unknown(self, error: BmcError) -> None:
         """Record that the BMC answers but does not report its power."""
         surprises.bmc_failed(self.node, error.message)
-        self._is_up(self._latency)
-        self._change(message=clean_line(error.message))
-        self.saw(Power.UNKNOWN, self._clock.mono())
+        self._mark_up(self._latency_ms)
+        self._update_state(message=clean_line(error.message))
+        self.record_power(Power.UNKNOWN, self._clock.monotonic())
 
-    def _is_up(self, latency: float) -> None:
+    def _mark_up(self, latency: float) -> None:
         self._error = None
-        self._refusals = 0
-        if not self.up:
-            self._latency = latency
-            self._up_since = self._clock.mono()
-        self._latency += (latency - self._latency) * _SMOOTHING
-        told = self.state.latency_ms
+        self._password_refusals = 0
+        if not self.is_up:
+            self._latency_ms = latency
+            self._up_since = self._clock.monotonic()
+        self._latency_ms += (latency - self._latency_ms) * _LATENCY_SMOOTHING
+        reported = self.state.latency_ms
         # Report only large and lasting changes: twice or half, and more than a busy engine adds.
-        changed = abs(self._latency - told) > _NOTABLE_MS and not told / 2 < self._latency < told * 2
-        self._change(
+        changed = (
+            abs(self._latency_ms - reported) > _MIN_LATENCY_CHANGE_MS
+            and not reported / 2 < self._latency_ms < reported * 2
+        )
+        self._update_state(
             status=BmcStatus.UP,
             finding="",
             message="",
             retry_at=0.0,
             failures=0,
-            latency_ms=round(self._latency, 1) if changed or not self.up else told,
+            latency_ms=round(self._latency_ms, 1) if changed or not self.is_up else reported,
             sessions=True,
         )
 
-    def _until_next(self, phase: float) -> float | None:
+    def _seconds_until_next_poll(self, phase: float) -> float | None:
         """Return the seconds until the next poll, or None if only a user can start one."""
-        now = self._clock.mono()
+        now = self._clock.monotonic()
         if now < self.paused_until:
-            return self._options.period
-        if not self.up:
+            return self._options.poll_interval
+        if not self.is_up:
             return None if self._retry_at == math.inf else max(0.0, self._retry_at - now)
-        if self.waiting_for_power or now < self._soon_until:
-            return self._options.fast
-        period = self._options.rare if self.target.dear else self._options.period
-        if self.target.driver == "ipmi" and not self.target.dear:
-            period = min(period, self._options.longest_ipmi)
+        if self.power_waiter_count or now < self._fast_poll_until:
+            return self._options.fast_poll_interval
+        period = self._options.costly_poll_interval if self.target.is_costly_to_poll else self._options.poll_interval
+        if self.target.driver == "ipmi" and not self.target.is_costly_to_poll:
+            period = min(period, self._options.max_ipmi_poll_interval)
         return period - (now - phase) % period
 
     async def _sleep(self, seconds: float | None) -> None:
-        """Sleep; `_wake` ends it early."""
-        timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, self._wake.set)
+        """Sleep; `_wakeup` ends it early."""
+        timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, self._wakeup.set)
         try:
-            await self._wake.wait()
+            await self._wakeup.wait()
         finally:
             if timer is not None:
                 timer.cancel()
 
     # --- reporting -----------------------------------------------------------------------------------------------
 
-    def _change(self, **fields: object) -> None:
+    def _update_state(self, **fields: object) -> None:
         state = msgspec.structs.replace(self.state, **fields)
         if state == self.state:
             return
@@ -395,13 +403,13 @@ class Member:
             state = msgspec.structs.replace(state, since=self._clock.wall())
         self.state = state
         self._emit(BmcChanged(state))
-        self._notify()
+        self._wake_waiters()
 
     def _emit(self, payload: Payload) -> None:
         if not self._closed:
-            self._emit_event(Event(self.node, self.target.driver, payload, self._clock.wall(), self._clock.mono()))
+            self._emit_event(Event(self.node, self.target.driver, payload, self._clock.wall(), self._clock.monotonic()))
 
-    def _notify(self) -> None:
-        for future in self._watchers:
+    def _wake_waiters(self) -> None:
+        for future in self._change_waiters:
             if not future.done():
                 future.set_result(None)

@@ -11,12 +11,12 @@ from typing import Final
 from plasmatui.bmc.controller import BmcError
 
 
-class Which(enum.Enum):
+class WhichPassword(enum.Enum):
     NEW = "new"
     OLD = "old"
 
 
-class Answer(enum.Enum):
+class ChangeReply(enum.Enum):
     """What the BMC answered to the change. It decides only which password is tried when."""
 
     ACCEPTED = enum.auto()
@@ -24,47 +24,71 @@ class Answer(enum.Enum):
     UNKNOWN = enum.auto()
 
 
-_LOGINS: Final = {
-    Answer.ACCEPTED: ((2, Which.NEW), (18, Which.NEW), (65, Which.NEW), (20, Which.OLD), (75, Which.NEW)),
-    Answer.REFUSED: ((2, Which.NEW), (2, Which.OLD), (65, Which.NEW), (20, Which.OLD), (90, Which.NEW)),
-    Answer.UNKNOWN: ((2, Which.NEW), (18, Which.OLD), (65, Which.NEW), (20, Which.OLD), (75, Which.NEW)),
+_LOGIN_SCHEDULES: Final = {
+    ChangeReply.ACCEPTED: (
+        (2, WhichPassword.NEW),
+        (18, WhichPassword.NEW),
+        (65, WhichPassword.NEW),
+        (20, WhichPassword.OLD),
+        (75, WhichPassword.NEW),
+    ),
+    ChangeReply.REFUSED: (
+        (2, WhichPassword.NEW),
+        (2, WhichPassword.OLD),
+        (65, WhichPassword.NEW),
+        (20, WhichPassword.OLD),
+        (90, WhichPassword.NEW),
+    ),
+    ChangeReply.UNKNOWN: (
+        (2, WhichPassword.NEW),
+        (18, WhichPassword.OLD),
+        (65, WhichPassword.NEW),
+        (20, WhichPassword.OLD),
+        (75, WhichPassword.NEW),
+    ),
 }
 """The seconds before each login, and its password. No minute has more than two: Supermicro's BMCs lock an account at
 the third refusal."""
 
-SETTLED: Final = 60.0
+CHANGE_SETTLE_SECONDS: Final = 60.0
 """Seconds after which a BMC that still has the old password is not going to change it. An iDRAC needs more than 10
 (dell/iDRAC-Redfish-Scripting 126)."""
 
-AWAY: Final = 300.0
+UNREACHABLE_TIMEOUT: Final = 300.0
 """Seconds for which a login is repeated while the BMC neither accepts nor refuses it. Some BMCs restart their web
 server."""
-AWAY_INTERVAL: Final = 5.0
+UNREACHABLE_RETRY_INTERVAL: Final = 5.0
 """Seconds between two such logins."""
 
-LONGEST: Final = AWAY + max(sum(pause for pause, _ in logins) for logins in _LOGINS.values())
+MAX_CHECK_SECONDS: Final = UNREACHABLE_TIMEOUT + max(
+    sum(pause for pause, _ in logins) for logins in _LOGIN_SCHEDULES.values()
+)
 
-Login = Callable[[Which], Awaitable[BmcError | None]]
+TryLogin = Callable[[WhichPassword], Awaitable[BmcError | None]]
 """Logs in anew, and returns why that failed."""
 
 
-async def which_works(login: Login, answer: Answer, progress: Callable[[str], None]) -> Which | BmcError:
+async def find_working_password(
+    login: TryLogin, answer: ChangeReply, progress: Callable[[str], None]
+) -> WhichPassword | BmcError:
     """Return the password that the BMC has. If no login works, return why the last one failed."""
     now = asyncio.get_running_loop().time
     begin, away = now(), 0.0
     error: BmcError | None = None
-    for pause, which in _LOGINS[answer]:
+    for pause, which in _LOGIN_SCHEDULES[answer]:
         if error is not None:
             progress(f"refused; the {which.value} password is tried after {pause} s, so that the account is not locked")
         await asyncio.sleep(pause)
         asked = now()
         while (failure := await login(which)) is not None and failure.id != "bmc-auth":
-            if away + now() - asked >= AWAY:
+            if away + now() - asked >= UNREACHABLE_TIMEOUT:
                 return failure
             progress(f"trying again: {failure.message}")
-            await asyncio.sleep(AWAY_INTERVAL)
+            await asyncio.sleep(UNREACHABLE_RETRY_INTERVAL)
         away += now() - asked
-        if failure is None and (which is Which.NEW or answer is Answer.REFUSED or now() - begin >= SETTLED):
+        if failure is None and (
+            which is WhichPassword.NEW or answer is ChangeReply.REFUSED or now() - begin >= CHANGE_SETTLE_SECONDS
+        ):
             return which
         error = failure or error
     assert error is not None

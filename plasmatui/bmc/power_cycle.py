@@ -7,18 +7,18 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.retries import Switch, order_power
+from plasmatui.bmc.retries import PowerSwitch, send_power_command
 from plasmatui.model.words import Power, PowerAction
 
-OFF_LIMIT: Final = 60.0
+POWER_OFF_TIMEOUT: Final = 60.0
 """Seconds to wait for a machine to go off."""
-OFF_POLL: Final = 1.0
+POWER_OFF_POLL_INTERVAL: Final = 1.0
 
-_NAMES: Final = {PowerAction.CYCLE: "power cycle", PowerAction.RESET: "reset"}
+_ACTION_NAMES: Final = {PowerAction.CYCLE: "power cycle", PowerAction.RESET: "reset"}
 
 
-async def off_and_on(
-    switch: Switch,
+async def switch_off_and_on(
+    switch: PowerSwitch,
     action: PowerAction,
     where: str,
     why: str = "the BMC offers no",
@@ -32,40 +32,40 @@ async def off_and_on(
         BmcError: the message says in which state the machine was left. "timeout": it did not go off.
     """
     if await switch.power() is not Power.OFF:
-        await order_power(switch, PowerAction.OFF)
-        if not await _goes_off(switch):
+        await send_power_command(switch, PowerAction.OFF)
+        if not await _wait_until_off(switch):
             raise BmcError(
                 "timeout",
-                f"{where}: the machine did not switch off within {OFF_LIMIT:.0f} s, so the power {action} stopped "
-                "there",
+                f"{where}: the machine did not switch off within {POWER_OFF_TIMEOUT:.0f} s, so the power {action} "
+                "stopped there",
             )
     try:
         if while_off is not None:
             await while_off()
-        await order_power(switch, PowerAction.ON)
+        await send_power_command(switch, PowerAction.ON)
     except BmcError as error:
-        left = "may still be off" if error.lost else "was left off"
+        left = "may still be off" if error.is_answer_lost else "was left off"
         # Not "unsupported" or "rejected", which mean that nothing was done.
-        id_ = error.id if error.lost else "left-off"
+        id_ = error.id if error.is_answer_lost else "left-off"
         raise BmcError(id_, f"{error.message}. The machine was switched off and {left}") from error
-    return f"{why} {_NAMES.get(action, action)}: it was switched off and on"
+    return f"{why} {_ACTION_NAMES.get(action, action)}: it was switched off and on"
 
 
-async def _goes_off(switch: Switch) -> bool:
-    """Whether the machine is off within `OFF_LIMIT`. Many BMCs are busy or away while the power changes."""
+async def _wait_until_off(switch: PowerSwitch) -> bool:
+    """Whether the machine is off within `POWER_OFF_TIMEOUT`. Many BMCs are busy or away while the power changes."""
     try:
-        async with asyncio.timeout(OFF_LIMIT):
+        async with asyncio.timeout(POWER_OFF_TIMEOUT):
             while True:
                 try:
                     if await switch.power() is Power.OFF:
                         return True
                 except BmcError as error:
-                    if not (error.temporary or error.lost):
+                    if not (error.temporary or error.is_answer_lost):
                         raise BmcError(
                             error.id,
                             f"{error.message}. The command to switch off was sent, and the machine was not switched "
                             "on again",
                         ) from error
-                await asyncio.sleep(OFF_POLL)
+                await asyncio.sleep(POWER_OFF_POLL_INTERVAL)
     except TimeoutError:
         return False

@@ -6,13 +6,13 @@ from typing import Final
 
 from plasmatui.model.power_report import PowerEvent
 
-THRESHOLD: Final = 0x01
-SENSOR_SPECIFIC: Final = 0x6F
-TEMPERATURE: Final = 0x01
+THRESHOLD_EVENT_TYPE: Final = 0x01
+SENSOR_SPECIFIC_EVENT_TYPE: Final = 0x6F
+TEMPERATURE_SENSOR_TYPE: Final = 0x01
 
-_TOO_HOT: Final = {
-    (THRESHOLD, 0x09),  # upper critical, going high
-    (THRESHOLD, 0x0B),  # upper non-recoverable, going high
+_OVERHEATING_EVENTS: Final = {
+    (THRESHOLD_EVENT_TYPE, 0x09),  # upper critical, going high
+    (THRESHOLD_EVENT_TYPE, 0x0B),  # upper non-recoverable, going high
     (0x03, 0x01),  # state asserted
     (0x05, 0x01),  # limit exceeded
     (0x07, 0x02),  # transition to critical
@@ -21,7 +21,7 @@ _TOO_HOT: Final = {
 """Event types and offsets of a temperature sensor."""
 
 # A power supply (type 08h) is missing on purpose. It logs a lost input or a failure also while the others carry on.
-_ASSERTED: Final = {
+_EVENTS_WHEN_ASSERTED: Final = {
     (0x05, 0x00): PowerEvent.LID_OPENED,  # general chassis intrusion
     (0x07, 0x00): PowerEvent.PROCESSOR_ERROR,  # IERR
     (0x07, 0x01): PowerEvent.OVERHEATED,  # processor: thermal trip
@@ -47,23 +47,23 @@ _ASSERTED: Final = {
     (0x23, 0x02): PowerEvent.WATCHDOG,  # watchdog: power down
     (0x23, 0x03): PowerEvent.WATCHDOG_RESET,  # watchdog: power cycle
 }
-_DEASSERTED: Final = {
+_EVENTS_WHEN_DEASSERTED: Final = {
     (0x05, 0x00): PowerEvent.LID_CLOSED,
     (0x09, 0x00): PowerEvent.STARTED,  # power unit: no longer off
     (0x09, 0x03): PowerEvent.LID_CLOSED,
 }
-_OF_BOOTS: Final = (0x1D, 0x1F)
+_BOOT_SENSOR_TYPES: Final = (0x1D, 0x1F)
 """The sensor types "system boot initiated" and "OS boot". Each of their events shows a machine that runs."""
 
 
-def power_event(sensor_type: int, event_type: int, offset: int, *, is_deasserted: bool) -> PowerEvent | None:
-    if sensor_type == TEMPERATURE:
-        is_too_hot = (event_type, offset) in _TOO_HOT and not is_deasserted
+def classify_power_event(sensor_type: int, event_type: int, offset: int, *, is_deasserted: bool) -> PowerEvent | None:
+    if sensor_type == TEMPERATURE_SENSOR_TYPE:
+        is_too_hot = (event_type, offset) in _OVERHEATING_EVENTS and not is_deasserted
         return PowerEvent.OVERHEATED if is_too_hot else None
-    if event_type != SENSOR_SPECIFIC:
+    if event_type != SENSOR_SPECIFIC_EVENT_TYPE:
         return None
     if is_deasserted:
-        return _DEASSERTED.get((sensor_type, offset))
-    if sensor_type in _OF_BOOTS:
+        return _EVENTS_WHEN_DEASSERTED.get((sensor_type, offset))
+    if sensor_type in _BOOT_SENSOR_TYPES:
         return PowerEvent.STARTED
-    return _ASSERTED.get((sensor_type, offset))
+    return _EVENTS_WHEN_ASSERTED.get((sensor_type, offset))

@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.base.proxies import direct_environment
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
-from plasmatui.bmc.power_cycle import off_and_on
+from plasmatui.bmc.power_cycle import switch_off_and_on
 from plasmatui.inventory.inventory import PowerCommands
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
@@ -22,19 +22,23 @@ from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
 from plasmatui.trace import private, traced
 
-LIMIT: Final = 30.0
+PROGRAM_TIMEOUT: Final = 30.0
 """Seconds for one program."""
-AT_ONCE: Final = 16
-_LONGEST: Final = 64 * 1024
-_OFF: Final = re.compile(r"\b(?:off|shut off|shut down|not running|stopped|halted|inactive|down)\b", re.IGNORECASE)
-_ON: Final = re.compile(r"\b(?:on|running|active|up|paused)\b", re.IGNORECASE)
-_HEADING: Final = re.compile(r"^[^:\n]*:[ \t]*$", re.MULTILINE)
+MAX_PARALLEL_PROGRAMS: Final = 16
+_MAX_OUTPUT_BYTES: Final = 64 * 1024
+_OFF_WORDS_RE: Final = re.compile(
+    r"\b(?:off|shut off|shut down|not running|stopped|halted|inactive|down)\b", re.IGNORECASE
+)
+_ON_WORDS_RE: Final = re.compile(r"\b(?:on|running|active|up|paused)\b", re.IGNORECASE)
+_EMPTY_HEADING_RE: Final = re.compile(r"^[^:\n]*:[ \t]*$", re.MULTILINE)
 """A line with an empty list, as powerman prints it."""
 
-_turns: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = weakref.WeakKeyDictionary()
+_program_slots_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = (
+    weakref.WeakKeyDictionary()
+)
 
 
-class ProgramPower:
+class ProgramPowerController:
     """A `Controller` that runs programs. Requests that they do not support go to the BMC, if the node has one."""
 
     def __init__(self, target: BmcTarget, commands: PowerCommands, bmc: Controller | None = None) -> None:
@@ -46,12 +50,12 @@ class ProgramPower:
         await self.power()
 
     async def power(self) -> Power:
-        code, said = await self._run(self._commands.status)
-        found = read_state(self._commands, code, said)
+        code, output = await self._run(self._commands.status)
+        found = parse_power_state(self._commands, code, output)
         if found is Power.UNKNOWN:
             program = private.program_name(self._commands.status)
             raise self._error(
-                "rejected", f"{program} does not report the power: {_shown(code, said)}; see is_on and is_off"
+                "rejected", f"{program} does not report the power: {_describe_exit(code, output)}; see is_on and is_off"
             )
         return found
 
@@ -65,12 +69,12 @@ class ProgramPower:
             )
         if not command:
             if action is PowerAction.RESET and self._commands.cycle:
-                await self._do(self._commands.cycle)
+                await self._run_checked(self._commands.cycle)
                 return "`power` has no command for reset, so the power was cycled"
-            return await off_and_on(self, action, self.target.node, "no command for")
+            return await switch_off_and_on(self, action, self.target.node, "no command for")
         wanted = {PowerAction.ON: Power.ON, PowerAction.OFF: Power.OFF, PowerAction.SOFT: Power.OFF}.get(action)
         try:
-            await self._do(command)
+            await self._run_checked(command)
         except BmcError:
             # Many programs report an error if the machine is already in this state.
             if wanted is None or await self.power() is not wanted:
@@ -82,49 +86,49 @@ class ProgramPower:
 
     async def set_boot_device(self, boot: BootDevice) -> None:
         if self._commands.bootdev:
-            await self._do(_with_device(self._commands.bootdev, boot))
+            await self._run_checked(_with_device(self._commands.bootdev, boot))
         else:
-            await self._other("`power` has no bootdev that sets its boot device").set_boot_device(boot)
+            await self._require_bmc("`power` has no bootdev that sets its boot device").set_boot_device(boot)
 
     async def identify(self, seconds: int) -> None:
-        await self._other("there is no identify light").identify(seconds)
+        await self._require_bmc("there is no identify light").identify(seconds)
 
     async def bios(self, *, versions: bool = False) -> Bios:
-        return await self._other("its BIOS settings cannot be read").bios(versions=versions)
+        return await self._require_bmc("its BIOS settings cannot be read").bios(versions=versions)
 
     async def set_bios(self, settings: Mapping[str, str]) -> None:
-        await self._other("its BIOS settings cannot be changed").set_bios(settings)
+        await self._require_bmc("its BIOS settings cannot be changed").set_bios(settings)
 
     async def set_password(self, password: str) -> None:
-        await self._other("there is no password to change").set_password(password)
+        await self._require_bmc("there is no password to change").set_password(password)
 
     async def restart(self) -> None:
-        await self._other("there is no BMC to restart").restart()
+        await self._require_bmc("there is no BMC to restart").restart()
 
     async def sensors(self) -> tuple[SensorReading, ...]:
-        return await self._other("there are no sensors").sensors()
+        return await self._require_bmc("there are no sensors").sensors()
 
     async def sel(self) -> tuple[SelEntry, ...]:
-        return await self._other("there is no event log").sel()
+        return await self._require_bmc("there is no event log").sel()
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
-        return await self._other("nothing says why it is off").power_report()
+        return await self._require_bmc("nothing says why it is off").power_report()
 
     async def restore_policy(self) -> RestorePolicy | None:
-        return await self._other("nothing reports its power restore policy").restore_policy()
+        return await self._require_bmc("nothing reports its power restore policy").restore_policy()
 
     async def identity(self, *, full: bool = False) -> Identity:
         if self._bmc is None and self._commands.uuid:
             return Identity("bmc", time.time(), self._commands.uuid)
-        return await self._other("nothing reports its UUID").identity(full=full)
+        return await self._require_bmc("nothing reports its UUID").identity(full=full)
 
     async def inventory(self) -> tuple[FruField, ...]:
-        return await self._other("there is no hardware inventory").inventory()
+        return await self._require_bmc("there is no hardware inventory").inventory()
 
     async def open_console(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
     ) -> Console:
-        bmc = self._other("the inventory names no console for it")
+        bmc = self._require_bmc("the inventory names no console for it")
         return await bmc.open_console(on_data, on_down, takeover=takeover)
 
     async def close(self) -> None:
@@ -144,7 +148,7 @@ class ProgramPower:
             return private.command(commands.status)
         return self._bmc.describe(action) if self._bmc is not None else "(there is none to ask)"
 
-    def _other(self, without: str) -> Controller:
+    def _require_bmc(self, without: str) -> Controller:
         if self._bmc is None:
             raise self._error("unsupported", f"the node has no BMC, and {without}")
         return self._bmc
@@ -152,21 +156,21 @@ class ProgramPower:
     def _error(self, id: str, what: str) -> BmcError:  # noqa: A002 - as in BmcError
         return BmcError(id, f"{self.target.node}: power: {what}")
 
-    async def _do(self, command: tuple[str, ...]) -> None:
-        code, said = await self._run(command)
+    async def _run_checked(self, command: tuple[str, ...]) -> None:
+        code, output = await self._run(command)
         if code:
-            raise self._error("rejected", f"{private.program_name(command)} failed: {_shown(code, said)}")
+            raise self._error("rejected", f"{private.program_name(command)} failed: {_describe_exit(code, output)}")
 
     async def _run(self, command: tuple[str, ...]) -> tuple[int, str]:
         """Run a program. Return its exit code and output."""
         name = private.program_name(command)
-        timeout = self.target.timeout or LIMIT
-        turns = _turns.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE))
-        async with turns:
+        timeout = self.target.timeout or PROGRAM_TIMEOUT
+        slots = _program_slots_by_loop.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(MAX_PARALLEL_PROGRAMS))
+        async with slots:
             try:
                 with traced.local((name,), node=self.target.node, is_private=True) as record:
                     done = await process.run(
-                        command, timeout=timeout, max_bytes=_LONGEST, merged=True, env=direct_environment()
+                        command, timeout=timeout, max_bytes=_MAX_OUTPUT_BYTES, merged=True, env=direct_environment()
                     )
                     record.answered(done.code, done.out)
             except TimeoutError:
@@ -177,25 +181,27 @@ class ProgramPower:
         return done.code, done.out.decode(errors="replace")
 
 
-def read_state(commands: PowerCommands, code: int, said: str) -> Power:
+def parse_power_state(commands: PowerCommands, code: int, output: str) -> Power:
     """Return the power state from the output of `status`. Words defined in the inventory count first. Then the usual
     words count; if the program failed, one must be its whole output, because an error message may contain them too.
     Without a known word, the exit code counts, as with test(1)."""
     if commands.is_on or commands.is_off:
-        on = bool(commands.is_on) and re.search(commands.is_on, said, re.MULTILINE) is not None
-        off = bool(commands.is_off) and re.search(commands.is_off, said, re.MULTILINE) is not None
+        on = bool(commands.is_on) and re.search(commands.is_on, output, re.MULTILINE) is not None
+        off = bool(commands.is_off) and re.search(commands.is_off, output, re.MULTILINE) is not None
         if on != off:
             return Power.ON if on else Power.OFF
         if on or (commands.is_on and commands.is_off) or code:
             return Power.UNKNOWN
         return Power.OFF if commands.is_on else Power.ON
-    text = _HEADING.sub("", said).strip()
+    text = _EMPTY_HEADING_RE.sub("", output).strip()
     if not text:
         return {0: Power.ON, 1: Power.OFF}.get(code, Power.UNKNOWN)
     if code:
-        return Power.OFF if _OFF.fullmatch(text) else Power.ON if _ON.fullmatch(text) else Power.UNKNOWN
-    rest = _OFF.sub("", text)
-    on, off = _ON.search(rest) is not None, rest != text
+        return (
+            Power.OFF if _OFF_WORDS_RE.fullmatch(text) else Power.ON if _ON_WORDS_RE.fullmatch(text) else Power.UNKNOWN
+        )
+    rest = _OFF_WORDS_RE.sub("", text)
+    on, off = _ON_WORDS_RE.search(rest) is not None, rest != text
     return Power.UNKNOWN if on == off else Power.ON if on else Power.OFF
 
 
@@ -203,8 +209,8 @@ def _with_device(command: tuple[str, ...], boot: BootDevice) -> tuple[str, ...]:
     return tuple(word.replace("{device}", boot.device) for word in command)
 
 
-def _shown(code: int, said: str) -> str:
-    lines = [line for line in said.splitlines() if line.strip()]
+def _describe_exit(code: int, output: str) -> str:
+    lines = [line for line in output.splitlines() if line.strip()]
     if not lines:
         return f"code {code}, without any output"
     return private.quote(f"code {code}, ", clean_line(lines[-1], 200))

@@ -19,50 +19,50 @@ from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT
 from plasmatui.trace import traced
 from plasmatui.trace.recording import Keep, Record
 
-LIMIT: Final = 4.0
+PROBE_TIMEOUT: Final = 4.0
 """Seconds for one complete request."""
-TRIES: Final = 2
-_LONGEST: Final = 64 * 1024
-_AS_IT_IS: Final = {"Accept-Encoding": "identity"}
-_CONSOLE_PORT: Final = 2200
+UDP_ATTEMPTS: Final = 2
+_MAX_BODY_BYTES: Final = 64 * 1024
+_NO_COMPRESSION_HEADERS: Final = {"Accept-Encoding": "identity"}
+_OPENBMC_CONSOLE_PORT: Final = 2200
 """Port on which OpenBMC offers only the console."""
 
 # Get Channel Authentication Capabilities, which needs no session (IPMI 2.0, section 22.13), as ipmitool sends it.
-_ASK: Final = bytes.fromhex("0600ff07 00 00000000 00000000 09 2018c8 8100388e04b5")
-_ANSWER: Final = bytes.fromhex("0600ff07")
-_SEARCH: Final = (
+_IPMI_PROBE_PACKET: Final = bytes.fromhex("0600ff07 00 00000000 00000000 09 2018c8 8100388e04b5")
+_RMCP_HEADER: Final = bytes.fromhex("0600ff07")
+_SSDP_SEARCH_REQUEST: Final = (
     b'M-SEARCH * HTTP/1.1\r\nHOST: 239.255.255.250:1900\r\nMAN: "ssdp:discover"\r\nMX: 1\r\n'
     b"ST: urn:dmtf-org:service:redfish-rest:1\r\n\r\n"
 )
-_PLACE: Final = re.compile(rb"^AL: *<?https?://[^/\s>]*?(?::(\d{1,5}))?[/\s>]", re.I | re.M)
-_PLAIN, _TLS, _OLD_TLS = "tls: false", "", "tls: legacy"
+_SSDP_LOCATION_RE: Final = re.compile(rb"^AL: *<?https?://[^/\s>]*?(?::(\d{1,5}))?[/\s>]", re.I | re.M)
+_NO_TLS_SETTING, _DEFAULT_TLS_SETTING, _LEGACY_TLS_SETTING = "tls: false", "", "tls: legacy"
 
 
-async def other_keys(target: BmcTarget) -> str:
+async def suggest_driver_settings(target: BmcTarget) -> str:
     """Return the inventory settings with which the BMC would answer, such as `driver: redfish`, or "" if none is
     known."""
     if target.driver == "redfish":
         port = target.port or DEFAULT_BMC_PORTS["redfish"]
-        if target.tls is True and (found := await redfish(target.address, port)):
-            return found.key
+        if target.tls is True and (found := await probe_redfish(target.address, port)):
+            return found.tls_setting
         ipmi_port = target.console.port or DEFAULT_BMC_PORTS["ipmi"]
-        return "driver: ipmi" if await ipmi(target.address, ipmi_port) else ""
-    found = await redfish(target.address, DEFAULT_BMC_PORTS["redfish"])
-    return ", ".join(key for key in ("driver: redfish", found.key) if key) if found else ""
+        return "driver: ipmi" if await probe_ipmi(target.address, ipmi_port) else ""
+    found = await probe_redfish(target.address, DEFAULT_BMC_PORTS["redfish"])
+    return ", ".join(key for key in ("driver: redfish", found.tls_setting) if key) if found else ""
 
 
-async def console_key(host: str) -> str:
+async def suggest_console_setting(host: str) -> str:
     """Return the setting for a console over SSH, if the BMC supports SSH, otherwise ""."""
-    own, usual = await asyncio.gather(ssh(host, _CONSOLE_PORT), ssh(host, DEFAULT_SSH_PORT))
+    own, usual = await asyncio.gather(probe_ssh(host, _OPENBMC_CONSOLE_PORT), probe_ssh(host, DEFAULT_SSH_PORT))
     if own:
-        return f"console: {{ssh: bmc, port: {_CONSOLE_PORT}}}"
+        return f"console: {{ssh: bmc, port: {_OPENBMC_CONSOLE_PORT}}}"
     return "console: {ssh: bmc}" if usual else ""
 
 
-async def ssh(host: str, port: int) -> bool:
+async def probe_ssh(host: str, port: int) -> bool:
     """Whether an SSH server answers. It sends data first (RFC 4253, section 4.2)."""
     try:
-        async with asyncio.timeout(LIMIT):
+        async with asyncio.timeout(PROBE_TIMEOUT):
             reader, writer = await asyncio.open_connection(host, port)
             try:
                 return (await reader.read(4)).startswith(b"SSH-")
@@ -77,19 +77,19 @@ class RedfishService:
     """A Redfish service that answered.
 
     Attributes:
-        key: further settings that the driver needs for it.
+        tls_setting: further settings that the driver needs for it.
         root: the service root, as received.
     """
 
-    key: str
+    tls_setting: str
     root: Mapping[str, object] = field(default_factory=dict)
 
 
-async def redfish(host: str, port: int) -> RedfishService | None:
+async def probe_redfish(host: str, port: int) -> RedfishService | None:
     """Return the Redfish service, if one answers. Its root can be read without a login (DSP0266, "Resource access")."""
     with Record("tcp", host, f"connect to port {port}", Keep.ALL) as record:
         try:
-            async with asyncio.timeout(LIMIT):
+            async with asyncio.timeout(PROBE_TIMEOUT):
                 _, writer = await asyncio.open_connection(host, port)
         except OSError as error:
             record.stages = (f"(no connection: {os.strerror(error.errno) if error.errno else 'timed out'})",)
@@ -97,24 +97,24 @@ async def redfish(host: str, port: int) -> RedfishService | None:
         record.is_redundant = True
     writer.transport.abort()
     place = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-    for scheme, key in (("https", _TLS), ("https", _OLD_TLS), ("http", _PLAIN)):
+    for scheme, key in (("https", _DEFAULT_TLS_SETTING), ("https", _LEGACY_TLS_SETTING), ("http", _NO_TLS_SETTING)):
         context = unverified()
-        if key == _OLD_TLS:
+        if key == _LEGACY_TLS_SETTING:
             allow_old(context)
         try:
             async with (
-                asyncio.timeout(LIMIT),
-                httpx.AsyncClient(verify=context, trust_env=False, headers=_AS_IT_IS) as client,
+                asyncio.timeout(PROBE_TIMEOUT),
+                httpx.AsyncClient(verify=context, trust_env=False, headers=_NO_COMPRESSION_HEADERS) as client,
             ):
-                body = await _root(client, host, f"{scheme}://{place}")
+                body = await _read_service_root(client, host, f"{scheme}://{place}")
         except (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError):  # a timeout is an OSError
             continue
         if b"RedfishVersion" in body:
-            return RedfishService(key, _object(body))
+            return RedfishService(key, _parse_json_object(body))
     return None
 
 
-async def _root(client: httpx.AsyncClient, host: str, origin: str) -> bytes:
+async def _read_service_root(client: httpx.AsyncClient, host: str, origin: str) -> bytes:
     """Read the service root. PiKVM has it only without the last slash. Redirects are not followed."""
     body = b""
     for path in ("/redfish/v1/", "/redfish/v1"):
@@ -127,64 +127,64 @@ async def _root(client: httpx.AsyncClient, host: str, origin: str) -> bytes:
                 async for part in answer.aiter_raw():
                     body += part
                     record.answered(answer.status_code, body)
-                    if len(body) > _LONGEST:
+                    if len(body) > _MAX_BODY_BYTES:
                         break
         break
     return body
 
 
-def _object(body: bytes) -> Mapping[str, object]:
+def _parse_json_object(body: bytes) -> Mapping[str, object]:
     try:
         return msgspec.json.decode(body, type=dict[str, object])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return {}
 
 
-async def ipmi(host: str, port: int) -> bool:
+async def probe_ipmi(host: str, port: int) -> bool:
     """Whether IPMI answers."""
     with Record("ipmi", host, f"Get Channel Authentication Capabilities, to UDP port {port}", Keep.ALL) as record:
-        answer = await _asked(host, port, _ASK)
+        answer = await _udp_exchange(host, port, _IPMI_PROBE_PACKET)
         record.answered(None, answer)
         record.stages = () if answer else ("(no answer)",)
-    return answer.startswith(_ANSWER)
+    return answer.startswith(_RMCP_HEADER)
 
 
-async def announced(host: str, port: int) -> int | None:
+async def find_port_by_ssdp(host: str, port: int) -> int | None:
     """Return the port of the Redfish service that SSDP announces (DSP0266, "Discovery"), or None without an answer."""
-    if place := _PLACE.search(await _asked(host, port, _SEARCH)):
+    if place := _SSDP_LOCATION_RE.search(await _udp_exchange(host, port, _SSDP_SEARCH_REQUEST)):
         return int(place[1] or DEFAULT_BMC_PORTS["redfish"])
     return None
 
 
-async def _asked(host: str, port: int, question: bytes) -> bytes:
+async def _udp_exchange(host: str, port: int, question: bytes) -> bytes:
     """Send a UDP request. Return the answer, or b"" for none."""
     loop = asyncio.get_running_loop()
-    heard: asyncio.Future[bytes] = loop.create_future()
+    reply: asyncio.Future[bytes] = loop.create_future()
     try:
-        transport, _ = await loop.create_datagram_endpoint(lambda: _Listener(heard), remote_addr=(host, port))
+        transport, _ = await loop.create_datagram_endpoint(lambda: _UdpReplyListener(reply), remote_addr=(host, port))
     except OSError:
         return b""
     try:
-        for _ in range(TRIES):
+        for _ in range(UDP_ATTEMPTS):
             transport.sendto(question)
-            done, _ = await asyncio.wait({heard}, timeout=LIMIT / TRIES)
+            done, _ = await asyncio.wait({reply}, timeout=PROBE_TIMEOUT / UDP_ATTEMPTS)
             if done:
-                return heard.result()
+                return reply.result()
     finally:
         transport.close()
     return b""
 
 
-class _Listener(asyncio.DatagramProtocol):
-    def __init__(self, heard: asyncio.Future[bytes]) -> None:
-        self._heard = heard
+class _UdpReplyListener(asyncio.DatagramProtocol):
+    def __init__(self, reply: asyncio.Future[bytes]) -> None:
+        self._reply = reply
 
     def datagram_received(self, data: bytes, addr: object) -> None:
-        self._tell(data)
+        self._set_reply(data)
 
     def error_received(self, exc: Exception) -> None:
-        self._tell(b"")
+        self._set_reply(b"")
 
-    def _tell(self, data: bytes) -> None:
-        if not self._heard.done():
-            self._heard.set_result(data)
+    def _set_reply(self, data: bytes) -> None:
+        if not self._reply.done():
+            self._reply.set_result(data)

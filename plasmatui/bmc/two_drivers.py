@@ -16,26 +16,28 @@ from plasmatui.model.words import Power, PowerAction
 
 T = TypeVar("T")
 
-FINAL_ERRORS: Final = frozenset({"bmc-auth", "bmc-login", "certificate-untrusted"})
+NO_FALLBACK_ERRORS: Final = frozenset({"bmc-auth", "bmc-login", "certificate-untrusted"})
 """Errors after which the other driver is not tried. It would cause one more failed login, or reveal the password's
 hash to a server with a wrong certificate."""
 
 
-class TwoDrivers:
+class TwoDriverController:
     """A `Controller`. Each login starts with the first driver. The one that succeeds is used until the next login."""
 
     def __init__(self, target: BmcTarget, make: Callable[[BmcTarget], Controller]) -> None:
         self.target = target
         first = replace(target, fallback="")
-        second = target.by_ipmi() if target.fallback == "ipmi" else replace(first, driver=target.fallback, port=None)
+        second = (
+            target.as_ipmi_target() if target.fallback == "ipmi" else replace(first, driver=target.fallback, port=None)
+        )
         self._drivers = (make(first), make(second))
-        self._now: Controller | None = None  # the driver that logged in last
-        self._turns = asyncio.Lock()
-        self._instead = asyncio.Lock()
-        self._other_refuses = False  # then it is not tried again before the next login
+        self._active_driver: Controller | None = None  # the driver that logged in last
+        self._login_lock = asyncio.Lock()
+        self._fallback_lock = asyncio.Lock()
+        self._other_refused_password = False  # then it is not tried again before the next login
 
     async def connect(self) -> None:
-        async with self._turns:
+        async with self._login_lock:
             await self._connect()
 
     async def _connect(self) -> None:
@@ -44,113 +46,113 @@ class TwoDrivers:
             try:
                 await driver.connect()
             except BmcError as error:
-                if error.id in FINAL_ERRORS:
+                if error.id in NO_FALLBACK_ERRORS:
                     raise
                 failed.append(error)
                 await driver.close()  # it may have logged in before it failed, and BMCs have few sessions
             else:
-                former, self._now, self._other_refuses = self._now, driver, False
+                former, self._active_driver, self._other_refused_password = self._active_driver, driver, False
                 if former is not None and former is not driver:
                     await former.close()
                 return
         first, second = failed
         raise BmcError(first.id, f"{first.message}; and by {self.target.fallback}: {second.message}")
 
-    async def _serving(self) -> Controller:
-        async with self._turns:
-            if self._now is None:
+    async def _connected_driver(self) -> Controller:
+        async with self._login_lock:
+            if self._active_driver is None:
                 await self._connect()
-            assert self._now is not None
-            return self._now
+            assert self._active_driver is not None
+            return self._active_driver
 
-    async def _ask(self, ask: Callable[[Controller], Awaitable[T]]) -> T:
+    async def _call_with_fallback(self, call: Callable[[Controller], Awaitable[T]]) -> T:
         """Return the answer of the current driver, or of the other one if the request is not supported. Nothing has
         happened then."""
-        serving = await self._serving()
+        serving = await self._connected_driver()
         try:
-            return await ask(serving)
+            return await call(serving)
         except BmcError as error:
             if error.id != "unsupported":
                 raise
             lacks = error
         other = self._drivers[serving is self._drivers[0]]
-        async with self._instead:
-            if self._other_refuses:
+        async with self._fallback_lock:
+            if self._other_refused_password:
                 raise lacks
             asked = False
             try:
                 await other.connect()
                 asked = True
-                return await ask(other)
+                return await call(other)
             except BmcError as error:
-                self._other_refuses = error.id == "bmc-auth"
+                self._other_refused_password = error.id == "bmc-auth"
                 # "unsupported" promises that nothing was done, so it must not hide a lost answer or a "not now".
-                if asked and (error.lost or error.temporary or error.id == "left-off"):
+                if asked and (error.is_answer_lost or error.temporary or error.id == "left-off"):
                     raise
                 raise lacks from None
             finally:
-                if other is not self._now:
+                if other is not self._active_driver:
                     await other.close()
 
     async def power(self) -> Power:
-        return await (await self._serving()).power()
+        return await (await self._connected_driver()).power()
 
     async def order_power(self, action: PowerAction) -> str:
-        return await self._ask(lambda bmc: bmc.order_power(action))
+        return await self._call_with_fallback(lambda bmc: bmc.order_power(action))
 
     async def boot_device(self) -> BootDevice | None:
-        return await (await self._serving()).boot_device()
+        return await (await self._connected_driver()).boot_device()
 
     async def set_boot_device(self, boot: BootDevice) -> None:
         if boot.image is None:
-            await (await self._serving()).set_boot_device(boot)
+            await (await self._connected_driver()).set_boot_device(boot)
         else:  # only Redfish has virtual media
-            await self._ask(lambda bmc: bmc.set_boot_device(boot))
+            await self._call_with_fallback(lambda bmc: bmc.set_boot_device(boot))
 
     async def identify(self, seconds: int) -> None:
-        await self._ask(lambda bmc: bmc.identify(seconds))
+        await self._call_with_fallback(lambda bmc: bmc.identify(seconds))
 
     async def bios(self, *, versions: bool = False) -> Bios:
-        return await self._ask(lambda bmc: bmc.bios(versions=versions))
+        return await self._call_with_fallback(lambda bmc: bmc.bios(versions=versions))
 
     async def set_bios(self, settings: Mapping[str, str]) -> None:
-        await self._ask(lambda bmc: bmc.set_bios(settings))
+        await self._call_with_fallback(lambda bmc: bmc.set_bios(settings))
 
     async def set_password(self, password: str) -> None:
         try:
-            await self._ask(lambda bmc: bmc.set_password(password))
+            await self._call_with_fallback(lambda bmc: bmc.set_password(password))
         except PasswordChangeError:
             await next(bmc for bmc in self._drivers if bmc.target.driver == "redfish").set_password(password)
 
     async def restart(self) -> None:
-        await self._ask(lambda bmc: bmc.restart())
+        await self._call_with_fallback(lambda bmc: bmc.restart())
 
     async def sensors(self) -> tuple[SensorReading, ...]:
-        return await self._ask(lambda bmc: bmc.sensors())
+        return await self._call_with_fallback(lambda bmc: bmc.sensors())
 
     async def sel(self) -> tuple[SelEntry, ...]:
-        return await self._ask(lambda bmc: bmc.sel())
+        return await self._call_with_fallback(lambda bmc: bmc.sel())
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
-        return await (await self._serving()).power_report()
+        return await (await self._connected_driver()).power_report()
 
     async def restore_policy(self) -> RestorePolicy | None:
-        return await self._ask(lambda bmc: bmc.restore_policy())
+        return await self._call_with_fallback(lambda bmc: bmc.restore_policy())
 
     async def identity(self, *, full: bool = False) -> Identity:
-        return await (await self._serving()).identity(full=full)
+        return await (await self._connected_driver()).identity(full=full)
 
     async def inventory(self) -> tuple[FruField, ...]:
-        return await self._ask(lambda bmc: bmc.inventory())
+        return await self._call_with_fallback(lambda bmc: bmc.inventory())
 
     async def open_console(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
     ) -> Console:
-        return await (await self._serving()).open_console(on_data, on_down, takeover=takeover)
+        return await (await self._connected_driver()).open_console(on_data, on_down, takeover=takeover)
 
     async def close(self) -> None:
         for driver in self._drivers:
             await driver.close()
 
     def describe(self, action: PowerAction | BootDevice | str) -> str:
-        return (self._now or self._drivers[0]).describe(action)
+        return (self._active_driver or self._drivers[0]).describe(action)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 
-class Alarm:
+class WakeupEvent:
     """An `asyncio.Event` that one task waits for. It needs a tenth of the memory: a fleet has thousands."""
 
     __slots__ = ("_future", "_is_set")

@@ -8,9 +8,9 @@ from enum import StrEnum
 from itertools import chain
 from typing import Final
 
-from plasmatui.checks.bmcs import asked
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import OK, WARNING, Found, skipped
+from plasmatui.checks.bmcs import query_bmc
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import OK, WARNING, CheckResult, skipped
 from plasmatui.inventory.disk_layouts import layout_of
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.command import CommandError
@@ -18,18 +18,18 @@ from plasmatui.model.facts import SystemKind
 from plasmatui.model.messages import group_messages
 from plasmatui.model.power_report import RestorePolicy
 from plasmatui.remote.facts import read_facts
-from plasmatui.remote.self_restart import SelfRestart, Watchdog, ask_self_restart
-from plasmatui.storage.unlocking import Unlocking, ask_unlocking
+from plasmatui.remote.self_restart import SelfRestartSettings, Watchdog, read_self_restart
+from plasmatui.storage.unlocking import UnlockMethod, read_unlock_method
 
-WATCHDOG_SECONDS: Final = 300
+SUGGESTED_WATCHDOG_TIMEOUT: Final = 300
 """Seconds, as in a generated flake. Projects that began with less have raised theirs to this, after resets of busy
 machines."""
 
-LUKS_LAYOUT: Final = {"/dev/mapper/crypted": False}
+LUKS_LAYOUT_DEVICES: Final = {"/dev/mapper/crypted": False}
 """The device of the layout luks, which has no key file."""
 
 
-class Answer(StrEnum):
+class WillRestart(StrEnum):
     """Whether a node restarts automatically. The worst answer comes first."""
 
     NO = "no"
@@ -38,85 +38,86 @@ class Answer(StrEnum):
 
 
 @dataclass(frozen=True)
-class Verdict:
+class RestartVerdict:
     """The verdict on one thing that a node needs in order to restart automatically."""
 
-    answer: Answer
+    answer: WillRestart
     reason: str = ""
     fix: str = ""
 
 
 @dataclass(frozen=True)
-class System:
+class RestartFacts:
     """What a running node has reported."""
 
-    kernel: SelfRestart
-    unlocking: Unlocking
+    kernel_settings: SelfRestartSettings
+    disk_unlocking: UnlockMethod
     is_nixos: bool
 
 
-_YES: Final = Verdict(Answer.YES)
-_UNREAD: Final = Verdict(Answer.NOT_KNOWN, "its system could not be read")
+_YES_VERDICT: Final = RestartVerdict(WillRestart.YES)
+_UNREADABLE_VERDICT: Final = RestartVerdict(WillRestart.NOT_KNOWN, "its system could not be read")
 
-_UNLOCKING: Final = {
-    Unlocking.LUKS_PASSPHRASE: Verdict(
-        Answer.NO,
+_VERDICT_BY_UNLOCKING: Final = {
+    UnlockMethod.LUKS_PASSPHRASE: RestartVerdict(
+        WillRestart.NO,
         "its disk needs a passphrase",
         "run `systemd-cryptenroll --tpm2-device=auto DEVICE`, after reading its risk in "
         "`plasmatui help encryption unlock-with-a-tpm`",
     ),
-    Unlocking.ZFS_PASSPHRASE: Verdict(
-        Answer.NO, "a ZFS dataset needs a passphrase", "run `zfs set keylocation=file:///KEY_FILE DATASET`"
+    UnlockMethod.ZFS_PASSPHRASE: RestartVerdict(
+        WillRestart.NO, "a ZFS dataset needs a passphrase", "run `zfs set keylocation=file:///KEY_FILE DATASET`"
     ),
-    Unlocking.NOT_KNOWN: Verdict(Answer.NOT_KNOWN, "it does not show whether a disk needs a passphrase"),
-    Unlocking.AUTOMATIC: _YES,
+    UnlockMethod.UNKNOWN: RestartVerdict(WillRestart.NOT_KNOWN, "it does not show whether a disk needs a passphrase"),
+    UnlockMethod.AUTOMATIC: _YES_VERDICT,
 }
-_POLICIES: Final = {
-    RestorePolicy.ALWAYS_OFF: Verdict(
-        Answer.NO,
+_VERDICT_BY_RESTORE_POLICY: Final = {
+    RestorePolicy.ALWAYS_OFF: RestartVerdict(
+        WillRestart.NO,
         "its power restore policy is always-off",
         "run `ipmitool chassis policy previous` on the node (`always-on` behind a UPS), "
         "or set the policy in the BMC or the firmware's setup",
     ),
-    RestorePolicy.PREVIOUS: _YES,
-    RestorePolicy.ALWAYS_ON: _YES,
-    None: Verdict(Answer.NOT_KNOWN, "its BMC does not report a power restore policy"),
+    RestorePolicy.PREVIOUS: _YES_VERDICT,
+    RestorePolicy.ALWAYS_ON: _YES_VERDICT,
+    None: RestartVerdict(WillRestart.NOT_KNOWN, "its BMC does not report a power restore policy"),
 }
 
 
-def judge_panic(system: System) -> Verdict:
-    if system.kernel.has_crash_kernel:
-        return Verdict(Answer.NOT_KNOWN, "a crash kernel takes over, and decides what happens next")
-    is_reset_by_watchdog = any(each.is_armed for each in system.kernel.watchdogs)  # nothing feeds it after a panic
-    if system.kernel.panic or is_reset_by_watchdog:
-        return _YES
-    if any(each.is_armed is None for each in system.kernel.watchdogs):
-        return Verdict(Answer.NOT_KNOWN, "kernel.panic is 0, and its watchdog may or may not be armed")
+def verdict_on_panic(system: RestartFacts) -> RestartVerdict:
+    if system.kernel_settings.has_crash_kernel:
+        return RestartVerdict(WillRestart.NOT_KNOWN, "a crash kernel takes over, and decides what happens next")
+    # Nothing feeds it after a panic.
+    is_reset_by_watchdog = any(each.is_armed for each in system.kernel_settings.watchdogs)
+    if system.kernel_settings.panic_timeout or is_reset_by_watchdog:
+        return _YES_VERDICT
+    if any(each.is_armed is None for each in system.kernel_settings.watchdogs):
+        return RestartVerdict(WillRestart.NOT_KNOWN, "kernel.panic is 0, and its watchdog may or may not be armed")
     if system.is_nixos:
         fix = 'add `boot.kernelParams = [ "panic=30" ];` to its configuration'
     else:
         fix = "run `echo kernel.panic=30 > /etc/sysctl.d/90-panic.conf; sysctl --system` on the node"
-    return Verdict(Answer.NO, "kernel.panic is 0", fix)
+    return RestartVerdict(WillRestart.NO, "kernel.panic is 0", fix)
 
 
-def judge_hang(system: System) -> Verdict:
-    watchdogs = system.kernel.watchdogs
+def verdict_on_hang(system: RestartFacts) -> RestartVerdict:
+    watchdogs = system.kernel_settings.watchdogs
     if any(each.is_armed for each in watchdogs):
-        return _YES
+        return _YES_VERDICT
     if any(each.is_armed is None for each in watchdogs):
-        return Verdict(Answer.NOT_KNOWN, "its watchdog's driver does not say whether it is armed")
+        return RestartVerdict(WillRestart.NOT_KNOWN, "its watchdog's driver does not say whether it is armed")
     if not watchdogs:
         fix = "enable the watchdog in the firmware's setup, or give a virtual machine one"
-        return Verdict(Answer.NO, "Linux finds no hardware watchdog that can reset it", fix)
-    return Verdict(Answer.NO, "its watchdog is not armed", _how_to_arm(watchdogs[0], system))
+        return RestartVerdict(WillRestart.NO, "Linux finds no hardware watchdog that can reset it", fix)
+    return RestartVerdict(WillRestart.NO, "its watchdog is not armed", _how_to_arm(watchdogs[0], system))
 
 
-def _how_to_arm(watchdog: Watchdog, system: System) -> str:
+def _how_to_arm(watchdog: Watchdog, system: RestartFacts) -> str:
     # systemd takes the first device by default, and leaves it off if it refuses the time (src/shared/watchdog.c).
-    seconds = min(WATCHDOG_SECONDS, watchdog.longest or WATCHDOG_SECONDS)
+    seconds = min(SUGGESTED_WATCHDOG_TIMEOUT, watchdog.max_timeout or SUGGESTED_WATCHDOG_TIMEOUT)
     settings = {"RuntimeWatchdogSec": f"{seconds}s"}
-    if watchdog.number:
-        settings["WatchdogDevice"] = f"/dev/watchdog{watchdog.number}"
+    if watchdog.device_number:
+        settings["WatchdogDevice"] = f"/dev/watchdog{watchdog.device_number}"
     if system.is_nixos:
         lines = " ".join(f'systemd.settings.Manager.{name} = "{value}";' for name, value in settings.items())
         fix = f'add `{lines} boot.kernelParams = [ "watchdog.stop_on_reboot=1" ];` to its configuration'
@@ -125,91 +126,106 @@ def _how_to_arm(watchdog: Watchdog, system: System) -> str:
         fix = (
             f"set {lines} in /etc/systemd/system.conf, add the kernel parameter `watchdog.stop_on_reboot=1`, and reboot"
         )
-    if system.kernel.has_crash_kernel:
+    if system.kernel_settings.has_crash_kernel:
         fix = f"if a reset may cut a crash dump short, {fix}"
     # Patroni opens the device only on the leader, so an idle device may still be needed.
     return f"{fix}, unless a program such as Patroni needs the watchdog"
 
 
-async def after_panic(context: Context) -> Found:
-    return await _after_crash(context, judge_panic)
+async def check_after_panic(context: CheckContext) -> CheckResult:
+    return await _check_after_crash(context, verdict_on_panic)
 
 
-async def after_hang(context: Context) -> Found:
-    return await _after_crash(context, judge_hang)
+async def check_after_hang(context: CheckContext) -> CheckResult:
+    return await _check_after_crash(context, verdict_on_hang)
 
 
-async def after_power_cut(context: Context) -> Found:
-    async def one(node: str) -> tuple[Verdict, ...]:
-        policy = await _policy(context, node)
-        system = await _system(context, node)
-        return policy, _UNREAD if system is None else _UNLOCKING[system.unlocking]
+async def check_after_power_cut(context: CheckContext) -> CheckResult:
+    async def one(node: str) -> tuple[RestartVerdict, ...]:
+        policy = await _restore_policy_verdict(context, node)
+        system = await _read_restart_facts(context, node)
+        return policy, _UNREADABLE_VERDICT if system is None else _VERDICT_BY_UNLOCKING[system.disk_unlocking]
 
-    return summary(await context.each(_nodes_with_a_system(context), one))
-
-
-async def _after_crash(context: Context, judge: Callable[[System], Verdict]) -> Found:
-    async def one(node: str) -> tuple[Verdict, ...]:
-        system = await _system(context, node)
-        return (_UNREAD,) if system is None else (judge(system), _UNLOCKING[system.unlocking])
-
-    return summary(await context.each(_nodes_with_a_system(context), one))
+    return summarize_verdicts(await context.run_for_each(_nodes_with_a_system(context), one))
 
 
-def _nodes_with_a_system(context: Context) -> tuple[str, ...]:
+async def _check_after_crash(
+    context: CheckContext, verdict_of: Callable[[RestartFacts], RestartVerdict]
+) -> CheckResult:
+    async def one(node: str) -> tuple[RestartVerdict, ...]:
+        system = await _read_restart_facts(context, node)
+        return (
+            (_UNREADABLE_VERDICT,)
+            if system is None
+            else (verdict_of(system), _VERDICT_BY_UNLOCKING[system.disk_unlocking])
+        )
+
+    return summarize_verdicts(await context.run_for_each(_nodes_with_a_system(context), one))
+
+
+def _nodes_with_a_system(context: CheckContext) -> tuple[str, ...]:
     """Return the nodes that are installed or running. A blank machine has nothing to restart. One that is running may
     have a system that no login has seen yet."""
-    return tuple(node for node in context.inventory.nodes if context.installed(node) or context.runs(node))
+    return tuple(node for node in context.inventory.nodes if context.is_installed(node) or context.is_running(node))
 
 
-async def _policy(context: Context, node: str) -> Verdict:
+async def _restore_policy_verdict(context: CheckContext, node: str) -> RestartVerdict:
     if node not in context.inventory.bmcs:
-        return Verdict(Answer.NOT_KNOWN, "it has no BMC to ask")
-    answer = await asked(context, node, "restore-policy")
-    if isinstance(answer, Found):
-        return Verdict(Answer.NOT_KNOWN, "its BMC could not be asked")
-    return _POLICIES[answer.restore_policy]
+        return RestartVerdict(WillRestart.NOT_KNOWN, "it has no BMC to ask")
+    answer = await query_bmc(context, node, "restore-policy")
+    if isinstance(answer, CheckResult):
+        return RestartVerdict(WillRestart.NOT_KNOWN, "its BMC could not be asked")
+    return _VERDICT_BY_RESTORE_POLICY[answer.restore_policy]
 
 
-async def _system(context: Context, node: str) -> System | None:
+async def _read_restart_facts(context: CheckContext, node: str) -> RestartFacts | None:
     """Return what a node reports, or None if no installed system answers. `ssh-login` says why."""
 
-    async def read() -> System | None:
+    async def read() -> RestartFacts | None:
         inventory = context.inventory
-        in_initrd = LUKS_LAYOUT if layout_of(inventory, inventory.nodes[node]) == "luks" else {}
+        in_initrd = LUKS_LAYOUT_DEVICES if layout_of(inventory, inventory.nodes[node]) == "luks" else {}
         try:
             host = context.hosts().system(node)
             _, facts = await read_facts(host)
-            if facts.kind is SystemKind.INSTALLER or (kernel := await ask_self_restart(host)) is None:
+            if facts.kind is SystemKind.INSTALLER or (kernel := await read_self_restart(host)) is None:
                 return None
-            return System(kernel, await ask_unlocking(host, in_initrd), is_nixos=facts.kind is SystemKind.NIXOS)
+            return RestartFacts(
+                kernel, await read_unlock_method(host, in_initrd), is_nixos=facts.kind is SystemKind.NIXOS
+            )
         except CommandError:
             return None
 
-    return await context.once(f"coming back {node}", read) if context.runs(node) else None
+    return await context.run_once(f"coming back {node}", read) if context.is_running(node) else None
 
 
-def summary(verdicts: Mapping[str, Sequence[Verdict]]) -> Found:
+def summarize_verdicts(verdicts: Mapping[str, Sequence[RestartVerdict]]) -> CheckResult:
     """Give each node the worst of its answers, and name equal nodes together. No answer fails the check."""
-    if all(_UNREAD in each for each in verdicts.values()) and Answer.NO not in map(_worst, verdicts.values()):
+    if all(_UNREADABLE_VERDICT in each for each in verdicts.values()) and WillRestart.NO not in map(
+        _worst_answer, verdicts.values()
+    ):
         return skipped("no installed system answers over SSH")
-    texts: dict[Answer, list[tuple[str, str]]] = {answer: [] for answer in Answer}
+    texts: dict[WillRestart, list[tuple[str, str]]] = {answer: [] for answer in WillRestart}
     fixes = []
     for node, found in verdicts.items():
-        answer = _worst(found)
+        answer = _worst_answer(found)
         decisive = [each for each in found if each.answer is answer and each.reason]
         reasons = ", and ".join(each.reason for each in decisive)
         texts[answer].append((node, f"{answer} ({reasons})" if reasons else answer))
         fixes += [(node, each.fix) for each in decisive if each.fix]
-    doubtful = tuple(node for node, _ in (*texts[Answer.NO], *texts[Answer.NOT_KNOWN]))
+    doubtful = tuple(node for node, _ in (*texts[WillRestart.NO], *texts[WillRestart.NOT_KNOWN]))
     if not doubtful:
-        return Found(OK, f"yes for {len(verdicts)} nodes")
-    return Found(WARNING, _by_nodes(chain.from_iterable(texts.values())), _by_nodes(fixes), doubtful)
+        return CheckResult(OK, f"yes for {len(verdicts)} nodes")
+    return CheckResult(
+        WARNING,
+        _format_grouped_by_nodes(chain.from_iterable(texts.values())),
+        _format_grouped_by_nodes(fixes),
+        doubtful,
+    )
 
 
-def _worst(verdicts: Sequence[Verdict]) -> Answer:
-    return next(answer for answer in Answer if any(each.answer is answer for each in verdicts))
+def _worst_answer(verdicts: Sequence[RestartVerdict]) -> WillRestart:
+    return next(answer for answer in WillRestart if any(each.answer is answer for each in verdicts))
 
 
-def _by_nodes(messages: Iterable[tuple[str, str]]) -> str:
+def _format_grouped_by_nodes(messages: Iterable[tuple[str, str]]) -> str:
     return "; ".join(f"{fold(group.nodes)}: {group.text}" for group in group_messages(messages))

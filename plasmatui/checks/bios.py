@@ -7,120 +7,126 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.checks.bmcs import asked
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.bmcs import query_bmc
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.model.bios import SECURE_BOOT, Bios, same_value
 
-_NO_REDFISH: Final = "BIOS settings need a BMC with Redfish"
-_OFF: Final = frozenset({"disabled", "disable", "false", "off", "onnoconredir"})
-MINIMUMS: Final = {"control-plane": (8, 32), "worker": (16, 64), "all-in-one": (16, 64)}
+_NO_REDFISH_REASON: Final = "BIOS settings need a BMC with Redfish"
+_OFF_VALUES: Final = frozenset({"disabled", "disable", "false", "off", "onnoconredir"})
+MIN_HARDWARE_BY_PROFILE: Final = {"control-plane": (8, 32), "worker": (16, 64), "all-in-one": (16, 64)}
 """Cores and GiB of memory that PlasmaCloud's profiles need."""
-_RESERVED: Final = 0.95
+_MIN_REPORTED_MEMORY_FRACTION: Final = 0.95
 """Share of its memory that a machine reports at least: firmware keeps some."""
 
 
 @dataclass(frozen=True)
-class Need:
+class RequiredFeature:
     """A BIOS feature that must be on. It is on if any setting with one of these names is."""
 
-    what: str
-    names: str
+    description: str
+    setting_name_pattern: str
 
     def problem(self, bios: Bios) -> str:
         # Lenovo puts the menu before a name, Supermicro a number behind it.
-        pattern = re.compile(rf"(?:\w+_)?(?:{self.names})(?:_[0-9A-F]{{4}})?", re.I)
+        pattern = re.compile(rf"(?:\w+_)?(?:{self.setting_name_pattern})(?:_[0-9A-F]{{4}})?", re.I)
         found = {name: value for name, value in bios.settings.items() if pattern.fullmatch(name)}
-        if not found or any(value.lower() not in _OFF for value in found.values()):
+        if not found or any(value.lower() not in _OFF_VALUES for value in found.values()):
             return ""
         name = min(found, key=lambda each: (len(each), each))
-        return f"{self.what} is off ({name} is {found[name]})"
+        return f"{self.description} is off ({name} is {found[name]})"
 
 
 # The names are those of captured Redfish services of Dell, HPE, Lenovo, Supermicro, Cisco and NVIDIA, and AMD's SVM.
-NEEDS: Final = (
-    Need("the network stack", "NetworkStack"),
-    Need("network boot", r"PxeDev\d+EnDis|(?:Slot\d+)?NicBoot\d+|Ipv4Pxe(?:Support)?"),
-    Need("serial redirection", r"SerialComm|SerialConsolePort|ConsoleRedir(?:ection)?(?:Enable\d)?"),
-    Need("virtualisation", "ProcVirtualization|IntelVirtualizationTechnology|IntelVT|ProcessorVmxEnable|SVMMode"),
+REQUIRED_FEATURES: Final = (
+    RequiredFeature("the network stack", "NetworkStack"),
+    RequiredFeature("network boot", r"PxeDev\d+EnDis|(?:Slot\d+)?NicBoot\d+|Ipv4Pxe(?:Support)?"),
+    RequiredFeature("serial redirection", r"SerialComm|SerialConsolePort|ConsoleRedir(?:ection)?(?:Enable\d)?"),
+    RequiredFeature(
+        "virtualisation", "ProcVirtualization|IntelVirtualizationTechnology|IntelVT|ProcessorVmxEnable|SVMMode"
+    ),
 )
-_BOOT_MODE: Final = re.compile(r"(?:\w+_)?(?:System)?BootMode(?:Select)?(?:_[0-9A-F]{4})?", re.I)
+_BOOT_MODE_SETTING_RE: Final = re.compile(r"(?:\w+_)?(?:System)?BootMode(?:Select)?(?:_[0-9A-F]{4})?", re.I)
 
 
-async def _each(context: Context, judge: Callable[[str, Bios], Found], nothing: str = _NO_REDFISH) -> Found:
-    async def one(node: str) -> Found:
-        answer = await asked(context, node, "bios")
-        if isinstance(answer, Found):
+async def _check_each_bios(
+    context: CheckContext, check: Callable[[str, Bios], CheckResult], skip_reason: str = _NO_REDFISH_REASON
+) -> CheckResult:
+    async def one(node: str) -> CheckResult:
+        answer = await query_bmc(context, node, "bios")
+        if isinstance(answer, CheckResult):
             return answer
-        return skipped(_NO_REDFISH) if answer.bios is None else judge(node, answer.bios)
+        return skipped(_NO_REDFISH_REASON) if answer.bios is None else check(node, answer.bios)
 
     bmcs = context.inventory.bmcs
     nodes = tuple(node for node, bmc in bmcs.items() if "redfish" in (bmc.driver, bmc.fallback))
-    return together(await context.each(nodes, one), "{} machines", nothing)
+    return combine_results(await context.run_for_each(nodes, one), "{} machines", skip_reason)
 
 
-def _without_settings(bios: Bios) -> Found:
-    return Found(UNKNOWN, bios.unread[0]) if bios.unread else skipped("the BMC reports no BIOS settings")
+def _no_settings_result(bios: Bios) -> CheckResult:
+    return CheckResult(UNKNOWN, bios.unread[0]) if bios.unread else skipped("the BMC reports no BIOS settings")
 
 
-def problems(bios: Bios, firmware: str) -> list[str]:
+def installation_problems(bios: Bios, firmware: str) -> list[str]:
     """Return what stands in the way of an installation. `firmware`: the mode that the inventory names, or ""."""
-    found = [problem for need in NEEDS if (problem := need.problem(bios))]
+    found = [problem for need in REQUIRED_FEATURES if (problem := need.problem(bios))]
     if same_value(bios.settings.get(SECURE_BOOT), "Enabled"):
         found.append("Secure Boot is on, and refuses iPXE and NixOS unless you sign them")
-    modes = [value.lower() for name, value in bios.settings.items() if _BOOT_MODE.fullmatch(name)]
+    modes = [value.lower() for name, value in bios.settings.items() if _BOOT_MODE_SETTING_RE.fullmatch(name)]
     uefi = ("uefi" in modes[0] or "dual" in modes[0]) if modes else bios.uefi
     if uefi is not None and uefi != (firmware != "bios"):
         found.append("it boots by UEFI, but the inventory says bios" if uefi else "it boots in BIOS mode, not by UEFI")
     return found
 
 
-async def needs(context: Context) -> Found:
-    def judge(node: str, bios: Bios) -> Found:
-        found = problems(bios, context.inventory.bmcs[node].firmware) if bios.settings else []
+async def check_required_features(context: CheckContext) -> CheckResult:
+    def check_node(node: str, bios: Bios) -> CheckResult:
+        found = installation_problems(bios, context.inventory.bmcs[node].firmware) if bios.settings else []
         if not (found or bios.has_settings):
-            return _without_settings(bios)
+            return _no_settings_result(bios)
         fix = f"plasmatui bios {node}, then plasmatui set-bios {node} --set NAME=VALUE"
-        return Found(WARNING, ", ".join(found), fix) if found else Found(OK)
+        return CheckResult(WARNING, ", ".join(found), fix) if found else CheckResult(OK)
 
-    return await _each(context, judge)
+    return await _check_each_bios(context, check_node)
 
 
-async def profile(context: Context) -> Found:
+async def check_profile_settings(context: CheckContext) -> CheckResult:
     inventory = context.inventory
     if not any(each.bios for each in inventory.profiles.values()):
         return skipped("no profile has bios: settings")
 
-    def judge(node: str, bios: Bios) -> Found:
+    def check_node(node: str, bios: Bios) -> CheckResult:
         own = inventory.profiles.get(inventory.nodes[node].profile)
         wanted = dict(own.bios) if own else {}
         if not wanted or not (bios.has_settings or wanted.keys() <= bios.settings.keys()):
-            return _without_settings(bios) if wanted else skipped("its profile has no bios: settings")
+            return _no_settings_result(bios) if wanted else skipped("its profile has no bios: settings")
         if differing := bios.differing(wanted):
             coming = bios.settings | bios.pending
             listed = ", ".join(f"{name} is {coming.get(name, 'absent')}, not {to}" for name, to in differing.items())
-            return Found(FAILED, listed, f"plasmatui set-bios {node}")
+            return CheckResult(FAILED, listed, f"plasmatui set-bios {node}")
         if pending := sorted(wanted.keys() & bios.pending.keys()):
-            return Found(WARNING, f"pending until the next boot: {', '.join(pending)}", f"plasmatui reboot {node}")
-        return Found(OK)
+            return CheckResult(
+                WARNING, f"pending until the next boot: {', '.join(pending)}", f"plasmatui reboot {node}"
+            )
+        return CheckResult(OK)
 
-    return await _each(context, judge)
+    return await _check_each_bios(context, check_node)
 
 
-async def hardware(context: Context) -> Found:
-    def judge(node: str, bios: Bios) -> Found:
+async def check_hardware_minimum(context: CheckContext) -> CheckResult:
+    def check_node(node: str, bios: Bios) -> CheckResult:
         name = context.inventory.nodes[node].profile
         own = context.inventory.profiles.get(name)
         runs_built_in_services = own is not None and not SERVICES.keys().isdisjoint(own.services)
-        if name not in MINIMUMS or not runs_built_in_services:
+        if name not in MIN_HARDWARE_BY_PROFILE or not runs_built_in_services:
             return skipped("its profile has no minimums")
         if bios.cores is None and bios.memory_gib is None:
             return skipped("the BMC reports no cores and memory")
-        cores, memory = MINIMUMS[name]
+        cores, memory = MIN_HARDWARE_BY_PROFILE[name]
         lacks = [f"{bios.cores} cores, not {cores}"] if bios.cores and bios.cores < cores else []
-        if bios.memory_gib and bios.memory_gib < memory * _RESERVED:
+        if bios.memory_gib and bios.memory_gib < memory * _MIN_REPORTED_MEMORY_FRACTION:
             lacks.append(f"{bios.memory_gib:g} GiB of memory, not {memory}")
-        return Found(WARNING, f"too small for {name}: {' and '.join(lacks)}") if lacks else Found(OK)
+        return CheckResult(WARNING, f"too small for {name}: {' and '.join(lacks)}") if lacks else CheckResult(OK)
 
-    return await _each(context, judge)
+    return await _check_each_bios(context, check_node)

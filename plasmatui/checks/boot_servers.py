@@ -14,23 +14,23 @@ from typing import Final
 
 from plasmatui import units
 from plasmatui.checks import host, http, tftp
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, Found
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult
 from plasmatui.model.pxe import PxeService
 from plasmatui.text import clean_line
 
-LIMIT: Final = 8.0
+SERVICE_CHECK_TIMEOUT: Final = 8.0
 """Seconds for one service."""
-UNIT_LIMIT: Final = 3.0
-ANSWER_LIMIT: Final = 4.0
-RECENT: Final = 3600.0
+SYSTEMCTL_TIMEOUT: Final = 3.0
+TFTP_TIMEOUT: Final = 4.0
+MAX_LOG_AGE: Final = 3600.0
 """Seconds within which a log line shows that the server is running."""
 
-_BOOTED: Final = Path("/run/systemd/system")
+_SYSTEMD_RUNTIME_DIR: Final = Path("/run/systemd/system")
 """This directory exists if systemd runs: sd_booted(3)."""
 
 
-async def services(context: Context) -> tuple[PxeService, ...]:
+async def check_services(context: CheckContext) -> tuple[PxeService, ...]:
     """Return all services in the inventory, in the order in which a boot needs them."""
     pxe = context.inventory.pxe
     if pxe.server is None and not pxe.builtin:
@@ -41,25 +41,25 @@ async def services(context: Context) -> tuple[PxeService, ...]:
         "http": host.http_unit(context.inventory),
         "boot-service": "plasmatui-serve",
     }
-    here = pxe.builtin or await asyncio.to_thread(host.is_here, str(pxe.server))
-    states = await unit_states(tuple(units.values())) if here else {}
+    here = pxe.builtin or await asyncio.to_thread(host.is_own_address, str(pxe.server))
+    states = await read_unit_states(tuple(units.values())) if here else {}
     work = {
-        "dhcp": (pxe.dhcp, host.dhcp_port),
-        "tftp": (pxe.tftp.engine, lambda context: tftp.answers(context, ANSWER_LIMIT)),
-        "http": (units["http"], _http),
-        "boot-service": (pxe.boot_service, http.boot_service_health),
-        "images": ("", http.images),
+        "dhcp": (pxe.dhcp, host.check_dhcp_port),
+        "tftp": (pxe.tftp.engine, lambda context: tftp.check_responds(context, TFTP_TIMEOUT)),
+        "http": (units["http"], _check_http),
+        "boot-service": (pxe.boot_service, http.check_boot_service_health),
+        "images": ("", http.check_images),
     }
 
     async def one(name: str) -> PxeService:
-        software, look = work[name]
+        software, check = work[name]
         try:
-            async with asyncio.timeout(LIMIT):
-                found = await look(context)
+            async with asyncio.timeout(SERVICE_CHECK_TIMEOUT):
+                found = await check(context)
         except TimeoutError:
-            found = Found(UNKNOWN, f"no answer within {LIMIT:g} s")
+            found = CheckResult(UNKNOWN, f"no answer within {SERVICE_CHECK_TIMEOUT:g} s")
         if name in units:
-            found = _together(found, units[name], states.get(units[name], ""), _heard(context, name))
+            found = _combine_sources(found, units[name], states.get(units[name], ""), _result_from_log(context, name))
         return PxeService(name, software, found.state, clean_line(found.reason, 600), clean_line(found.fix, 400))
 
     absent = {"boot-service": not pxe.boot_service, "dhcp": pxe.http_only, "tftp": pxe.http_only}
@@ -67,25 +67,25 @@ async def services(context: Context) -> tuple[PxeService, ...]:
     return tuple(await asyncio.gather(*map(one, names)))
 
 
-async def _http(context: Context) -> Found:
-    connected = await http.port(context)
-    return await http.script(context) if connected.state is OK else connected
+async def _check_http(context: CheckContext) -> CheckResult:
+    connected = await http.check_port(context)
+    return await http.check_boot_script(context) if connected.state is OK else connected
 
 
-async def unit_states(units: tuple[str, ...]) -> dict[str, str]:
+async def read_unit_states(units: tuple[str, ...]) -> dict[str, str]:
     """Return the state of systemd units on this host, such as "active" or "failed". Unknown units are omitted."""
-    if not await asyncio.to_thread(_BOOTED.is_dir):
+    if not await asyncio.to_thread(_SYSTEMD_RUNTIME_DIR.is_dir):
         return {}
     names = tuple(f"{unit}.service" for unit in units)
     argv = ("systemctl", "show", "--property=Id,LoadState,ActiveState", "--", *names)
     try:
-        _, out, _ = await host.run(argv, UNIT_LIMIT)
+        _, out, _ = await host.run_program(argv, SYSTEMCTL_TIMEOUT)
     except OSError:  # no systemctl, or TimeoutError
         return {}
-    return parse_units(units, out.decode("utf-8", "replace"))
+    return parse_unit_states(units, out.decode("utf-8", "replace"))
 
 
-def parse_units(units: tuple[str, ...], text: str) -> dict[str, str]:
+def parse_unit_states(units: tuple[str, ...], text: str) -> dict[str, str]:
     """Parse the output of `systemctl show`: one block of lines per unit, in the requested order."""
     found = {}
     for unit, block in zip(units, text.strip().split("\n\n"), strict=False):
@@ -95,34 +95,34 @@ def parse_units(units: tuple[str, ...], text: str) -> dict[str, str]:
     return found
 
 
-def _heard(context: Context, name: str) -> Found:
+def _result_from_log(context: CheckContext, name: str) -> CheckResult:
     """Return what a service's log shows."""
     kind = "http" if name == "boot-service" else name
-    sources = [source for source in context.sources.values() if source.kind == kind]
+    sources = [source for source in context.log_sources.values() if source.kind == kind]
     if not sources:
-        return Found(SKIPPED)
+        return CheckResult(SKIPPED)
     broken = next((source for source in sources if source.status != "running"), None)
     last = max(source.last for source in sources)
     if last:
         age = max(0.0, time.time() - last)
-        found = Found(OK if age <= RECENT else UNKNOWN, f"last log line {units.age(age)} ago")
+        found = CheckResult(OK if age <= MAX_LOG_AGE else UNKNOWN, f"last log line {units.age(age)} ago")
     else:
-        found = Found(UNKNOWN, "no log lines yet")
+        found = CheckResult(UNKNOWN, "no log lines yet")
     if broken is None:
         return found
-    return Found(found.state if last else UNKNOWN, f"log {broken.name}: {broken.message or broken.status}")
+    return CheckResult(found.state if last else UNKNOWN, f"log {broken.name}: {broken.message or broken.status}")
 
 
-def _together(found: Found, unit: str, state: str, heard: Found) -> Found:
+def _combine_sources(found: CheckResult, unit: str, state: str, from_log: CheckResult) -> CheckResult:
     """Combine the three sources: a failed unit counts most, then the answer, and without either the log."""
-    words = [found.reason] if found.reason and found.state is not SKIPPED else []
+    reasons = [found.reason] if found.reason and found.state is not SKIPPED else []
     if state:
-        words.append(f"unit {unit} is {state}")
+        reasons.append(f"unit {unit} is {state}")
     if state == "failed":
         fix = f"systemctl status {unit}; journalctl -u {unit} -n 50"
-        return Found(FAILED if found.state is not OK else WARNING, "; ".join(words), fix)
+        return CheckResult(FAILED if found.state is not OK else WARNING, "; ".join(reasons), fix)
     if found.state is not SKIPPED:
-        return replace(found, reason="; ".join([*words, *([heard.reason] if heard.reason else [])]))
-    if heard.state is SKIPPED:
-        return Found(UNKNOWN, "; ".join([*words, found.reason, "the inventory names no log of it"]), found.fix)
-    return Found(heard.state, "; ".join([*words, heard.reason]), found.fix)
+        return replace(found, reason="; ".join([*reasons, *([from_log.reason] if from_log.reason else [])]))
+    if from_log.state is SKIPPED:
+        return CheckResult(UNKNOWN, "; ".join([*reasons, found.reason, "the inventory names no log of it"]), found.fix)
+    return CheckResult(from_log.state, "; ".join([*reasons, from_log.reason]), found.fix)

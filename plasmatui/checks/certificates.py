@@ -10,18 +10,18 @@ from pathlib import Path
 from plasmatui.base.tls import REASONS, FingerprintError, unverified
 from plasmatui.certs.read import SOON, Certificate, CertificateError, missing_names, parse_der, read_file
 from plasmatui.certs.shown import shown_certificate
-from plasmatui.checks.context import Context
-from plasmatui.checks.http import reason_of
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.http import os_error_text
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
 from plasmatui.cluster.trust import Trust, TrustError
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.checks import CertificateSeen
 from plasmatui.text import clean_line
 
-_NONE_RUNS = "no node with TLS services is on"
+_NO_TLS_NODE_REASON = "no node with TLS services is on"
 
 
-async def look(context: Context, node: str, service: Service) -> tuple[Certificate | None, str, bool]:
+async def fetch_certificate(context: CheckContext, node: str, service: Service) -> tuple[Certificate | None, str, bool]:
     """Return a service's certificate, why it is missing or not trusted, and whether the service answered at all."""
     clients = context.cluster()
     assert service.health_port is not None
@@ -29,7 +29,7 @@ async def look(context: Context, node: str, service: Service) -> tuple[Certifica
     place = (route.address, service.health_port, clients.host_name(node))
     problem = ""
     try:
-        trust = await context.once("trust", lambda: _trust(context))
+        trust = await context.run_once("trust", lambda: _load_trust(context))
         data = await shown_certificate(*place, await trust.get(service.verify_tls), route.socket)
     except TrustError as error:
         problem, data = f"the CA cannot be used: {error}", b""
@@ -41,7 +41,7 @@ async def look(context: Context, node: str, service: Service) -> tuple[Certifica
         return None, f"port {place[1]} does not answer", False
     except OSError as error:
         # The number of a TLS error is none of the system's.
-        why = clean_line(error.strerror or str(error), 120) if isinstance(error, ssl.SSLError) else reason_of(error)
+        why = clean_line(error.strerror or str(error), 120) if isinstance(error, ssl.SSLError) else os_error_text(error)
         return None, f"port {place[1]}: {why}", False
     if not data:
         try:
@@ -54,12 +54,12 @@ async def look(context: Context, node: str, service: Service) -> tuple[Certifica
         return None, str(error), True
 
 
-async def _trust(context: Context) -> Trust:
+async def _load_trust(context: CheckContext) -> Trust:
     return Trust(context.inventory.ca)
 
 
-async def _all(
-    context: Context, nodes: tuple[str, ...]
+async def _fetch_all(
+    context: CheckContext, nodes: tuple[str, ...]
 ) -> dict[tuple[str, Service], tuple[Certificate | None, str, bool]]:
     clients = context.cluster()
     wanted = {
@@ -70,24 +70,24 @@ async def _all(
     }
 
     async def one(key: str) -> tuple[Certificate | None, str, bool]:
-        return await look(context, *wanted[key])
+        return await fetch_certificate(context, *wanted[key])
 
-    return {wanted[key]: seen for key, seen in (await context.each(tuple(wanted), one)).items()}
-
-
-async def _seen(context: Context) -> dict[tuple[str, Service], tuple[Certificate | None, str, bool]]:
-    return await context.once("certificates", lambda: _all(context, context.running))
+    return {wanted[key]: seen for key, seen in (await context.run_for_each(tuple(wanted), one)).items()}
 
 
-async def live(context: Context, nodes: tuple[str, ...]) -> tuple[CertificateSeen, ...]:
+async def _fetch_all_once(context: CheckContext) -> dict[tuple[str, Service], tuple[Certificate | None, str, bool]]:
+    return await context.run_once("certificates", lambda: _fetch_all(context, context.running_nodes))
+
+
+async def describe_live_certificates(context: CheckContext, nodes: tuple[str, ...]) -> tuple[CertificateSeen, ...]:
     """Return in words every certificate that the nodes' services present."""
     found = []
-    for (node, service), (certificate, problem, _) in (await _all(context, nodes)).items():
-        found.append(in_words(f"{node} {service.name}:{service.health_port}", node, certificate, problem))
+    for (node, service), (certificate, problem, _) in (await _fetch_all(context, nodes)).items():
+        found.append(describe_certificate(f"{node} {service.name}:{service.health_port}", node, certificate, problem))
     return tuple(found)
 
 
-def in_words(place: str, node: str, certificate: Certificate | None, problem: str) -> CertificateSeen:
+def describe_certificate(place: str, node: str, certificate: Certificate | None, problem: str) -> CertificateSeen:
     if certificate is None:
         return CertificateSeen(place, node, problem=problem)
     return CertificateSeen(
@@ -96,86 +96,90 @@ def in_words(place: str, node: str, certificate: Certificate | None, problem: st
     )  # fmt: skip
 
 
-def _worst(found: dict[str, list[tuple[str, Found]]], well: str) -> Found:
+def _combine_service_results(found: dict[str, list[tuple[str, CheckResult]]], ok_message: str) -> CheckResult:
     """Combine the findings of all nodes. The reason of a node lists its services with problems."""
     texts = {}
     for node, each in found.items():
         wrong = [(name, one) for name, one in each if one.state is not OK]
         if not wrong:
-            texts[node] = Found(OK)
+            texts[node] = CheckResult(OK)
             continue
         state = FAILED if any(one.state is FAILED for _, one in wrong) else wrong[0][1].state
         reasons: dict[str, list[str]] = {}
         for name, one in wrong:
             reasons.setdefault(one.reason, []).append(name)
         text = "; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items())
-        texts[node] = Found(state, text, next(one.fix for _, one in wrong if one.state is state))
-    return together(texts, well, _NONE_RUNS)
+        texts[node] = CheckResult(state, text, next(one.fix for _, one in wrong if one.state is state))
+    return combine_results(texts, ok_message, _NO_TLS_NODE_REASON)
 
 
-async def chain(context: Context) -> Found:
-    found: dict[str, list[tuple[str, Found]]] = {}
-    for (node, service), (_, problem, answered) in (await _seen(context)).items():
+async def check_chain(context: CheckContext) -> CheckResult:
+    found: dict[str, list[tuple[str, CheckResult]]] = {}
+    for (node, service), (_, problem, answered) in (await _fetch_all_once(context)).items():
         if service.verify_tls is False:
-            one = Found(
+            one = CheckResult(
                 WARNING, "the inventory disables its verification", f"remove services.{service.name}.verify_tls"
             )
         elif not answered:
-            one = Found(UNKNOWN, problem, f"look at {service.hint('systemctl status')} on {node}")
+            one = CheckResult(UNKNOWN, problem, f"look at {service.hint('systemctl status')} on {node}")
         elif problem:
-            one = Found(FAILED, problem, f"plasmatui certs issue {node}; give its CA as cluster.ca in the inventory")
+            one = CheckResult(
+                FAILED, problem, f"plasmatui certs issue {node}; give its CA as cluster.ca in the inventory"
+            )
         else:
-            one = Found(OK)
+            one = CheckResult(OK)
         found.setdefault(node, []).append((service.name, one))
-    return _worst(found, "{} nodes")
+    return _combine_service_results(found, "{} nodes")
 
 
-async def expiry(context: Context) -> Found:
+async def check_expiry(context: CheckContext) -> CheckResult:
     now = time.time()
-    found: dict[str, list[tuple[str, Found]]] = {}
-    for (node, service), (certificate, _, _) in (await _seen(context)).items():
+    found: dict[str, list[tuple[str, CheckResult]]] = {}
+    for (node, service), (certificate, _, _) in (await _fetch_all_once(context)).items():
         if certificate is not None:
             fix = f"plasmatui certs rotate {node}"
-            found.setdefault(node, []).append((service.name, ends(certificate, now, fix)))
-    return _worst(found, "{} nodes")
+            found.setdefault(node, []).append((service.name, check_validity_period(certificate, now, fix)))
+    return _combine_service_results(found, "{} nodes")
 
 
-def ends(certificate: Certificate, now: float, fix: str) -> Found:
+def check_validity_period(certificate: Certificate, now: float, fix: str) -> CheckResult:
     """Check when a certificate expires."""
     left = certificate.days_left(now)
     if certificate.end <= now:
-        return Found(FAILED, f"it expired {-left} days ago", fix)
+        return CheckResult(FAILED, f"it expired {-left} days ago", fix)
     if certificate.begin > now:
-        return Found(FAILED, "it is not valid yet", "compare the clocks: plasmatui check --online --only clock-nodes")
+        return CheckResult(
+            FAILED, "it is not valid yet", "compare the clocks: plasmatui check --online --only clock-nodes"
+        )
     if certificate.end - now < SOON:
-        return Found(WARNING, f"it expires in {left} days", fix)
-    return Found(OK)
+        return CheckResult(WARNING, f"it expires in {left} days", fix)
+    return CheckResult(OK)
 
 
-async def names(context: Context) -> Found:
+async def check_names(context: CheckContext) -> CheckResult:
     clients = context.cluster()
-    found: dict[str, list[tuple[str, Found]]] = {}
-    for (node, service), (certificate, _, _) in (await _seen(context)).items():
+    found: dict[str, list[tuple[str, CheckResult]]] = {}
+    for (node, service), (certificate, _, _) in (await _fetch_all_once(context)).items():
         if certificate is None:
             continue
         missing = missing_names(certificate, (clients.host_name(node),))
         fix = f"plasmatui certs rotate {node}"
         if not certificate.names:
-            one = Found(
+            one = CheckResult(
                 WARNING, f"it names {certificate.subject} only as its common name, and many clients refuse that", fix
             )
         elif missing:
-            one = Found(FAILED, f"it does not name {missing[0]}", fix)
+            one = CheckResult(FAILED, f"it does not name {missing[0]}", fix)
         else:
-            one = Found(OK)
+            one = CheckResult(OK)
         found.setdefault(node, []).append((service.name, one))
-    return _worst(found, "{} nodes")
+    return _combine_service_results(found, "{} nodes")
 
 
-async def authority(context: Context) -> Found:
+async def check_ca(context: CheckContext) -> CheckResult:
     if not context.inventory.ca:
         if context.inventory.uses_tls:
-            return Found(
+            return CheckResult(
                 WARNING,
                 "cluster.ca is not set, so the system's CAs are trusted",
                 "set cluster.ca to the file of the CA that signed the services' certificates",
@@ -186,8 +190,8 @@ async def authority(context: Context) -> Found:
     try:
         found = (await asyncio.to_thread(read_file, path))[0]
     except CertificateError as error:
-        return Found(FAILED, f"{path}: {error}", fix)
+        return CheckResult(FAILED, f"{path}: {error}", fix)
     if not found.authority:
-        return Found(FAILED, f"{path}: {found.subject} is not a CA (no basicConstraints CA:TRUE)", fix)
-    last = ends(found, time.time(), "create a new CA, and reissue every certificate")
-    return Found(last.state, f"{path}: {last.reason or f'{found.days_left(time.time())} days left'}", last.fix)
+        return CheckResult(FAILED, f"{path}: {found.subject} is not a CA (no basicConstraints CA:TRUE)", fix)
+    last = check_validity_period(found, time.time(), "create a new CA, and reissue every certificate")
+    return CheckResult(last.state, f"{path}: {last.reason or f'{found.days_left(time.time())} days left'}", last.fix)

@@ -12,24 +12,24 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from plasmatui.checks import filesystems
-from plasmatui.checks.cpu_memory import ARC_STATS
-from plasmatui.remote.unit_endings import STABLE
+from plasmatui.checks.cpu_memory import ARC_STATS_PATH
+from plasmatui.remote.unit_endings import STABLE_RUN_SECONDS
 from plasmatui.remote.units import Unit, is_ignored
 
-LIFETIME: Final = 900
+PROBE_LIFETIME: Final = 900
 """Seconds after which the probe ends by itself, since sshd may take hours to notice a dead client. Each periodic
 reading starts a new one before then."""
 
-MAX_SECTION: Final = 1 << 20
+MAX_SECTION_BYTES: Final = 1 << 20
 """Bytes of one section."""
 
-MAX_RESTARTING: Final = 1024
+MAX_RESTARTING_UNITS: Final = 1024
 """Units whose restarts are remembered."""
 
 PROBE_ARGV: Final = ("sh", "-s", "plasmatui-probe")
 """The script comes on standard input. As an argument, its words and mount points would match anybody's `pgrep -f`."""
 
-ACTIVITY: Final = b"\nactivity"
+ACTIVITY_SECTION_SUFFIX: Final = b"\nactivity"
 """The end of the section with CPU and memory. It comes in every round, and is no change."""
 
 _NO_ANSWER: Final = "no-answer"
@@ -41,16 +41,16 @@ _NO_ANSWER: Final = "no-answer"
 # - `stat -f` touches only the given paths. `df` may also look at other mounts, such as a hung NFS server's.
 # - `activity` uses only the shell's builtins, so it starts no process.
 # - The pause reads the input, so the loop ends as soon as its channel is closed. 124 is the status of a timeout.
-_FUNCTIONS: Final = rf"""
+_SHELL_FUNCTIONS: Final = rf"""
 show() {{ [ "$2" = "$now" ] || printf '%s\n%s\0' "$now" "$1"; }}
 activity() {{
     now=; read -r now </proc/stat
     while read -r name value; do
         case $name in MemTotal:) now="$now$nl$name $value" ;; MemAvailable:) now="$now$nl$name $value"; break ;; esac
     done </proc/meminfo
-    [ ! -r {ARC_STATS} ] || while read -r name value; do
+    [ ! -r {ARC_STATS_PATH} ] || while read -r name value; do
         case $name in c_min) now="$now$nl$name $value" ;; size) now="$now$nl$name $value"; break ;; esac
-    done <{ARC_STATS}
+    done <{ARC_STATS_PATH}
     printf '%s\nactivity\0' "$now"
 }}
 nl='
@@ -80,50 +80,51 @@ probe() {{
 }}
 """
 
-_SKIPPED: Final = (
+_SKIPPED_LINES_PATTERN: Final = (
     "^([^ ]+ ){4}/(dev|proc|sys|run|snap)/| - (overlay|nsfs) |/kubelet/(pods|plugins)/|finish=|bitmap:|^0$"
 )
 """Lines that are not worth sending: containers' mounts, the progress of md, and an ext4 without errors."""
 
-_MOUNT_PREFIX: Final = "/proc/self/mountinfo:"
-_OF_DISKS: Final = re.compile(r"/proc/mdstat:(?:md|.*\[[U_]+\])|/proc/spl/|/sys/fs/")
-_SPACE: Final = re.compile(r"^(\d{1,20}) (-?\d{1,20}) (\d{1,20}) (\d{1,20}) (/.*)$", re.MULTILINE)
+_MOUNTINFO_LINE_PREFIX: Final = "/proc/self/mountinfo:"
+_DISK_STATE_LINE_RE: Final = re.compile(r"/proc/mdstat:(?:md|.*\[[U_]+\])|/proc/spl/|/sys/fs/")
+_FREE_SPACE_LINE_RE: Final = re.compile(r"^(\d{1,20}) (-?\d{1,20}) (\d{1,20}) (\d{1,20}) (/.*)$", re.MULTILINE)
 
 
 def probe_script(interval: float, paths: Iterable[str]) -> bytes:
     """Return the input of `PROBE_ARGV`. `paths`: the mount points whose free space is read."""
-    call = shlex.join(("probe", f"{interval:g}", str(int(LIFETIME / interval)), _SKIPPED, *paths))
-    return f"{_FUNCTIONS}{call}; exit\n".encode()
+    call = shlex.join(("probe", f"{interval:g}", str(int(PROBE_LIFETIME / interval)), _SKIPPED_LINES_PATTERN, *paths))
+    return f"{_SHELL_FUNCTIONS}{call}; exit\n".encode()
 
 
-class _Restarts:
+class _RestartDetector:
     """Notices when a unit begins to restart. Only a reading can tell a crash from the end of a runner's job, so further
-    restarts are no change until the unit has run for `STABLE` seconds."""
+    restarts are no change until the unit has run for `STABLE_RUN_SECONDS` seconds."""
 
     def __init__(self) -> None:
-        self._waiting: set[str] = set()
+        self._waiting_to_restart: set[str] = set()
         self._in_first_wait: set[str] = set()
-        self._last_seen: dict[str, float] = {}  # monotonic seconds
+        self._last_waited_at: dict[str, float] = {}  # monotonic seconds
 
     def update(self, waiting: set[str]) -> bool:
         """Take the units that wait for their restart. Return whether a first wait has begun or ended."""
         now = time.monotonic()
-        self._last_seen |= dict.fromkeys(self._waiting, now)  # the probe prints nothing while nothing changes
-        recent = [(name, at) for name, at in self._last_seen.items() if now - at < STABLE]
-        self._last_seen = dict(recent[:MAX_RESTARTING])
+        # The probe prints nothing while nothing changes.
+        self._last_waited_at |= dict.fromkeys(self._waiting_to_restart, now)
+        recent = [(name, at) for name, at in self._last_waited_at.items() if now - at < STABLE_RUN_SECONDS]
+        self._last_waited_at = dict(recent[:MAX_RESTARTING_UNITS])
         before = self._in_first_wait
-        self._in_first_wait = {name for name in waiting if name in before or name not in self._last_seen}
-        self._waiting = waiting
+        self._in_first_wait = {name for name in waiting if name in before or name not in self._last_waited_at}
+        self._waiting_to_restart = waiting
         return self._in_first_wait != before
 
 
-class Snapshot:
+class ProbeSnapshot:
     """What the probes of one node have printed last, without the details that no finding depends on."""
 
     def __init__(self) -> None:
-        self._failed: set[str] | None = None
-        self._restarts = _Restarts()
-        self._values: dict[str, object] = {}
+        self._failed_units: set[str] | None = None
+        self._restart_detector = _RestartDetector()
+        self._value_by_subject: dict[str, object] = {}
 
     def update(self, section: bytes, ignored_units: Collection[str]) -> set[str]:
         """Take a section, whose last line is its name. Return what has changed: the names of failed or recovered units,
@@ -138,34 +139,34 @@ class Snapshot:
             unreadable = frozenset(line for line in lines if line.startswith(_NO_ANSWER))
             return self._update_values(space=_full_file_systems(text), access=unreadable)
         if name == "kernel":
-            table = "\n".join(line.removeprefix(_MOUNT_PREFIX) for line in lines)
-            disks = frozenset(filter(_OF_DISKS.match, lines))
+            table = "\n".join(line.removeprefix(_MOUNTINFO_LINE_PREFIX) for line in lines)
+            disks = frozenset(filter(_DISK_STATE_LINE_RE.match, lines))
             return self._update_values(mounts=filesystems.parse_mounts(table).permanent, disks=disks)
         return set()
 
     def _update_values(self, **values: object) -> set[str]:
-        changed = {subject for subject, value in values.items() if self._values.get(subject, value) != value}
-        self._values.update(values)
+        changed = {subject for subject, value in values.items() if self._value_by_subject.get(subject, value) != value}
+        self._value_by_subject.update(values)
         return changed
 
     def _update_units(self, lines: Iterable[str], ignored: Collection[str]) -> set[str]:
         """Return what has changed about the units. A failed unit that is started again has only recovered once it is no
         longer activating."""
-        before = self._failed
-        self._failed = set()
+        before = self._failed_units
+        self._failed_units = set()
         waiting = set()
         for fields in map(str.split, lines):
             if len(fields) < 4 or is_ignored(fields[0], ignored):
                 continue
             name, _, active, sub = fields[:4]
             if active == "failed" or name in (before or ()):
-                self._failed.add(name)
+                self._failed_units.add(name)
             if Unit(active, sub).waits_to_restart:
                 waiting.add(name)
-        have_restarts_changed = self._restarts.update(waiting)
+        have_restarts_changed = self._restart_detector.update(waiting)
         if before is None:
             return set()
-        changed = before ^ self._failed
+        changed = before ^ self._failed_units
         if have_restarts_changed:
             changed.add("restarts")  # one subject, so that many runners together cannot use up the node's readings
         return changed
@@ -174,6 +175,6 @@ class Snapshot:
 def _full_file_systems(output: str) -> frozenset[str]:
     return frozenset(
         path
-        for blocks, free, inodes, free_inodes, path in _SPACE.findall(output)
+        for blocks, free, inodes, free_inodes, path in _FREE_SPACE_LINE_RE.findall(output)
         if filesystems.is_full(int(free), int(blocks)) or filesystems.is_full(int(free_inodes), int(inodes))
     )

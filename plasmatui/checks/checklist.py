@@ -25,96 +25,98 @@ from plasmatui.checks import (
     tftp,
     usage,
 )
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import UNKNOWN, WARNING, Found
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import UNKNOWN, WARNING, CheckResult
 from plasmatui.model.checks import CHECKS, INFORMATIVE, ON_REQUEST, Check, CheckAnswer
 from plasmatui.text import clean_line
 
 log = logging.getLogger(__name__)
 
-LIMIT: Final = 90.0
+DEFAULT_CHECK_TIMEOUT: Final = 90.0
 """Seconds for one check. The queries in it have their own, shorter timeouts."""
-LIMITS: Final = {"flake-nodes": host.FLAKE_LIMIT + 5.0, "node-health": 300.0, "node-watched": 300.0}
-AT_ONCE: Final = 16
+TIMEOUT_BY_CHECK: Final = {"flake-nodes": host.FLAKE_EVAL_TIMEOUT + 5.0, "node-health": 300.0, "node-watched": 300.0}
+MAX_PARALLEL_CHECKS: Final = 16
 
-WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
-    "tftp-loaders": tftp.loaders,
-    "loader-architecture": tftp.architecture,
-    "http-port": http.port,
-    "http-script": http.script,
-    "http-loaders": http.loaders,
-    "http-kernel": http.kernel,
-    "http-initrd": http.initrd,
-    "http-netboot": http.netboot,
-    "http-ranges": http.ranges,
-    "assets-served": http.assets,
-    "dhcp-port": host.dhcp_port_after_survey,
-    "boot-service": http.boot_service,
-    "clock-pxe": http.clock,
-    "bmc-reachable": bmcs.reachable,
-    "bmc-credentials": bmcs.credentials,
-    "bmc-power": bmcs.power,
-    "boot-device": bmcs.boot_device,
-    "boot-override": bmcs.override,
-    "bios-needs": bios.needs,
-    "bios-profile": bios.profile,
-    "hardware-minimum": bios.hardware,
-    "console-open": bmcs.console,
-    "console-recorded": bmcs.recorded,
-    "identity": identity.one_machine,
-    "ssh-key": systems.key,
-    "host-keys": systems.host_keys,
-    "ssh-login": systems.login,
-    "clock-nodes": systems.clock,
-    "node-space": systems.space,
-    "node-load": usage.load,
-    "node-health": monitoring.machines,
-    "node-watched": monitoring.watched,
-    "after-panic": automatic_restart.after_panic,
-    "after-hang": automatic_restart.after_hang,
-    "after-power-cut": automatic_restart.after_power_cut,
-    "dns-forward": dns.forward,
-    "dns-reverse": dns.reverse,
-    "cluster-ca": certificates.authority,
-    "service-chain": certificates.chain,
-    "service-expiry": certificates.expiry,
-    "service-names": certificates.names,
-    "secrets-present": secrets.present,
-    "secrets-modes": secrets.modes,
-    "secrets-certificates": secrets.certificates,
-    "quorum-voters": cluster.voters,
-    "quorum-members": cluster.members,
-    "quorum-margin": cluster.margin,
-    "service-health": cluster.health,
-    "iam-login": cluster.iam_login,
-    "node-reach": reachability.reach,
-    "node-firewall": cluster.firewall,
-    "flake-nodes": host.flake,
-    "disks-named": host.disks,
-    "tools": host.tools,
-    "space-journal": host.space_journal,
-    "space-assets": host.space_assets,
-    "space-store": host.space_store,
-    "journal": host.journal,
-    "log-sources": host.log_sources,
-    "log-recent": host.log_recent,
-    "speed-latency": speed.latency,
-    "speed-bandwidth": speed.bandwidth,
-    "speed-writes": speed.writes,
-    "notify": monitoring.notify,
+CHECK_FUNCTIONS: Final[dict[str, Callable[[CheckContext], Awaitable[CheckResult]]]] = {
+    "tftp-loaders": tftp.check_loaders,
+    "loader-architecture": tftp.check_loader_architecture,
+    "http-port": http.check_port,
+    "http-script": http.check_boot_script,
+    "http-loaders": http.check_loaders,
+    "http-kernel": http.check_kernel,
+    "http-initrd": http.check_initrd,
+    "http-netboot": http.check_netboot_script,
+    "http-ranges": http.check_range_requests,
+    "assets-served": http.check_served_sizes,
+    "dhcp-port": host.check_dhcp_port_after_scan,
+    "boot-service": http.check_boot_service_port,
+    "clock-pxe": http.check_clock,
+    "bmc-reachable": bmcs.check_reachable,
+    "bmc-credentials": bmcs.check_credentials,
+    "bmc-power": bmcs.check_power,
+    "boot-device": bmcs.check_boot_device,
+    "boot-override": bmcs.check_boot_override,
+    "bios-needs": bios.check_required_features,
+    "bios-profile": bios.check_profile_settings,
+    "hardware-minimum": bios.check_hardware_minimum,
+    "console-open": bmcs.check_console_open,
+    "console-recorded": bmcs.check_console_recorded,
+    "identity": identity.check_same_machine,
+    "ssh-key": systems.check_ssh_key,
+    "host-keys": systems.check_host_keys,
+    "ssh-login": systems.check_login,
+    "clock-nodes": systems.check_clock,
+    "node-space": systems.check_store_space,
+    "node-load": usage.check_load,
+    "node-health": monitoring.check_machine_findings,
+    "node-watched": monitoring.check_monitored,
+    "after-panic": automatic_restart.check_after_panic,
+    "after-hang": automatic_restart.check_after_hang,
+    "after-power-cut": automatic_restart.check_after_power_cut,
+    "dns-forward": dns.check_forward,
+    "dns-reverse": dns.check_reverse,
+    "cluster-ca": certificates.check_ca,
+    "service-chain": certificates.check_chain,
+    "service-expiry": certificates.check_expiry,
+    "service-names": certificates.check_names,
+    "secrets-present": secrets.check_present,
+    "secrets-modes": secrets.check_file_modes,
+    "secrets-certificates": secrets.check_certificates,
+    "quorum-voters": cluster.check_voter_count,
+    "quorum-members": cluster.check_members,
+    "quorum-margin": cluster.check_quorum_margin,
+    "service-health": cluster.check_service_health,
+    "iam-login": cluster.check_iam_login,
+    "node-reach": reachability.check_reachability,
+    "node-firewall": cluster.check_firewall,
+    "flake-nodes": host.check_flake,
+    "disks-named": host.check_disk_names,
+    "tools": host.check_tools,
+    "space-journal": host.check_journal_space,
+    "space-assets": host.check_assets_space,
+    "space-store": host.check_store_space,
+    "journal": host.check_journal_writable,
+    "log-sources": host.check_log_sources,
+    "log-recent": host.check_logs_recent,
+    "speed-latency": speed.check_latency,
+    "speed-bandwidth": speed.check_bandwidth,
+    "speed-writes": speed.check_write_speed,
+    "notify": monitoring.check_notify_hook,
 }
 
 
-async def run(context: Context, only: Collection[str], tell: Callable[[CheckAnswer], Awaitable[None]]) -> None:
+async def run_checklist(
+    context: CheckContext, only: Collection[str], report: Callable[[CheckAnswer], Awaitable[None]]
+) -> None:
     """Run the checks (all if `only` is empty) and report each answer. An error in one check does not affect the
     others."""
-    gate = asyncio.Semaphore(AT_ONCE)
+    gate = asyncio.Semaphore(MAX_PARALLEL_CHECKS)
 
     async def one(check: Check) -> None:
         async with gate:
-            found = await _found(context, check)
+            found = await _run_check(context, check)
         nodes = tuple(name for name in found.nodes if name in context.inventory.nodes)
-        await tell(CheckAnswer(check.id, check.group, check.what, found.state, found.reason, found.fix, nodes))
+        await report(CheckAnswer(check.id, check.group, check.what, found.state, found.reason, found.fix, nodes))
 
     try:
         async with asyncio.TaskGroup() as group:
@@ -128,15 +130,17 @@ async def run(context: Context, only: Collection[str], tell: Callable[[CheckAnsw
         await context.close()
 
 
-async def _found(context: Context, check: Check) -> Found:
-    limit = LIMITS.get(check.id, LIMIT)
+async def _run_check(context: CheckContext, check: Check) -> CheckResult:
+    timeout = TIMEOUT_BY_CHECK.get(check.id, DEFAULT_CHECK_TIMEOUT)
     unanswered = WARNING if check in INFORMATIVE else UNKNOWN
     try:
-        async with asyncio.timeout(limit):
-            found = await WORK[check.id](context)
+        async with asyncio.timeout(timeout):
+            found = await CHECK_FUNCTIONS[check.id](context)
     except TimeoutError:
-        return Found(unanswered, f"it did not finish within {limit:g} s", f"plasmatui check --online --only {check.id}")
+        return CheckResult(
+            unanswered, f"it did not finish within {timeout:g} s", f"plasmatui check --online --only {check.id}"
+        )
     except Exception as error:
         log.exception("check %s failed", check.id)
-        return Found(unanswered, f"this check failed ({type(error).__name__}); the engine's log has the details")
-    return Found(found.state, clean_line(found.reason, 1000), clean_line(found.fix, 1000), found.nodes)
+        return CheckResult(unanswered, f"this check failed ({type(error).__name__}); the engine's log has the details")
+    return CheckResult(found.state, clean_line(found.reason, 1000), clean_line(found.fix, 1000), found.nodes)

@@ -4,63 +4,65 @@ from __future__ import annotations
 
 import asyncio
 
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
 from plasmatui.model.words import Health
 
-_NO_GROUP = "no profile runs a raft group"
+_NO_RAFT_GROUP_REASON = "no profile runs a raft group"
 
-_IAM = "iam"
-_USERS_BYTES = 16 * 1024 * 1024
+_IAM_SERVICE = "iam"
+_MAX_USER_LIST_BYTES = 16 * 1024 * 1024
 
 
-async def voters(context: Context) -> Found:
+async def check_voter_count(context: CheckContext) -> CheckResult:
     names = [node.name for node in context.nodes if node.voter]
     if not names:
         return skipped("no profile has voters")
     fix = "give another node a profile with voter: true, or remove one voter"
     if len(names) % 2 == 0:
-        return Found(
+        return CheckResult(
             WARNING,
             f"there are {len(names)} voters, which tolerate no more failures than {len(names) - 1}",
             fix,
             tuple(names),
         )
     if len(names) < 3:
-        return Found(WARNING, f"there is only {len(names)} voter. If it fails, the cluster fails", fix, tuple(names))
-    return Found(OK, f"{len(names)} voters")
+        return CheckResult(
+            WARNING, f"there is only {len(names)} voter. If it fails, the cluster fails", fix, tuple(names)
+        )
+    return CheckResult(OK, f"{len(names)} voters")
 
 
-async def _groups(context: Context) -> dict[str, object]:
+async def _read_raft_groups(context: CheckContext) -> dict[str, object]:
     from plasmatui.cluster.members import read_groups
 
     return {group.name: group for group in await read_groups(context.cluster())}
 
 
-def _formed(context: Context) -> str:
+def _why_no_cluster(context: CheckContext) -> str:
     """Return why there is no cluster to check yet, or ""."""
     voting = {node.name for node in context.nodes if node.voter}
-    return "" if voting & set(context.running) else "no voter is on"
+    return "" if voting & set(context.running_nodes) else "no voter is on"
 
 
-def _look_at(context: Context, service: str, command: str, where: str) -> str:
+def _inspection_hint(context: CheckContext, service: str, command: str, where: str) -> str:
     return f"look at {context.inventory.services[service].hint(command)} on {where}"
 
 
-async def members(context: Context) -> Found:
+async def check_members(context: CheckContext) -> CheckResult:
     from plasmatui.cluster.raft import RaftGroup
 
-    nothing = _formed(context)
+    nothing = _why_no_cluster(context)
     if nothing:
         return skipped(nothing)
     voting = {node.name for node in context.nodes if node.voter}
     found = {}
-    for name, group in (await context.once("groups", lambda: _groups(context))).items():
+    for name, group in (await context.run_once("groups", lambda: _read_raft_groups(context))).items():
         assert isinstance(group, RaftGroup)
         if not group.readable:
             causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.unknown.items())[:2])
-            fix = _look_at(context, name, "systemctl status", "the voters")
-            found[name] = Found(UNKNOWN, f"no member answers ({causes})", fix)
+            fix = _inspection_hint(context, name, "systemctl status", "the voters")
+            found[name] = CheckResult(UNKNOWN, f"no member answers ({causes})", fix)
             continue
         expected = {node for node in context.cluster().nodes_of(name) if node in voting}
         live = {member.node for member in group.voters}
@@ -73,50 +75,52 @@ async def members(context: Context) -> Found:
             *([f"the members disagree on {group.disagreement}"] if group.disagreement else []),
             *(["no leader that a majority agrees on"] if not group.leader else []),
         ]
-        fix = _look_at(context, name, "journalctl -u", "the nodes named")
-        found[name] = Found(FAILED, "; ".join(problems), fix) if problems else Found(OK)
-    return together(found, "{} groups", _NO_GROUP)
+        fix = _inspection_hint(context, name, "journalctl -u", "the nodes named")
+        found[name] = CheckResult(FAILED, "; ".join(problems), fix) if problems else CheckResult(OK)
+    return combine_results(found, "{} groups", _NO_RAFT_GROUP_REASON)
 
 
-async def margin(context: Context) -> Found:
+async def check_quorum_margin(context: CheckContext) -> CheckResult:
     from plasmatui.cluster.raft import RaftGroup
 
-    nothing = _formed(context)
+    nothing = _why_no_cluster(context)
     if nothing:
         return skipped(nothing)
     found = {}
-    for name, group in (await context.once("groups", lambda: _groups(context))).items():
+    for name, group in (await context.run_once("groups", lambda: _read_raft_groups(context))).items():
         assert isinstance(group, RaftGroup)
         healthy, count = sum(member.healthy for member in group.voters), len(group.voters)
         needed = count // 2 + 1
         why = ", ".join(
             f"{member.node or member.id} {member.condition}" for member in group.voters if not member.healthy
         )
-        fix = f"bring back the voters that are down: {_look_at(context, name, 'journalctl -u', 'them')}"
+        fix = f"bring back the voters that are down: {_inspection_hint(context, name, 'journalctl -u', 'them')}"
         if not group.readable:
-            found[name] = Found(UNKNOWN, "no member answers", _look_at(context, name, "systemctl status", "the voters"))
+            found[name] = CheckResult(
+                UNKNOWN, "no member answers", _inspection_hint(context, name, "systemctl status", "the voters")
+            )
         elif healthy < needed:
-            found[name] = Found(FAILED, f"it has lost quorum: {healthy} of {count} voters healthy ({why})", fix)
+            found[name] = CheckResult(FAILED, f"it has lost quorum: {healthy} of {count} voters healthy ({why})", fix)
         elif healthy == needed and count > 1:
-            found[name] = Found(
+            found[name] = CheckResult(
                 WARNING, f"it will lose quorum if one more voter fails: {healthy} of {count} healthy ({why})", fix
             )
         else:
-            found[name] = Found(OK)
-    return together(found, "{} groups", _NO_GROUP)
+            found[name] = CheckResult(OK)
+    return combine_results(found, "{} groups", _NO_RAFT_GROUP_REASON)
 
 
-async def health(context: Context) -> Found:
+async def check_service_health(context: CheckContext) -> CheckResult:
     from plasmatui.cluster.health import HealthChecks
     from plasmatui.workloads.health import health_of
 
-    running = context.running
+    running = context.running_nodes
     if not running:
         return skipped("no node with services is on")
-    await context.poll()
+    await context.refresh_workloads()
     checks = HealthChecks(
         context.cluster(),
-        of_cluster=lambda node, name: health_of(node, name, context.states[node].facts.workload(name)),
+        of_cluster=lambda node, name: health_of(node, name, context.node_states[node].facts.workload(name)),
     )
     cycle = await checks.cycle(running)
     found = {}
@@ -125,50 +129,54 @@ async def health(context: Context) -> Found:
         if not services:
             continue
         if not wrong:
-            found[node] = Found(OK)
+            found[node] = CheckResult(OK)
             continue
         state = FAILED if any(each.status is Health.FAILED for each in wrong) else WARNING
         if all(each.status is Health.UNKNOWN for each in wrong):
             state = FAILED if context.was_put_into_service(node) else UNKNOWN
         text = "; ".join(f"{each.service} {each.status.value}: {each.message}" for each in wrong[:3])
-        usual = _look_at(context, wrong[0].service, "journalctl -u", node)
-        found[node] = Found(state, text, next((each.remedy for each in wrong if each.remedy), usual))
-    return together(found, "{} nodes", "no node with services is on")
+        usual = _inspection_hint(context, wrong[0].service, "journalctl -u", node)
+        found[node] = CheckResult(state, text, next((each.remedy for each in wrong if each.remedy), usual))
+    return combine_results(found, "{} nodes", "no node with services is on")
 
 
-async def firewall(context: Context) -> Found:
+async def check_firewall(context: CheckContext) -> CheckResult:
     from plasmatui.flake.firewall import generated_firewall
     from plasmatui.flake.firewall_warnings import lockout_warnings
-    from plasmatui.remote.node_firewall import read_sources
+    from plasmatui.remote.node_firewall import read_source_addresses
 
     rules = await asyncio.to_thread(generated_firewall, context.inventory)
     if rules is None:
         return skipped("the nodes have no generated firewall")
-    sources = await read_sources(context.inventory, rules.services.keys() & context.running, context.hosts().system)
+    sources = await read_source_addresses(
+        context.inventory, rules.services.keys() & context.running_nodes, context.hosts().system
+    )
     if not sources:
         return skipped("no node with services has reported this host's address")
     if warnings := await asyncio.to_thread(lockout_warnings, rules, sources):
-        return Found(WARNING, " ".join(warnings), "plasmatui help security network isolation")
-    return Found(OK, f"the nodes see {', '.join(map(str, sorted(set(sources.values()))))}")
+        return CheckResult(WARNING, " ".join(warnings), "plasmatui help security network isolation")
+    return CheckResult(OK, f"the nodes see {', '.join(map(str, sorted(set(sources.values()))))}")
 
 
-async def iam_login(context: Context) -> Found:
+async def check_iam_login(context: CheckContext) -> CheckResult:
     """Check that IAM answers an authorised request. IAM's `/health` needs no login, so only this shows that its users
     can be read (runbook 6.1)."""
     from plasmatui.cluster.errors import ServiceError
 
-    clients, service = context.cluster(), context.inventory.services.get(_IAM)
-    nodes = [node for node in clients.nodes_of(_IAM) if node in context.running]
+    clients, service = context.cluster(), context.inventory.services.get(_IAM_SERVICE)
+    nodes = [node for node in clients.nodes_of(_IAM_SERVICE) if node in context.running_nodes]
     if service is None or not nodes:
-        return skipped("no node that runs iam is on" if _IAM in context.inventory.services_in_use else "")
+        return skipped("no node that runs iam is on" if _IAM_SERVICE in context.inventory.services_in_use else "")
     if not (context.inventory.token.given or service.token.given):
         return skipped("the inventory has no cluster.token")
 
-    async def ask(node: str) -> Found:
+    async def ask(node: str) -> CheckResult:
         try:
-            await clients.call("GET", node, _IAM, "/api/users", body_limit=_USERS_BYTES, authorised=True)
+            await clients.call(
+                "GET", node, _IAM_SERVICE, "/api/users", body_limit=_MAX_USER_LIST_BYTES, authorised=True
+            )
         except ServiceError as error:
-            return Found(UNKNOWN if error.unreached else FAILED, error.cause, error.remedy)
-        return Found(OK)
+            return CheckResult(UNKNOWN if error.unreached else FAILED, error.cause, error.remedy)
+        return CheckResult(OK)
 
-    return together(dict(zip(nodes, await asyncio.gather(*map(ask, nodes)), strict=True)), "on {} nodes", "")
+    return combine_results(dict(zip(nodes, await asyncio.gather(*map(ask, nodes)), strict=True)), "on {} nodes", "")

@@ -21,60 +21,63 @@ if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
 
 T = TypeVar("T")
 
-AT_ONCE = 32
+MAX_PARALLEL_NODES = 32
 """Number of nodes that one check queries at the same time."""
 
-_RUNS = frozenset({Lifecycle.ACTIVE, Lifecycle.DRAINED, Lifecycle.DRAINING, Lifecycle.MAINTENANCE, Lifecycle.UPDATING})
+_IN_SERVICE_LIFECYCLES = frozenset(
+    {Lifecycle.ACTIVE, Lifecycle.DRAINED, Lifecycle.DRAINING, Lifecycle.MAINTENANCE, Lifecycle.UPDATING}
+)
 
 
 @dataclass
-class Context:
+class CheckContext:
     """One run's access to nodes and servers.
 
     Attributes:
-        states: the known state of each node.
-        query: queries a node's BMC; see `model.requests.Query`.
-        sources: log sources by name.
-        journal: why the journal is not written, or "".
-        state: the engine's directory.
-        identities: reads which machine each node is; returns its contradictions, None if nothing confirms it.
-        poll: makes the facts of Kubernetes, Slurm and Ceph in `states` fresh. check_machines: the same for findings.
-        watches: for each thing that the engine monitors, why it cannot do so on a node; "" if it can.
+        node_states: the known state of each node.
+        query_bmc: queries a node's BMC; see `model.requests.Query`.
+        log_sources: log sources by name.
+        journal_problem: why the journal is not written, or "".
+        state_dir: the engine's directory.
+        read_identities: reads which machine each node is; returns its contradictions, None if nothing confirms it.
+        refresh_workloads: makes the facts of Kubernetes, Slurm and Ceph in `node_states` fresh. refresh_findings: the
+            same for findings.
+        why_not_monitored: for each thing that the engine monitors, why it cannot do so on a node; "" if it can.
         tftp_port: 69, except in tests.
     """
 
     inventory: Inventory
-    states: Mapping[str, NodeState]
-    query: Callable[[str, str], Awaitable[NodeAnswer]]
+    node_states: Mapping[str, NodeState]
+    query_bmc: Callable[[str, str], Awaitable[NodeAnswer]]
     hosts: Callable[[], Hosts]
     cluster: Callable[[], ClusterClients]
-    sources: Mapping[str, SourceState]
-    journal: str
-    state: Path
+    log_sources: Mapping[str, SourceState]
+    journal_problem: str
+    state_dir: Path
     tftp_port: int = 69
-    identities: Callable[[], Awaitable[Mapping[str, tuple[Contradiction, ...] | None]]] | None = None
-    poll: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
-    check_machines: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
-    watches: Mapping[str, Callable[[str], str]] = field(default_factory=dict)
-    _shared: dict[str, asyncio.Task[Any]] = field(default_factory=dict)
+    read_identities: Callable[[], Awaitable[Mapping[str, tuple[Contradiction, ...] | None]]] | None = None
+    refresh_workloads: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
+    refresh_findings: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
+    why_not_monitored: Mapping[str, Callable[[str], str]] = field(default_factory=dict)
+    _task_by_key: dict[str, asyncio.Task[Any]] = field(default_factory=dict)
 
-    async def once(self, key: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def run_once(self, key: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Return the result of `work`, which runs once per run for each `key`."""
-        task = self._shared.get(key)
+        task = self._task_by_key.get(key)
         if task is None:
-            task = self._shared[key] = asyncio.create_task(work(), name=f"check {key}")
+            task = self._task_by_key[key] = asyncio.create_task(work(), name=f"check {key}")
         result: T = await asyncio.shield(task)
         return result
 
     async def close(self) -> None:
         """Cancel work that nobody waits for any more."""
-        for task in self._shared.values():
+        for task in self._task_by_key.values():
             task.cancel()
-        await asyncio.gather(*self._shared.values(), return_exceptions=True)
+        await asyncio.gather(*self._task_by_key.values(), return_exceptions=True)
 
-    async def each(self, names: tuple[str, ...], work: Callable[[str], Awaitable[T]]) -> dict[str, T]:
+    async def run_for_each(self, names: tuple[str, ...], work: Callable[[str], Awaitable[T]]) -> dict[str, T]:
         """Run `work` for every name, with a limited number at the same time."""
-        gate = asyncio.Semaphore(AT_ONCE)
+        gate = asyncio.Semaphore(MAX_PARALLEL_NODES)
 
         async def one(name: str) -> T:
             async with gate:
@@ -87,23 +90,23 @@ class Context:
         return tuple(self.inventory.nodes.values())
 
     @property
-    def running(self) -> tuple[str, ...]:
+    def running_nodes(self) -> tuple[str, ...]:
         """The nodes whose system should answer: those that are neither known to be off, nor wait in an installer. The
         power of a node without a BMC is never known."""
-        return tuple(node.name for node in self.nodes if self.runs(node.name))
+        return tuple(node.name for node in self.nodes if self.is_running(node.name))
 
-    def installed(self, node: str) -> bool:
+    def is_installed(self, node: str) -> bool:
         """Whether the node is known to have an installed system."""
-        state = self.states.get(node)
+        state = self.node_states.get(node)
         return state is not None and state.holds_system
 
     def was_put_into_service(self, node: str) -> bool:
-        state = self.states.get(node)
-        return state is not None and state.lifecycle in _RUNS
+        state = self.node_states.get(node)
+        return state is not None and state.lifecycle in _IN_SERVICE_LIFECYCLES
 
-    def runs(self, node: str) -> bool:
-        """Whether the node is among those of `running`."""
-        state = self.states.get(node)
+    def is_running(self, node: str) -> bool:
+        """Whether the node is among those of `running_nodes`."""
+        state = self.node_states.get(node)
         if state is None or state.power.value is Power.OFF:
             return False
         return not state.runs_installer or self.was_put_into_service(node)

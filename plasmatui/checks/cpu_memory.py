@@ -9,34 +9,34 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-ARC_STATS: Final = "/proc/spl/kstat/zfs/arcstats"
+ARC_STATS_PATH: Final = "/proc/spl/kstat/zfs/arcstats"
 
-_CPU: Final = re.compile(r"^cpu +((?:\d{1,20} ){7}\d{1,20})\b", re.MULTILINE | re.ASCII)
+_CPU_LINE_RE: Final = re.compile(r"^cpu +((?:\d{1,20} ){7}\d{1,20})\b", re.MULTILINE | re.ASCII)
 """user, nice, system, idle, iowait, irq, softirq and steal. The guests' times that follow are part of the first two."""
 
-_OF_FREE: Final = re.compile(r"^Mem: +(\d{1,15})(?: +\d+){4} +(\d{1,15})$", re.MULTILINE | re.ASCII)
-_OF_MEMINFO: Final = re.compile(r"^MemTotal: +(\d{1,15}) kB\nMemAvailable: +(\d{1,15}) kB$", re.MULTILINE | re.ASCII)
-_ARC: Final = re.compile(r"^(size|c_min) +4 +(\d{1,20})$", re.MULTILINE | re.ASCII)
+_FREE_OUTPUT_RE: Final = re.compile(r"^Mem: +(\d{1,15})(?: +\d+){4} +(\d{1,15})$", re.MULTILINE | re.ASCII)
+_MEMINFO_RE: Final = re.compile(r"^MemTotal: +(\d{1,15}) kB\nMemAvailable: +(\d{1,15}) kB$", re.MULTILINE | re.ASCII)
+_ARC_STAT_RE: Final = re.compile(r"^(size|c_min) +4 +(\d{1,20})$", re.MULTILINE | re.ASCII)
 
 
 @dataclass(frozen=True)
 class CpuTimes:
     """The ticks of all processors since the boot."""
 
-    busy: int
-    total: int
+    busy_ticks: int
+    total_ticks: int
 
     def percent_busy_since(self, earlier: CpuTimes) -> int | None:
         """Return the CPU load in percent, or None if the counters have not advanced, as after a reboot."""
-        passed = self.total - earlier.total
+        passed = self.total_ticks - earlier.total_ticks
         if passed <= 0:
             return None
         # The kernel may take ticks back from iowait, so the share can leave its range.
-        return min(100, max(0, round(100 * (self.busy - earlier.busy) / passed)))
+        return min(100, max(0, round(100 * (self.busy_ticks - earlier.busy_ticks) / passed)))
 
 
 @dataclass(frozen=True)
-class Memory:
+class MemoryUsage:
     """A node's memory, in bytes. `available` includes the caches that give way to programs."""
 
     total: int
@@ -48,7 +48,7 @@ class Memory:
 
 
 def parse_cpu_times(text: str) -> CpuTimes | None:
-    found = _CPU.search(text)
+    found = _CPU_LINE_RE.search(text)
     if found is None:
         return None
     ticks = [int(word) for word in found[1].split()]
@@ -56,13 +56,13 @@ def parse_cpu_times(text: str) -> CpuTimes | None:
     return CpuTimes(sum(ticks) - idle - iowait, sum(ticks))
 
 
-def parse_memory(text: str) -> Memory | None:
+def parse_memory(text: str) -> MemoryUsage | None:
     """Return total and available memory. Linux counts ZFS's cache as used, although it shrinks to `c_min` when programs
     need the memory."""
-    found = _OF_FREE.search(text) or _OF_MEMINFO.search(text)
+    found = _FREE_OUTPUT_RE.search(text) or _MEMINFO_RE.search(text)
     if found is None or not int(found[1]):
         return None
     total, available = int(found[1]) * 1024, int(found[2]) * 1024
-    arc = {name: int(size) for name, size in _ARC.findall(text)}
+    arc = {name: int(size) for name, size in _ARC_STAT_RE.findall(text)}
     reclaimable = max(0, arc.get("size", 0) - arc.get("c_min", 0))
-    return Memory(total, min(total, available + reclaimable))
+    return MemoryUsage(total, min(total, available + reclaimable))

@@ -2,31 +2,31 @@
 
 from __future__ import annotations
 
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
 from plasmatui.cluster import dns
 from plasmatui.text import clean_line
 
-_RENDER = "plasmatui render --only dns -o DIR, and load the zones into the DNS server"
-_DNS = "flashdns"
+_RENDER_ZONES_HINT = "plasmatui render --only dns -o DIR, and load the zones into the DNS server"
+_DNS_SERVICE = "flashdns"
 
 
-def servers(context: Context) -> tuple[tuple[str, int], ...]:
+def dns_servers(context: CheckContext) -> tuple[tuple[str, int], ...]:
     """Return the networks' DNS servers. If none is configured, return the running nodes that host the cluster's own."""
     inventory = context.inventory
     named = [str(each) for network in inventory.networks.values() for each in network.dns]
     if named:
         return tuple(dict.fromkeys((address, 53) for address in named))
-    running = set(context.running)
-    profiles = {name for name, profile in inventory.profiles.items() if _DNS in profile.services}
+    running = set(context.running_nodes)
+    profiles = {name for name, profile in inventory.profiles.items() if _DNS_SERVICE in profile.services}
     own = [each for each in context.nodes if each.profile in profiles and each.name in running and each.production_ip]
-    return tuple((each.production_ip, inventory.services[_DNS].port) for each in own)
+    return tuple((each.production_ip, inventory.services[_DNS_SERVICE].port) for each in own)
 
 
-async def _ask(context: Context, name: str, kind: str) -> dns.Answer | Found:
+async def _query_dns(context: CheckContext, name: str, kind: str) -> dns.Answer | CheckResult:
     """Return the answer of the first server that responds."""
     failed = ""
-    for address, port in servers(context)[:3]:
+    for address, port in dns_servers(context)[:3]:
         try:
             return await dns.ask(address, port, name, kind)
         except TimeoutError:
@@ -34,53 +34,59 @@ async def _ask(context: Context, name: str, kind: str) -> dns.Answer | Found:
         except OSError as error:
             failed = failed or f"{address} port {port}: {error.strerror or error}"
         except ValueError as error:
-            return Found(FAILED, str(error))
-    return Found(FAILED, failed, "check that the DNS server is running: networks.*.dns in the inventory")
+            return CheckResult(FAILED, str(error))
+    return CheckResult(FAILED, failed, "check that the DNS server is running: networks.*.dns in the inventory")
 
 
-def _nothing(context: Context) -> str:
+def _why_skipped(context: CheckContext) -> str:
     if not context.inventory.domain:
         return "the inventory names no domain (cluster.domain)"
-    if not servers(context):
+    if not dns_servers(context):
         return "no DNS server is named (networks.*.dns), and no node with the cluster's own is on"
     return ""
 
 
-async def forward(context: Context) -> Found:
-    nothing = _nothing(context)
+async def check_forward(context: CheckContext) -> CheckResult:
+    nothing = _why_skipped(context)
     if nothing:
         return skipped(nothing)
     addresses = {node.name: node.production_ip for node in context.nodes if node.production_ip}
 
-    async def one(node: str) -> Found:
+    async def one(node: str) -> CheckResult:
         name = f"{node}.{context.inventory.domain}"
-        answer = await _ask(context, name, "A")
-        if isinstance(answer, Found):
+        answer = await _query_dns(context, name, "A")
+        if isinstance(answer, CheckResult):
             return answer
         if answer.values == (addresses[node],):
-            return Found(OK)
-        return Found(FAILED, f"{name} is {_told(answer)}, not {addresses[node]}", _RENDER)
+            return CheckResult(OK)
+        return CheckResult(FAILED, f"{name} is {_describe_answer(answer)}, not {addresses[node]}", _RENDER_ZONES_HINT)
 
-    return together(await context.each(tuple(addresses), one), "{} names", "no node has a production address")
+    return combine_results(
+        await context.run_for_each(tuple(addresses), one), "{} names", "no node has a production address"
+    )
 
 
-async def reverse(context: Context) -> Found:
-    nothing = _nothing(context)
+async def check_reverse(context: CheckContext) -> CheckResult:
+    nothing = _why_skipped(context)
     if nothing:
         return skipped(nothing)
     addresses = {node.name: node.production_ip for node in context.nodes if node.production_ip}
 
-    async def one(node: str) -> Found:
-        answer = await _ask(context, dns.reverse_name(addresses[node]), "PTR")
-        if isinstance(answer, Found):
-            return Found(UNKNOWN, answer.reason, answer.fix)
+    async def one(node: str) -> CheckResult:
+        answer = await _query_dns(context, dns.reverse_name(addresses[node]), "PTR")
+        if isinstance(answer, CheckResult):
+            return CheckResult(UNKNOWN, answer.reason, answer.fix)
         wanted = f"{node}.{context.inventory.domain}".lower()
         if wanted in answer.values:
-            return Found(OK)
-        return Found(WARNING, f"{addresses[node]} is {_told(answer)}, not {wanted}", _RENDER)
+            return CheckResult(OK)
+        return CheckResult(
+            WARNING, f"{addresses[node]} is {_describe_answer(answer)}, not {wanted}", _RENDER_ZONES_HINT
+        )
 
-    return together(await context.each(tuple(addresses), one), "{} addresses", "no node has a production address")
+    return combine_results(
+        await context.run_for_each(tuple(addresses), one), "{} addresses", "no node has a production address"
+    )
 
 
-def _told(answer: dns.Answer) -> str:
+def _describe_answer(answer: dns.Answer) -> str:
     return clean_line(", ".join(answer.values[:4]), 200) or f"unknown ({answer.code})"

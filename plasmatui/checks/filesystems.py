@@ -15,15 +15,19 @@ from plasmatui.model.command import Completed
 from plasmatui.model.health import DISK_FULL, FILE_SYSTEM_FAILED, DiskUsage
 from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
 from plasmatui.remote.isolated_queries import output_of, why_failed
-from plasmatui.storage.mount_table import MOUNT, unescape
+from plasmatui.storage.mount_table import MOUNT_LINE_RE, unescape
 from plasmatui.storage.mount_table import MOUNTS_ARGV as MOUNTS_ARGV
-from plasmatui.storage.space import FULL_DISK as FULL_DISK
+from plasmatui.storage.space import MIN_FREE_FRACTION as MIN_FREE_FRACTION
 from plasmatui.storage.space import is_full as is_full
 from plasmatui.storage.zfs import PoolSpace, PoolSpaces
 from plasmatui.text import clean_line
 
-FILE_SYSTEMS: Final = "file systems"
-EXT4_ARGV: Final = ("sh", "-c", "grep -sH . /sys/fs/ext4/*/last_error_time /proc/partitions; grep btime /proc/stat")
+FILE_SYSTEMS_SOURCE: Final = "file systems"
+EXT4_ERRORS_ARGV: Final = (
+    "sh",
+    "-c",
+    "grep -sH . /sys/fs/ext4/*/last_error_time /proc/partitions; grep btime /proc/stat",
+)
 """From Linux 6.12 to 6.14, nothing in the mount's options shows that an error has made ext4 read-only (commits
 d3476f3dad4a and 6b76715d5e41). So the time of its last error is read, too."""
 
@@ -35,15 +39,15 @@ _MD_MAJOR: Final = "9"
 """The mount table may name an array by a link, such as /dev/md/root."""
 
 _BOOT_PATHS: Final = ("/", "/nix/store", "/boot")
-_IMAGES: Final = frozenset(("squashfs", "erofs", "iso9660", "udf", "cramfs"))
-_OF_OTHERS: Final = re.compile(
+_READ_ONLY_IMAGE_TYPES: Final = frozenset(("squashfs", "erofs", "iso9660", "udf", "cramfs"))
+_IGNORED_MOUNT_RE: Final = re.compile(
     r"/(?:dev|proc|sys|run|snap)/|.*/\.(?:zfs|snapshots)/|.*/kubelet/(?:pods|plugins)/"
     r"|/var/lib/(?:docker|containers/storage|containerd|lxc|lxd|incus|machines|nixos-containers)/"
 )
 """Mounts of containers, snapshots and removable media. A disk that is mounted at such a folder itself does count."""
 
-_PARTITION: Final = re.compile(r"^/proc/partitions: *(\d+) +(\d+) +\d+ (\S+)$", re.MULTILINE)
-_SPACE: Final = re.compile(r"^ *(\d{1,20}) +(-?\d{1,20}) +(\d{1,20}|-) +(\d{1,20}|-)$", re.MULTILINE)
+_PARTITION_LINE_RE: Final = re.compile(r"^/proc/partitions: *(\d+) +(\d+) +\d+ (\S+)$", re.MULTILINE)
+_DF_ROW_RE: Final = re.compile(r"^ *(\d{1,20}) +(-?\d{1,20}) +(\d{1,20}|-) +(\d{1,20}|-)$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -55,90 +59,90 @@ class Mount:
     root: str
     path: str
     writable: bool
-    kind: str
+    fs_type: str
     source: str
     options: frozenset[str]
 
     @property
-    def name(self) -> str:
+    def display_name(self) -> str:
         return clean_line(self.path, 200)
 
     @property
-    def pool(self) -> str:
+    def pool_or_device(self) -> str:
         """Its ZFS pool, or else its device number. File systems of one pool hang at the same time."""
-        return self.source.partition("/")[0] if self.kind == "zfs" else self.device
+        return self.source.partition("/")[0] if self.fs_type == "zfs" else self.device
 
     @property
-    def origin(self) -> str:
+    def backing_name(self) -> str:
         """Its ZFS pool, or the name of its device, such as `md127`."""
-        if self.kind == "zfs":
-            return self.pool
+        if self.fs_type == "zfs":
+            return self.pool_or_device
         major, _, minor = self.device.partition(":")
         return f"md{minor}" if major == _MD_MAJOR else self.source.removeprefix("/dev/")
 
 
 @dataclass(frozen=True)
-class Mounts:
+class MountTable:
     """The mounts of a node.
 
     Attributes:
-        watched: one mount of each file system that is monitored.
-        of_system: the devices of /, /nix/store and /var/lib.
-        skipped: the number of file systems beyond `MAX_FILE_SYSTEMS`.
+        monitored: one mount of each file system that is monitored.
+        system_devices: the devices of /, /nix/store and /var/lib.
+        skipped_count: the number of file systems beyond `MAX_FILE_SYSTEMS`.
         permanent: all mounts of the node's own file systems, also read-only ones, except for automounts.
-        booted_from: the ZFS pools and devices of /, /nix/store and /boot.
+        boot_sources: the ZFS pools and devices of /, /nix/store and /boot.
         other_sources: those of all other mounts.
     """
 
-    watched: tuple[Mount, ...]
-    of_system: frozenset[str]
-    skipped: int = 0
+    monitored: tuple[Mount, ...]
+    system_devices: frozenset[str]
+    skipped_count: int = 0
     permanent: frozenset[Mount] = frozenset()
-    booted_from: frozenset[str] = frozenset()
+    boot_sources: frozenset[str] = frozenset()
     other_sources: frozenset[str] = frozenset()
 
     @property
     def zfs_pools(self) -> frozenset[str]:
-        return frozenset(mount.pool for mount in (*self.watched, *self.permanent) if mount.kind == "zfs")
+        return frozenset(mount.pool_or_device for mount in (*self.monitored, *self.permanent) if mount.fs_type == "zfs")
 
     def by_pool(self) -> dict[str, list[Mount]]:
         pools: dict[str, list[Mount]] = {}
-        for mount in self.watched:
-            pools.setdefault(mount.pool, []).append(mount)
+        for mount in self.monitored:
+            pools.setdefault(mount.pool_or_device, []).append(mount)
         return pools
 
 
-def parse_mounts(output: str) -> Mounts:
+def parse_mounts(output: str) -> MountTable:
     """Read the output of `MOUNTS_ARGV`."""
     visible = {}
     automounts = set()
-    for device, root, escaped, own, kind, source, options in MOUNT.findall(output):
+    for device, root, escaped, own, kind, source, options in MOUNT_LINE_RE.findall(output):
         path = unescape(escaped)
         if kind == "autofs":
             automounts.add(f"{path}/")
         if "\ufffd" not in path:  # a name that is no UTF-8 cannot be given to df
             visible[path] = Mount(device, root, path, own.startswith("rw"), kind, source, frozenset(options.split(",")))
-    of_system = frozenset(mount.device for mount in _holders(visible.values(), _SYSTEM_PATHS))
-    booted_from = frozenset(mount.origin for mount in _holders(visible.values(), _BOOT_PATHS))
-    other_sources = frozenset(mount.origin for mount in visible.values()) - booted_from
+    of_system = frozenset(mount.device for mount in _mounts_containing(visible.values(), _SYSTEM_PATHS))
+    booted_from = frozenset(mount.backing_name for mount in _mounts_containing(visible.values(), _BOOT_PATHS))
+    other_sources = frozenset(mount.backing_name for mount in visible.values()) - booted_from
     by_device: dict[str, list[Mount]] = {}
     for mount in sorted(visible.values(), key=lambda each: (each.path != "/", each.root != "/", len(each.path))):
-        if (mount.device in of_system or _is_local(mount)) and not _OF_OTHERS.match(mount.path):
+        if (mount.device in of_system or _is_local(mount)) and not _IGNORED_MOUNT_RE.match(mount.path):
             by_device.setdefault(mount.device, []).append(mount)
-    watched = [mount for mount in map(_meant_for_writes, by_device.values()) if mount is not None]
+    watched = [mount for mount in map(_mount_meant_for_writes, by_device.values()) if mount is not None]
     # The many datasets of one pool must not crowd out another pool or disk.
     first_of_pool: dict[str, Mount] = {}
     for mount in watched:
-        first_of_pool.setdefault(mount.pool, mount)
-    watched.sort(key=lambda mount: (mount.device not in of_system, first_of_pool[mount.pool] is not mount))
+        first_of_pool.setdefault(mount.pool_or_device, mount)
+    watched.sort(key=lambda mount: (mount.device not in of_system, first_of_pool[mount.pool_or_device] is not mount))
     on_demand = tuple(automounts)
     own_mounts = (mount for mounts in by_device.values() for mount in mounts)
     permanent = frozenset(mount for mount in own_mounts if not f"{mount.path}/".startswith(on_demand))
     skipped = max(0, len(watched) - MAX_FILE_SYSTEMS)
-    return Mounts(tuple(watched[:MAX_FILE_SYSTEMS]), of_system, skipped, permanent, booted_from, other_sources)
+    return MountTable(tuple(watched[:MAX_FILE_SYSTEMS]), of_system, skipped, permanent, booted_from, other_sources)
 
 
-def _holders(mounts: Iterable[Mount], paths: Iterable[str]) -> Iterator[Mount]:
+def _mounts_containing(mounts: Iterable[Mount], paths: Iterable[str]) -> Iterator[Mount]:
     deepest_first = sorted(mounts, key=lambda mount: -len(mount.path))
     for path in paths:
         for mount in deepest_first:
@@ -148,43 +152,43 @@ def _holders(mounts: Iterable[Mount], paths: Iterable[str]) -> Iterator[Mount]:
 
 
 def _is_local(mount: Mount) -> bool:
-    if mount.kind == "zfs":
+    if mount.fs_type == "zfs":
         return "@" not in mount.source
     return mount.source.startswith("/dev/") and mount.source != "/dev/fuse"
 
 
-def _meant_for_writes(mounts: Sequence[Mount]) -> Mount | None:
+def _mount_meant_for_writes(mounts: Sequence[Mount]) -> Mount | None:
     """Return a mount of one file system that should take writes, or None. An error makes the file system read-only, and
     leaves its mounts as they are. A person who remounts it changes the mount too. ZFS never becomes read-only by an
     error."""
     first = mounts[0]
-    is_read_only_on_purpose = "ro" in first.options and (not first.writable or first.kind == "zfs")
-    if is_read_only_on_purpose or first.kind in _IMAGES:
+    is_read_only_on_purpose = "ro" in first.options and (not first.writable or first.fs_type == "zfs")
+    if is_read_only_on_purpose or first.fs_type in _READ_ONLY_IMAGE_TYPES:
         return None
     return next((mount for mount in mounts if mount.writable), None)
 
 
 def parse_ext4_errors(output: str) -> set[str]:
-    """Return the devices on which ext4 has met an error since the boot, from the output of `EXT4_ARGV`."""
+    """Return the devices on which ext4 has met an error since the boot, from the output of `EXT4_ERRORS_ARGV`."""
     boot = re.search(r"^btime (\d{1,12})$", output, re.MULTILINE)
     if boot is None:
         return set()
     times = re.findall(r"^/sys/fs/ext4/([^/]+)/last_error_time:(\d{1,12})$", output, re.MULTILINE)
     damaged = {name for name, at in times if int(at) > int(boot[1])}
-    return {f"{major}:{minor}" for major, minor, name in _PARTITION.findall(output) if name in damaged}
+    return {f"{major}:{minor}" for major, minor, name in _PARTITION_LINE_RE.findall(output) if name in damaged}
 
 
-def parse_devices(output: str) -> frozenset[str]:
-    """Return the kernel's names of all disks and partitions, from the output of `EXT4_ARGV`."""
-    return frozenset(name for _, _, name in _PARTITION.findall(output))
+def parse_block_devices(output: str) -> frozenset[str]:
+    """Return the kernel's names of all disks and partitions, from the output of `EXT4_ERRORS_ARGV`."""
+    return frozenset(name for _, _, name in _PARTITION_LINE_RE.findall(output))
 
 
-def space_argv(mounts: Iterable[Mount]) -> tuple[str, ...]:
+def df_argv(mounts: Iterable[Mount]) -> tuple[str, ...]:
     return ("env", "LC_ALL=C", "df", "-B1", "--output=size,avail,itotal,iavail", *(mount.path for mount in mounts))
 
 
-def judge_file_systems(
-    mounts: Mounts,
+def evaluate_file_systems(
+    mounts: MountTable,
     spaces: Sequence[Completed | None],
     damaged: set[str],
     pools: PoolSpaces,
@@ -194,68 +198,74 @@ def judge_file_systems(
     """Return the faults, and the usage of the system's own file systems.
 
     Args:
-        spaces: the result of `space_argv` for each pool of `mounts`. damaged: see `parse_ext4_errors`.
+        spaces: the result of `df_argv` for each pool of `mounts`. damaged: see `parse_ext4_errors`.
         ignored: the node's `ignore_sensors`. full_before: the mount points that were full at the last reading.
     """
     by_pool = mounts.by_pool()
-    full_pools = {name: space for name, space in pools.writable.items() if is_full(space.free, space.size)}
-    faults = [fault for mount in mounts.watched for fault in _damage(mount, damaged)]
-    faults += (_full_pool(name, space, by_pool.get(name, ()), ignored) for name, space in full_pools.items())
+    full_pools = {name: space for name, space in pools.writable.items() if is_full(space.free_bytes, space.size_bytes)}
+    faults = [fault for mount in mounts.monitored for fault in _error_faults(mount, damaged)]
+    faults += (_full_pool_fault(name, space, by_pool.get(name, ()), ignored) for name, space in full_pools.items())
     usages = []
-    well = set(pools.writable)
+    healthy = set(pools.writable)
     unknown = set(pools.unknown)
     problems = [pools.problem] if pools.problem else []
     for (name, pool), done in zip(by_pool.items(), spaces, strict=True):
-        rows = _SPACE.findall(output_of(done))
+        rows = _DF_ROW_RE.findall(output_of(done))
         if len(rows) != len(pool):
-            unknown.update(mount.name for mount in pool)
+            unknown.update(mount.display_name for mount in pool)
             if name in pools.unknown:  # it is suspended, or its problem is already listed
                 continue
             if done is not None and b"Input/output error" in done.err:  # so answers an XFS that has shut down
-                faults.append(_fault(FILE_SYSTEM_FAILED, pool[0].name, 3, f"{pool[0].name} answers with I/O errors"))
+                faults.append(
+                    _make_fault(
+                        FILE_SYSTEM_FAILED, pool[0].display_name, 3, f"{pool[0].display_name} answers with I/O errors"
+                    )
+                )
             else:
-                problems.append(f"{pool[0].name}: {why_failed('df', done)}")
+                problems.append(f"{pool[0].display_name}: {why_failed('df', done)}")
             continue
         for mount, row in zip(pool, rows, strict=True):
-            space = _Space.of(mount, row)
-            if mount.device in mounts.of_system and space.usage.size:
-                usages.append(_tighter(space.usage, pools.writable.get(name)))
-            shortages = space.shortages()
+            space = _DfRow.parse(mount, row)
+            if mount.device in mounts.system_devices and space.usage.size:
+                usages.append(_tighter_usage(space.usage, pools.writable.get(name)))
+            shortages = space.shortage_lines()
             # A dataset's quota can be told from its pool's shortage only while the pool has free space.
             if shortages and name not in full_pools and name not in pools.unknown:
-                faults.append(_fault(DISK_FULL, mount.name, space.level, "; ".join(shortages)))
-            elif shortages and mount.name in full_before:
-                unknown.add(mount.name)
+                faults.append(_make_fault(DISK_FULL, mount.display_name, space.severity_level, "; ".join(shortages)))
+            elif shortages and mount.display_name in full_before:
+                unknown.add(mount.display_name)
             else:
-                well.add(mount.name)
-    well -= {fault.part.name for fault in faults}
-    reading = Reading(FILE_SYSTEMS, tuple(faults), frozenset(well), frozenset(unknown), problem="; ".join(problems))
+                healthy.add(mount.display_name)
+    healthy -= {fault.part.name for fault in faults}
+    reading = Reading(
+        FILE_SYSTEMS_SOURCE, tuple(faults), frozenset(healthy), frozenset(unknown), problem="; ".join(problems)
+    )
     return reading, tuple(usages)
 
 
-def _count(text: str) -> int:
+def _parse_inode_count(text: str) -> int:
     """Return 0 for "-". FAT and btrfs have no fixed number of inodes."""
     return 0 if text == "-" else int(text)
 
 
-def _fault(finding: str, name: str, level: int, text: str) -> PartFault:
+def _make_fault(finding: str, name: str, level: int, text: str) -> PartFault:
     return PartFault(finding, Part(name, PartKind.FILE_SYSTEM, level), text)
 
 
-def _damage(mount: Mount, damaged: set[str]) -> Iterator[PartFault]:
-    subject = f"{mount.name} ({clean_line(mount.source, 120)})"
+def _error_faults(mount: Mount, damaged: set[str]) -> Iterator[PartFault]:
+    subject = f"{mount.display_name} ({clean_line(mount.source, 120)})"
     if mount.options & {"ro", "emergency_ro", "shutdown"}:
-        yield _fault(FILE_SYSTEM_FAILED, mount.name, 2, f"an error has made {subject} read-only")
+        yield _make_fault(FILE_SYSTEM_FAILED, mount.display_name, 2, f"an error has made {subject} read-only")
     elif mount.device in damaged:
-        yield _fault(FILE_SYSTEM_FAILED, mount.name, 1, f"{subject} has had an error since the boot")
+        yield _make_fault(FILE_SYSTEM_FAILED, mount.display_name, 1, f"{subject} has had an error since the boot")
 
 
-def free_words(usage: DiskUsage) -> str:
+def describe_free_space(usage: DiskUsage) -> str:
     return f"{units.size(usage.free)} of {units.size(usage.size)} free on {usage.mount}"
 
 
 @dataclass(frozen=True)
-class _Space:
+class _DfRow:
     """A row of `df`."""
 
     usage: DiskUsage
@@ -263,40 +273,40 @@ class _Space:
     free_inodes: int
 
     @classmethod
-    def of(cls, mount: Mount, row: Sequence[str]) -> _Space:
+    def parse(cls, mount: Mount, row: Sequence[str]) -> _DfRow:
         size, free, inodes, free_inodes = row
-        usage = DiskUsage(mount.name, int(size), max(0, int(free)))
-        if mount.kind == "zfs":  # it only computes its inodes from its free bytes
+        usage = DiskUsage(mount.display_name, int(size), max(0, int(free)))
+        if mount.fs_type == "zfs":  # it only computes its inodes from its free bytes
             return cls(usage, 0, 0)
-        return cls(usage, _count(inodes), _count(free_inodes))
+        return cls(usage, _parse_inode_count(inodes), _parse_inode_count(free_inodes))
 
-    def shortages(self) -> list[str]:
+    def shortage_lines(self) -> list[str]:
         lines = []
         if is_full(self.usage.free, self.usage.size):
-            lines.append(free_words(self.usage))
+            lines.append(describe_free_space(self.usage))
         if is_full(self.free_inodes, self.inodes):
             lines.append(f"{self.free_inodes} of {self.inodes} inodes free on {self.usage.mount}")
         return lines
 
     @property
-    def level(self) -> int:
+    def severity_level(self) -> int:
         is_exhausted = self.usage.free == 0 or (self.inodes > 0 and self.free_inodes == 0)
         return 2 if is_exhausted else 1
 
 
-def _full_pool(name: str, space: PoolSpace, mounts: Sequence[Mount], ignored: Collection[str]) -> PartFault:
+def _full_pool_fault(name: str, space: PoolSpace, mounts: Sequence[Mount], ignored: Collection[str]) -> PartFault:
     """Return the fault of a full pool. A pool whose mount points are all silenced is meant to be full, so its fault
     takes the name of the first."""
-    is_silenced = bool(mounts) and all(mount.name in ignored for mount in mounts)
+    is_silenced = bool(mounts) and all(mount.display_name in ignored for mount in mounts)
     status = ArrayStatus(name, ArrayState.FULL, ArrayRole.ZFS_POOL)
-    level = 2 if space.free == 0 else 1
-    part = Part(mounts[0].name if is_silenced else name, PartKind.FILE_SYSTEM, level, array=status)
-    text = f"the pool {name} is full: {units.size(space.free)} of {units.size(space.size)} free"
+    level = 2 if space.free_bytes == 0 else 1
+    part = Part(mounts[0].display_name if is_silenced else name, PartKind.FILE_SYSTEM, level, array=status)
+    text = f"the pool {name} is full: {units.size(space.free_bytes)} of {units.size(space.size_bytes)} free"
     return PartFault(DISK_FULL, part, text)
 
 
-def _tighter(usage: DiskUsage, pool: PoolSpace | None) -> DiskUsage:
+def _tighter_usage(usage: DiskUsage, pool: PoolSpace | None) -> DiskUsage:
     """Return the usage of a dataset's pool, unless a quota leaves the dataset a smaller share."""
-    if pool is None or not pool.size or usage.free / usage.size < pool.free / pool.size:
+    if pool is None or not pool.size_bytes or usage.free / usage.size < pool.free_bytes / pool.size_bytes:
         return usage
-    return DiskUsage(usage.mount, pool.size, pool.free)
+    return DiskUsage(usage.mount, pool.size_bytes, pool.free_bytes)

@@ -8,28 +8,28 @@ from typing import Final
 
 from plasmatui.base.tls import unverified
 from plasmatui.certs.read import CertificateError, parse_der
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult
 from plasmatui.pxe.service.tls import ipxe_objections
 from plasmatui.text import clean_line
 
-TIMEOUT: Final = 4.0
+CONNECT_TIMEOUT: Final = 4.0
 
 
-async def https_port(server: str, port: int, fix: str) -> Found:
+async def check_https_port(server: str, port: int, fix: str) -> CheckResult:
     """Return whether the port speaks TLS, with a certificate that iPXE can accept."""
     place, context = f"{server} port {port} (HTTPS)", unverified()
     try:
-        async with asyncio.timeout(TIMEOUT):
+        async with asyncio.timeout(CONNECT_TIMEOUT):
             _, writer = await asyncio.open_connection(server, port, ssl=context)
     except OSError as error:
-        return Found(FAILED, f"{place}: {clean_line(str(error), 120) or 'no answer'}", fix)
+        return CheckResult(FAILED, f"{place}: {clean_line(str(error), 120) or 'no answer'}", fix)
     shown = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     writer.transport.abort()
     try:
         objections = ipxe_objections(parse_der(shown), server, time.time())
     except CertificateError as error:
-        return Found(UNKNOWN, f"{place}: {error}", "check the file pxe.https.cert")
+        return CheckResult(UNKNOWN, f"{place}: {error}", "check the file pxe.https.cert")
     if objections:
         text = f"{place}: machines may refuse the certificate: {'; '.join(objections)}"
-        return Found(WARNING, text, "replace the files of pxe.https, and restart the server")
-    return Found(OK, place)
+        return CheckResult(WARNING, text, "replace the files of pxe.https, and restart the server")
+    return CheckResult(OK, place)

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import FAILED, OK, Found, skipped, together
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import FAILED, OK, CheckResult, combine_results, skipped
 
-_UNCONFIRMED = "no node has a BMC and a running system that both report a UUID or serial number"
+_UNCONFIRMED_REASON = "no node has a BMC and a running system that both report a UUID or serial number"
 
 
-async def one_machine(context: Context) -> Found:
-    verdicts = await context.identities() if context.identities is not None else {}
+async def check_same_machine(context: CheckContext) -> CheckResult:
+    verdicts = await context.read_identities() if context.read_identities is not None else {}
     found = {
-        node: Found(FAILED, each[0].text, f"correct the inventory; if it is right: plasmatui accept {node}")
+        node: CheckResult(FAILED, each[0].text, f"correct the inventory; if it is right: plasmatui accept {node}")
         if each
-        else skipped(_UNCONFIRMED)
+        else skipped(_UNCONFIRMED_REASON)
         if each is None
-        else Found(OK)
+        else CheckResult(OK)
         for node, each in verdicts.items()
     }
-    return together(found, f"BMC and system agree on {{}} of {len(found)} nodes", _UNCONFIRMED)
+    return combine_results(found, f"BMC and system agree on {{}} of {len(found)} nodes", _UNCONFIRMED_REASON)

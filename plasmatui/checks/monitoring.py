@@ -6,44 +6,44 @@ import time
 
 from plasmatui import units
 from plasmatui.base import process
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import FAILED, OK, WARNING, Found, together
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import FAILED, OK, WARNING, CheckResult, combine_results
 from plasmatui.model.health import health_of, machine_findings
 from plasmatui.model.judgement import describe
 from plasmatui.model.words import Health
 
 
-async def _read_machines(context: Context) -> None:
+async def _refresh_findings_once(context: CheckContext) -> None:
     async def read() -> None:
-        await context.check_machines()
+        await context.refresh_findings()
 
-    await context.once("machines", read)
+    await context.run_once("machines", read)
 
 
-async def watched(context: Context) -> Found:
-    await _read_machines(context)
+async def check_monitored(context: CheckContext) -> CheckResult:
+    await _refresh_findings_once(context)
     found = {}
-    for node in context.running:
-        reasons = {what: why_not(node) for what, why_not in context.watches.items()}
+    for node in context.running_nodes:
+        reasons = {what: why_not(node) for what, why_not in context.why_not_monitored.items()}
         lines = [f"its {what} is not monitored: {reason}" for what, reason in reasons.items() if reason]
-        found[node] = Found(WARNING, "; ".join(lines), "plasmatui health --systems") if lines else Found(OK)
-    return together(found, "{} nodes", "no node is on")
+        found[node] = CheckResult(WARNING, "; ".join(lines), "plasmatui health --systems") if lines else CheckResult(OK)
+    return combine_results(found, "{} nodes", "no node is on")
 
 
-async def machines(context: Context) -> Found:
-    await _read_machines(context)
+async def check_machine_findings(context: CheckContext) -> CheckResult:
+    await _refresh_findings_once(context)
     found = {}
-    for node, state in context.states.items():
+    for node, state in context.node_states.items():
         findings = machine_findings(state)
         result = {Health.OK: OK, Health.FAILED: FAILED}.get(health_of(findings), WARNING)
         reason = "; ".join(f"{each.id}: {describe(each, time.time())}" for each in findings)
-        found[node] = Found(result, reason, "plasmatui health --systems")
-    return together(found, "no finding on {} nodes", "the inventory has no nodes")
+        found[node] = CheckResult(result, reason, "plasmatui health --systems")
+    return combine_results(found, "no finding on {} nodes", "the inventory has no nodes")
 
 
-async def notify(context: Context) -> Found:
+async def check_notify_hook(context: CheckContext) -> CheckResult:
     if (hook := context.inventory.hooks.get("notify")) is None:
-        return Found(FAILED, "the inventory has no hook `notify`", "add `hooks: {notify: [PROGRAM, ARGUMENT]}`")
+        return CheckResult(FAILED, "the inventory has no hook `notify`", "add `hooks: {notify: [PROGRAM, ARGUMENT]}`")
     text = f"plasmatui, cluster {context.inventory.cluster}, {units.dated(time.time())}\n\nThis is a test message.\n"
     why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text.encode())
-    return Found(FAILED, why, "correct `hooks.notify`") if why else Found(OK, "the message was sent")
+    return CheckResult(FAILED, why, "correct `hooks.notify`") if why else CheckResult(OK, "the message was sent")

@@ -15,14 +15,14 @@ from plasmatui.text import clean_line
 OK, WARNING, FAILED = CheckState.OK, CheckState.WARNING, CheckState.FAILED
 UNKNOWN, SKIPPED = CheckState.UNKNOWN, CheckState.SKIPPED
 
-_ORDER: Final = (FAILED, UNKNOWN, WARNING, OK, SKIPPED)
-_MOST: Final = 6
+_STATES_WORST_FIRST: Final = (FAILED, UNKNOWN, WARNING, OK, SKIPPED)
+_MAX_LISTED_FINDINGS: Final = 6
 """Maximum number of different findings that one line lists."""
-_LONGEST: Final = 800
+_MAX_REASON_CHARS: Final = 800
 
 
 @dataclass(frozen=True)
-class Found:
+class CheckResult:
     """The result of a check, with the fields of `model.checks.CheckAnswer`. `nodes` may also list other subjects."""
 
     state: CheckState
@@ -31,37 +31,42 @@ class Found:
     nodes: tuple[str, ...] = ()
 
 
-def skipped(why: str) -> Found:
+def skipped(why: str) -> CheckResult:
     """Return the result of a check that has nothing to check."""
-    return Found(SKIPPED, why)
+    return CheckResult(SKIPPED, why)
 
 
-def together(found: Mapping[str, Found], well: str, nothing: str) -> Found:
+def combine_results(found: Mapping[str, CheckResult], ok_message: str, skip_reason: str) -> CheckResult:
     """Combine the findings of several subjects (nodes, files). The worst one counts, and equal ones are listed once.
 
     Args:
         found: findings by subject. Reasons that differ only in the name of their subject are combined.
-        well: message if all are ok, with `{}` for their number.
-        nothing: why there is nothing to check, if there is no subject or all were skipped.
+        ok_message: message if all are ok, with `{}` for their number.
+        skip_reason: why there is nothing to check, if there is no subject or all were skipped.
     """
-    looked = {name: each for name, each in found.items() if each.state is not SKIPPED}
-    if not looked:
+    checked = {name: each for name, each in found.items() if each.state is not SKIPPED}
+    if not checked:
         reasons = dict.fromkeys(each.reason for each in found.values() if each.reason)
-        return skipped("; ".join(list(reasons)[:3]) or nothing)
+        return skipped("; ".join(list(reasons)[:3]) or skip_reason)
     wrong = {
         name: replace(each, reason=without_node(each.reason, name))
-        for name, each in looked.items()
+        for name, each in checked.items()
         if each.state is not OK
     }
     if not wrong:
-        return Found(OK, well.format(len(looked)))
+        return CheckResult(OK, ok_message.format(len(checked)))
     groups = [
         group
-        for state in _ORDER
+        for state in _STATES_WORST_FIRST
         for group in group_messages((name, each.reason) for name, each in wrong.items() if each.state is state)
     ]
     parts = [f"{fold(group.nodes)}: {group.text}" for group in groups]
-    more = f"; and {len(parts) - _MOST} more" if len(parts) > _MOST else ""
+    more = f"; and {len(parts) - _MAX_LISTED_FINDINGS} more" if len(parts) > _MAX_LISTED_FINDINGS else ""
     first = groups[0].nodes[0]
     fix = wrong[first].fix or next((each.fix for each in wrong.values() if each.fix), "")
-    return Found(wrong[first].state, clean_line("; ".join(parts[:_MOST]) + more, _LONGEST), fix, tuple(wrong))
+    return CheckResult(
+        wrong[first].state,
+        clean_line("; ".join(parts[:_MAX_LISTED_FINDINGS]) + more, _MAX_REASON_CHARS),
+        fix,
+        tuple(wrong),
+    )

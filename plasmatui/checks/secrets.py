@@ -9,84 +9,86 @@ import time
 from pathlib import Path
 
 from plasmatui.certs.read import CertificateError, key_fits, leads_to, missing_names, read_file
-from plasmatui.checks.certificates import ends
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import FAILED, OK, WARNING, Found, skipped, together
+from plasmatui.checks.certificates import check_validity_period
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import FAILED, OK, WARNING, CheckResult, combine_results, skipped
 from plasmatui.inventory.inventory import Inventory
 
-NO_SECRETS = "the inventory names no secrets (secrets)"
-CONFIG = "cluster-config.json"
-_PUBLIC = (".pub", "-cert.pem", ".crt")
+NO_SECRETS_REASON = "the inventory names no secrets (secrets)"
+CLUSTER_CONFIG_FILE = "cluster-config.json"
+_PUBLIC_FILE_SUFFIXES = (".pub", "-cert.pem", ".crt")
 
 
-async def present(context: Context) -> Found:
-    return await _each(context, _present)
+async def check_present(context: CheckContext) -> CheckResult:
+    return await _check_each_node(context, _check_node_files_present)
 
 
-async def modes(context: Context) -> Found:
-    return await _each(context, _modes)
+async def check_file_modes(context: CheckContext) -> CheckResult:
+    return await _check_each_node(context, _check_node_file_modes)
 
 
-async def certificates(context: Context) -> Found:
-    return await _each(context, _certificates)
+async def check_certificates(context: CheckContext) -> CheckResult:
+    return await _check_each_node(context, _check_node_certificates)
 
 
-async def _each(context: Context, work: object) -> Found:
+async def _check_each_node(context: CheckContext, work: object) -> CheckResult:
     assert callable(work)
     inventory = context.inventory
     if not inventory.secrets:
-        return skipped(NO_SECRETS)
+        return skipped(NO_SECRETS_REASON)
 
-    async def one(node: str) -> Found:
+    async def one(node: str) -> CheckResult:
         directory = Path(inventory.secrets) / node
         try:
-            found: Found = await asyncio.to_thread(work, directory, node, inventory)
+            found: CheckResult = await asyncio.to_thread(work, directory, node, inventory)
         except OSError as error:
-            return Found(FAILED, f"{error.filename or directory}: {error.strerror or error}", f"ls -ld {directory}")
+            return CheckResult(
+                FAILED, f"{error.filename or directory}: {error.strerror or error}", f"ls -ld {directory}"
+            )
         return found
 
-    return together(await context.each(tuple(inventory.nodes), one), "{} nodes", NO_SECRETS)
+    return combine_results(await context.run_for_each(tuple(inventory.nodes), one), "{} nodes", NO_SECRETS_REASON)
 
 
-def _present(directory: Path, node: str, inventory: Inventory) -> Found:
+def _check_node_files_present(directory: Path, node: str, inventory: Inventory) -> CheckResult:
     if not directory.is_dir():
-        return Found(FAILED, f"{directory} is missing", f"plasmatui certs issue {node}; mkdir -m 700 {directory}")
+        return CheckResult(FAILED, f"{directory} is missing", f"plasmatui certs issue {node}; mkdir -m 700 {directory}")
     render = "plasmatui render --only first-boot -o DIR"
-    config = directory / CONFIG
+    config = directory / CLUSTER_CONFIG_FILE
     if not config.is_file():
-        return Found(FAILED, f"{CONFIG} is missing", render)
+        return CheckResult(FAILED, f"{CLUSTER_CONFIG_FILE} is missing", render)
     try:
         read = json.loads(config.read_bytes()[: 1 << 20])
     except (ValueError, RecursionError):
-        return Found(FAILED, f"{CONFIG} is not valid JSON", render)
+        return CheckResult(FAILED, f"{CLUSTER_CONFIG_FILE} is not valid JSON", render)
     node_id = read.get("node_id") if isinstance(read, dict) else None
     if node_id != node:
-        return Found(FAILED, f"{CONFIG} is another node's (node_id)", render)
+        return CheckResult(FAILED, f"{CLUSTER_CONFIG_FILE} is another node's (node_id)", render)
     missing = [
         name for name in ("ca-cert.pem", f"{node}-cert.pem", f"{node}-key.pem") if not (directory / name).is_file()
     ]
     if missing:
         renew = "" if f"{node}-cert.pem" in missing else " --renew"
-        return Found(FAILED, f"{', '.join(missing)}: missing", f"plasmatui certs issue {node}{renew}")
-    return Found(OK)
+        return CheckResult(FAILED, f"{', '.join(missing)}: missing", f"plasmatui certs issue {node}{renew}")
+    return CheckResult(OK)
 
 
-def _modes(directory: Path, node: str, inventory: Inventory) -> Found:
+def _check_node_file_modes(directory: Path, node: str, inventory: Inventory) -> CheckResult:
     if not directory.is_dir():
         return skipped("there are no secrets")
     for path in (directory.parent, directory):
         if stat.S_IMODE(path.stat().st_mode) & 0o077:
-            return Found(FAILED, f"{path} is accessible to other users", f"chmod 700 {path}")
+            return CheckResult(FAILED, f"{path} is accessible to other users", f"chmod 700 {path}")
     for path in sorted(directory.rglob("*"))[:1000]:
         mode = stat.S_IMODE(path.lstat().st_mode)
-        if path.is_symlink() or path.is_dir() or path.name.endswith(_PUBLIC):
+        if path.is_symlink() or path.is_dir() or path.name.endswith(_PUBLIC_FILE_SUFFIXES):
             continue
         if "key" in path.name.lower() and mode & 0o077:
-            return Found(FAILED, f"{path} is accessible to other users (mode {mode:04o})", f"chmod 600 {path}")
-    return Found(OK)
+            return CheckResult(FAILED, f"{path} is accessible to other users (mode {mode:04o})", f"chmod 600 {path}")
+    return CheckResult(OK)
 
 
-def _certificates(directory: Path, node: str, inventory: Inventory) -> Found:
+def _check_node_certificates(directory: Path, node: str, inventory: Inventory) -> CheckResult:
     path = directory / f"{node}-cert.pem"
     if not path.is_file():
         return skipped("there are no certificates")
@@ -95,29 +97,35 @@ def _certificates(directory: Path, node: str, inventory: Inventory) -> Found:
         chain = read_file(path)
         authorities = read_file(directory / "ca-cert.pem")
     except CertificateError as error:
-        return Found(FAILED, f"{path.name} or ca-cert.pem: {error}", fix)
+        return CheckResult(FAILED, f"{path.name} or ca-cert.pem: {error}", fix)
     found, key = chain[0], directory / f"{node}-key.pem"
     private = key.read_bytes()[: 1 << 16] if key.is_file() else b""
     fits = key_fits(found, private)
     if fits is False:
         if any(key_fits(each, private) for each in chain[1:]):
-            return Found(FAILED, f"{path.name} must begin with the node's own certificate", "put its issuers after it")
-        return Found(FAILED, f"{key.name} is not the key of {path.name}", fix)
+            return CheckResult(
+                FAILED, f"{path.name} must begin with the node's own certificate", "put its issuers after it"
+            )
+        return CheckResult(FAILED, f"{key.name} is not the key of {path.name}", fix)
     if not leads_to(chain, authorities):
-        return Found(FAILED, f"ca-cert.pem did not sign {path.name}", fix)
+        return CheckResult(FAILED, f"ca-cert.pem did not sign {path.name}", fix)
     trusted = Path(inventory.ca) if inventory.ca else None
     if trusted is not None and trusted.is_file():
         try:
             known = {each.public_key for each in read_file(trusted)}
         except CertificateError as error:
-            return Found(FAILED, f"{trusted} (cluster.ca): {error}", "put the cluster's CA there")
+            return CheckResult(FAILED, f"{trusted} (cluster.ca): {error}", "put the cluster's CA there")
         if known.isdisjoint(each.public_key for each in authorities):
-            return Found(FAILED, f"ca-cert.pem is not {trusted}", "put the cluster's CA beside the certificates")
-    last = ends(found, time.time(), fix)
+            return CheckResult(FAILED, f"ca-cert.pem is not {trusted}", "put the cluster's CA beside the certificates")
+    last = check_validity_period(found, time.time(), fix)
     if last.state is not OK:
         return last
     name = f"{node}.{inventory.domain}" if inventory.domain else node
     missing = missing_names(found, (name,))
     if missing:
-        return Found(FAILED if found.names else WARNING, f"{path.name} does not name {missing[0]} (SAN)", fix)
-    return Found(OK) if fits else Found(WARNING, f"{key.name} cannot be compared: it is encrypted or missing", fix)
+        return CheckResult(FAILED if found.names else WARNING, f"{path.name} does not name {missing[0]} (SAN)", fix)
+    return (
+        CheckResult(OK)
+        if fits
+        else CheckResult(WARNING, f"{key.name} cannot be compared: it is encrypted or missing", fix)
+    )

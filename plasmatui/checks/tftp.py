@@ -4,112 +4,120 @@ from __future__ import annotations
 
 import asyncio
 
-from plasmatui.checks.context import Context
-from plasmatui.checks.host import listens, tftp_unit
-from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.host import is_udp_port_in_use, tftp_unit
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult, combine_results, skipped
 from plasmatui.pxe.preflight import loader
 from plasmatui.pxe.preflight.tftp import LIMIT, Fetched, TftpError, fetch
 
-NO_SERVER = "the inventory names no PXE server (pxe.server)"
-HTTP_ONLY = "the boot servers offer no loader (pxe.dhcp: none)"
+NO_SERVER_REASON = "the inventory names no PXE server (pxe.server)"
+HTTP_ONLY_REASON = "the boot servers offer no loader (pxe.dhcp: none)"
 
 
-async def _one(context: Context, name: str, limit: float = LIMIT, *, whole: bool = False) -> Fetched | Found:
+async def _fetch_loader(
+    context: CheckContext, name: str, timeout: float = LIMIT, *, whole: bool = False
+) -> Fetched | CheckResult:
     pxe = context.inventory.pxe
     if pxe.http_only:
-        return skipped(HTTP_ONLY)
+        return skipped(HTTP_ONLY_REASON)
     where = f"{pxe.server} port {context.tftp_port}"
-    if pxe.server is not None and pxe.server.is_loopback and not await asyncio.to_thread(listens, context.tftp_port):
+    if (
+        pxe.server is not None
+        and pxe.server.is_loopback
+        and not await asyncio.to_thread(is_udp_port_in_use, context.tftp_port)
+    ):
         return skipped(f"nothing is listening on {where}, a loopback address: a simulated rack has no TFTP server")
     root = f"{pxe.tftp.root.rstrip('/')}/{name}"
     try:
-        return await fetch(str(pxe.server), name, port=context.tftp_port, limit=limit, whole=whole)
+        return await fetch(str(pxe.server), name, port=context.tftp_port, limit=timeout, whole=whole)
     except TftpError as error:
-        return Found(
+        return CheckResult(
             FAILED,
             f"{where}: {error}",
             f"run `ls -l {root}` on the PXE server. The file must exist and be readable by everybody",
         )
     except TimeoutError:
-        return Found(
+        return CheckResult(
             FAILED, f"{where} does not answer", f"systemctl status {tftp_unit(context.inventory)} on the PXE server"
         )
     except OSError as error:
-        return Found(
+        return CheckResult(
             FAILED, f"{where}: {error.strerror or error}", "check the route to the PXE server, and its firewall"
         )
     except ValueError as error:
-        return Found(UNKNOWN, str(error), "correct pxe.loaders in the inventory")
+        return CheckResult(UNKNOWN, str(error), "correct pxe.loaders in the inventory")
 
 
-async def _all(context: Context) -> dict[str, tuple[str, Fetched | Found]]:
+async def _fetch_all_loaders(context: CheckContext) -> dict[str, tuple[str, Fetched | CheckResult]]:
     """Return for each architecture the loader's name, and the result of its download."""
     loaders = context.inventory.pxe.loaders
     names = tuple(dict.fromkeys(loaders.values()))
-    got = dict(zip(names, await asyncio.gather(*(_one(context, name) for name in names)), strict=True))
+    got = dict(zip(names, await asyncio.gather(*(_fetch_loader(context, name) for name in names)), strict=True))
     return {arch: (name, got[name]) for arch, name in loaders.items()}
 
 
-async def fetched(context: Context) -> dict[str, tuple[str, Fetched | Found]]:
-    return await context.once("loaders", lambda: _all(context))
+async def fetch_loaders_once(context: CheckContext) -> dict[str, tuple[str, Fetched | CheckResult]]:
+    return await context.run_once("loaders", lambda: _fetch_all_loaders(context))
 
 
-async def answers(context: Context, limit: float) -> Found:
+async def check_responds(context: CheckContext, timeout: float) -> CheckResult:
     """Whether the first loader arrives within a few seconds. Cheap enough to run often."""
     pxe = context.inventory.pxe
     if pxe.server is None:
-        return skipped(NO_SERVER)
+        return skipped(NO_SERVER_REASON)
     name = next(iter(pxe.loaders.values()), "")
     if not name:
         return skipped("the inventory names no loader (pxe.loaders)")
-    got = await _one(context, name, limit)
-    return got if isinstance(got, Found) else Found(OK, f"{name} comes from {pxe.server}")
+    got = await _fetch_loader(context, name, timeout)
+    return got if isinstance(got, CheckResult) else CheckResult(OK, f"{name} comes from {pxe.server}")
 
 
-async def loaders(context: Context) -> Found:
+async def check_loaders(context: CheckContext) -> CheckResult:
     if context.inventory.pxe.server is None:
-        return skipped(NO_SERVER)
-    found = {name: _judged(name, got) for name, got in (await fetched(context)).values()}
-    return together(found, "{} loaders downloaded", "the inventory names no loader (pxe.loaders)")
+        return skipped(NO_SERVER_REASON)
+    found = {name: _download_result(name, got) for name, got in (await fetch_loaders_once(context)).values()}
+    return combine_results(found, "{} loaders downloaded", "the inventory names no loader (pxe.loaders)")
 
 
-def _judged(name: str, got: Fetched | Found) -> Found:
-    if isinstance(got, Found):
+def _download_result(name: str, got: Fetched | CheckResult) -> CheckResult:
+    if isinstance(got, CheckResult):
         return got
     if not got.data:
-        return Found(FAILED, "the file is empty", f"copy {name} of iPXE to the TFTP root again")
+        return CheckResult(FAILED, "the file is empty", f"copy {name} of iPXE to the TFTP root again")
     if got.size is None:
-        return Found(WARNING, "the server does not report the size, and the file is longer than a boot loader")
+        return CheckResult(WARNING, "the server does not report the size, and the file is longer than a boot loader")
     if not got.told:
-        return Found(WARNING, "the server does not report sizes (tsize), which some firmware needs")
-    return Found(OK)
+        return CheckResult(WARNING, "the server does not report sizes (tsize), which some firmware needs")
+    return CheckResult(OK)
 
 
-async def architecture(context: Context) -> Found:
+async def check_loader_architecture(context: CheckContext) -> CheckResult:
     if context.inventory.pxe.server is None:
-        return skipped(NO_SERVER)
+        return skipped(NO_SERVER_REASON)
     found = {}
-    for arch, (name, got) in (await fetched(context)).items():
-        if isinstance(got, Found):
+    for arch, (name, got) in (await fetch_loaders_once(context)).items():
+        if isinstance(got, CheckResult):
             found[arch] = (
-                got if got.state is SKIPPED else Found(UNKNOWN, f"{name} could not be downloaded", "see tftp-loaders")
+                got
+                if got.state is SKIPPED
+                else CheckResult(UNKNOWN, f"{name} could not be downloaded", "see tftp-loaders")
             )
             continue
         made_for, described = loader.architecture(got.data)
         fix = f"put iPXE's build for {arch} as {name} into the TFTP root, or correct pxe.loaders.{arch}"
         if made_for != arch:
-            found[arch] = Found(FAILED, f"{name} is {described}", fix)
+            found[arch] = CheckResult(FAILED, f"{name} is {described}", fix)
         else:
-            found[arch] = Found(OK) if arch == "bios" else await _returns(context, arch, name)
-    return together(found, "{} loaders match", "the inventory names no loader (pxe.loaders)")
+            found[arch] = CheckResult(OK) if arch == "bios" else await _check_returns_to_firmware(context, arch, name)
+    return combine_results(found, "{} loaders match", "the inventory names no loader (pxe.loaders)")
 
 
-async def _returns(context: Context, arch: str, name: str) -> Found:
+async def _check_returns_to_firmware(context: CheckContext, arch: str, name: str) -> CheckResult:
     """Whether a loader for UEFI returns to the firmware, as far as its version shows."""
-    got = await _one(context, name, whole=True)
-    if isinstance(got, Found):
-        return Found(WARNING, f"the version of {name} could not be read: {got.reason}")
+    got = await _fetch_loader(context, name, whole=True)
+    if isinstance(got, CheckResult):
+        return CheckResult(WARNING, f"the version of {name} could not be read: {got.reason}")
     if not (version := loader.hanging_ipxe(got.data)):
-        return Found(OK)
+        return CheckResult(OK)
     reason = f"{name} is iPXE {version}, which can hang when it hands the boot over to the disk"
-    return Found(WARNING, reason, f"serve iPXE 1.21.1 or later, or its snponly.efi (pxe.loaders.{arch})")
+    return CheckResult(WARNING, reason, f"serve iPXE 1.21.1 or later, or its snponly.efi (pxe.loaders.{arch})")

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from plasmatui.model.failed import FailedOperation
     from plasmatui.model.health import GroupState
     from plasmatui.offline.records import StoredRecords
-    from plasmatui.report.next_steps import Situation
+    from plasmatui.report.next_steps import NextStepAdvisor
 
 T = TypeVar("T")
 Reply = TypeVar("Reply")
@@ -257,16 +257,16 @@ class Watcher:
         self.failed = snapshot.failed
         return snapshot
 
-    def situation(self) -> Situation:
+    def situation(self) -> NextStepAdvisor:
         """Return the whole site as it is now, from which the next steps follow."""
-        from plasmatui.report.next_steps import Situation
+        from plasmatui.report.next_steps import NextStepAdvisor
 
         running = {number: record for number, record in self.operations.items() if not record.state.ended}
         welcome = self.client.welcome
         nodes = {node.name: node for node in welcome.nodes}
-        return Situation(self.states, self.groups, running, self.failed, time.time(), nodes, welcome.cluster)
+        return NextStepAdvisor(self.states, self.groups, running, self.failed, time.time(), nodes, welcome.cluster)
 
-    async def checked_situation(self, just_failed: Collection[str] = ()) -> Situation:
+    async def checked_situation(self, just_failed: Collection[str] = ()) -> NextStepAdvisor:
         """The same, once monitoring has read the nodes on which an operation has `just_failed`, and the planner has
         checked the commands of the steps. Neither a slow node nor a slow guard is waited for."""
         known = [node for node in just_failed if node in self.states]

@@ -12,7 +12,7 @@ from plasmatui.cli.hints import pasteable
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
-    from plasmatui.report.lines import Part, TextLine
+    from plasmatui.report.lines import TextLine, TextPart
 
 SCHEMA = 1
 """Version of the `--json` output. Increase it when a key is removed or changes its meaning."""
@@ -43,7 +43,7 @@ _STATES = {
 """Words in tables that are coloured. What is well stays plain."""
 
 
-def painted(parts: Iterable[Part]) -> str:
+def painted(parts: Iterable[TextPart]) -> str:
     """Return clean parts with colour codes. `result` and `note` remove these when they do not print to a terminal."""
     return _joined(parts, plain=_is_plain())
 
@@ -58,7 +58,7 @@ def _is_plain() -> bool:
     return bool(os.environ.get("NO_COLOR"))
 
 
-def _joined(parts: Iterable[Part], *, plain: bool) -> str:
+def _joined(parts: Iterable[TextPart], *, plain: bool) -> str:
     if plain:
         return "".join([text for text, _ in parts])
     return "".join([_paint(text, begin) if (begin := _codes(style)) else text for text, style in parts])

@@ -18,9 +18,15 @@ from plasmatui.cli.settings import Settings
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.node import Finding
 from plasmatui.report import boot as report
-from plasmatui.report.finding import SHOWN, column, finding_lines, gist, proofs
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.lines import TextLine, plain, text_line
+from plasmatui.report.finding import (
+    SHORT_EVIDENCE_LINES,
+    finding_lines,
+    label_column_width,
+    log_name_and_message,
+    short_evidence_lines,
+)
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.lines import TextLine, text_line, to_plain_text
 
 if TYPE_CHECKING:
     from plasmatui.watch.identity import NodeIdentity
@@ -82,7 +88,7 @@ def replay(
     if as_json:
         print_json({"nodes": {node: as_data(timelines[-1]) for node, timelines in boots.items()}})
     else:
-        write = coloured if sys.stdout.isatty() else plain
+        write = coloured if sys.stdout.isatty() else to_plain_text
         texts = [
             _as_text(boot, write, last=boot is timelines[-1]) for timelines in boots.values() for boot in timelines
         ]
@@ -92,12 +98,21 @@ def replay(
 
 def _as_text(boot: BootTimeline, write: Callable[[Iterable[TextLine]], str], *, last: bool) -> str:
     """Return a boot with all its evidence: there is no other view that would show the rest."""
-    lines = [text_line(*report.recorded_head(boot, last=last))]
+    lines = [text_line(*report.recorded_boot_headline(boot, last=last))]
     for finding in boot.findings:
-        width = column((f"{finding.id}:", *(gist(line)[0] for line in finding.evidence[:SHOWN])))
-        first = finding_lines(PLAIN, finding)
-        lines += [*first, *(line for line in proofs(finding.evidence[SHOWN:], width) if line not in first)]
-    return f"{clean(boot.node)}{write([*lines, *report.stages(PLAIN, None, boot, evidence=False)])}"
+        width = label_column_width(
+            (f"{finding.id}:", *(log_name_and_message(line)[0] for line in finding.evidence[:SHORT_EVIDENCE_LINES]))
+        )
+        first = finding_lines(PLAIN_GLYPHS, finding)
+        lines += [
+            *first,
+            *(
+                line
+                for line in short_evidence_lines(finding.evidence[SHORT_EVIDENCE_LINES:], width)
+                if line not in first
+            ),
+        ]
+    return f"{clean(boot.node)}{write([*lines, *report.stage_lines(PLAIN_GLYPHS, None, boot, evidence=False)])}"
 
 
 class _Wait:

@@ -35,10 +35,10 @@ _NOT_CONNECTED: Final = (httpx.ConnectError, httpx.ConnectTimeout)
 
 
 class Tunnel(Protocol):
-    """A Unix socket that leads to a port. `failure`: why a connection to that port has last failed."""
+    """A Unix socket that leads to a port. `last_error`: why a connection to that port has last failed."""
 
-    path: str
-    failure: OSError | None
+    socket_path: str
+    last_error: OSError | None
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class Route:
 
     @property
     def socket(self) -> str | None:
-        return self.tunnel.path if self.tunnel else None
+        return self.tunnel.socket_path if self.tunnel else None
 
 
 FindRoute = Callable[["Endpoint"], Awaitable[Route]]
@@ -127,13 +127,13 @@ class Endpoint:
         return self.route.address, source_towards(self.route.address)
 
     async def _attempt(self, request: Callable[[Route], Awaitable[T]], route: Route, *, changing: bool) -> T:
-        earlier_failure = route.tunnel.failure if route.tunnel else None
+        earlier_failure = route.tunnel.last_error if route.tunnel else None
         try:
             answer = await request(route)
         except (httpx.TransportError, OSError) as error:
             # A tunnel accepts every connection, and closes it if the port cannot be reached. Its failure may be that
             # of another connection, so it does not prove that a change was never sent.
-            failure = route.tunnel.failure if route.tunnel else None
+            failure = route.tunnel.last_error if route.tunnel else None
             may_have_changed = changing and not isinstance(error, _NOT_CONNECTED)
             if failure is earlier_failure or may_have_changed:
                 raise

@@ -5,31 +5,31 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from plasmatui.engine.interfaces import Keeper
-from plasmatui.engine.server.requests import Bmcs
+from plasmatui.engine.interfaces import OpenConsoles
+from plasmatui.engine.server.requests import BmcQueries
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.event import Event
-from plasmatui.operations.runner.interfaces import Machines
+from plasmatui.operations.runner.interfaces import BmcAccess
 
 
-class Backend(Machines, Bmcs, Protocol):
+class Backend(BmcAccess, BmcQueries, Protocol):
     """All nodes' BMCs and consoles.
 
     Attributes:
-        keeper: keeps consoles open.
+        open_consoles: keeps consoles open.
     """
 
-    keeper: Keeper
+    open_consoles: OpenConsoles
 
     async def start(self) -> None:
         """Start connecting and polling."""
 
-    async def retarget(self, inventory: Inventory) -> None:
+    async def apply_inventory(self, inventory: Inventory) -> None:
         """Switch to the nodes and credentials of `inventory`. Sessions that are still valid stay open."""
 
     async def close(self) -> None:
         """Close all consoles and BMC sessions, within a time limit. Never raises."""
 
 
-MakeBackend = Callable[[Inventory, Callable[[Event], None], Callable[[str, bytes], None]], Backend]
+BackendFactory = Callable[[Inventory, Callable[[Event], None], Callable[[str, bytes], None]], Backend]
 """Makes a backend from the inventory, a callback for events and a callback for console bytes (node, bytes)."""

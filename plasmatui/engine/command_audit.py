@@ -6,9 +6,9 @@ from typing import Final
 
 from plasmatui.base.masking import mask
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.state.store import AUDIT_TEXT, Store
+from plasmatui.engine.state.store import MAX_AUDIT_CHARS, Store
 
-MAX_COMMAND: Final = AUDIT_TEXT - 300
+MAX_COMMAND_CHARS: Final = MAX_AUDIT_CHARS - 300
 """Characters of a command that the audit has room for, after the node's name."""
 
 
@@ -25,17 +25,17 @@ class CommandAudit:
         self._store = store
         self._client = session.id
         self._node = node
-        self._text = f"ssh {node} {as_one_line(command)}"
+        self._audit_text = f"ssh {node} {as_one_line(command)}"
 
-    def ordered(self, remark: str) -> None:
+    def record_start(self, remark: str) -> None:
         self._write(f"ordered {remark}".rstrip())
 
-    def ended(self, status: int | None) -> None:
+    def record_exit(self, status: int | None) -> None:
         """Record how the command ended. The status is None if the command was interrupted."""
         self._write("interrupted, outcome unknown" if status is None else f"exit code {status}")
 
-    def failed(self, reason: str) -> None:
+    def record_failure(self, reason: str) -> None:
         self._write(f"failed: {reason}")
 
     def _write(self, result: str) -> None:
-        self._store.audit(self._client.user, self._node, self._text, result, origin=self._client.origin)
+        self._store.audit(self._client.user, self._node, self._audit_text, result, origin=self._client.origin)

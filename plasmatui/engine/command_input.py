@@ -10,7 +10,7 @@ from typing import Final
 
 from plasmatui.model.protocol import MAX_COMMAND_INPUT
 
-PIECE: Final = 64 * 1024
+CHUNK_BYTES: Final = 64 * 1024
 
 KEEPALIVE_INTERVAL: Final = 0.5
 """Seconds between the empty pieces of a node that waits for a slower one. The shortest timeout is a second."""
@@ -24,49 +24,49 @@ class SharedInput:
     """
 
     def __init__(self, nodes: Iterable[str], on_full: Callable[[], None]) -> None:
-        self._unread: dict[str, deque[bytes]] = {node: deque() for node in nodes}
-        self._backlog = dict.fromkeys(self._unread, 0)
+        self._unread_chunks: dict[str, deque[bytes]] = {node: deque() for node in nodes}
+        self._unread_bytes = dict.fromkeys(self._unread_chunks, 0)
         self._on_full = on_full
         self._has_ended = False
-        self._arrived = asyncio.Event()
-        self._wanted = asyncio.Event()
+        self._data_arrived = asyncio.Event()
+        self._more_wanted = asyncio.Event()
 
     def add(self, data: bytes, *, is_last: bool) -> None:
         if self._has_ended:
             return
-        pieces = [data[start : start + PIECE] for start in range(0, len(data), PIECE)]
-        for node, unread in self._unread.items():
+        pieces = [data[start : start + CHUNK_BYTES] for start in range(0, len(data), CHUNK_BYTES)]
+        for node, unread in self._unread_chunks.items():
             unread.extend(pieces)
-            self._backlog[node] += len(data)
+            self._unread_bytes[node] += len(data)
         self._has_ended = is_last
-        self._wanted.clear()
-        self._arrived.set()
-        self._arrived = asyncio.Event()
+        self._more_wanted.clear()
+        self._data_arrived.set()
+        self._data_arrived = asyncio.Event()
         self._check_demand()
 
     async def wait_for_demand(self) -> None:
         """Wait until a node has read everything and there is room for more, or until no more is needed."""
-        await self._wanted.wait()
+        await self._more_wanted.wait()
 
-    def leave(self, node: str) -> None:
+    def remove_node(self, node: str) -> None:
         """Drop what a node has not read, because its command has ended."""
-        if node in self._unread:
-            self._unread.pop(node).clear()
-        self._backlog.pop(node, None)
+        if node in self._unread_chunks:
+            self._unread_chunks.pop(node).clear()
+        self._unread_bytes.pop(node, None)
         self._check_demand()
 
     def close(self) -> None:
-        for node in list(self._unread):
-            self.leave(node)
+        for node in list(self._unread_chunks):
+            self.remove_node(node)
 
     async def read(self, node: str) -> AsyncIterator[bytes]:
         """Yield the node's input. An empty piece says that the input is only held up by a slower node."""
-        unread = self._unread[node]
+        unread = self._unread_chunks[node]
         while True:
             if unread:
                 piece = unread.popleft()
-                self._backlog[node] -= len(piece)
-                if not unread or self._backlog[node] + len(piece) >= MAX_COMMAND_INPUT:
+                self._unread_bytes[node] -= len(piece)
+                if not unread or self._unread_bytes[node] + len(piece) >= MAX_COMMAND_INPUT:
                     self._check_demand()
                 yield piece
             elif self._has_ended:
@@ -74,18 +74,18 @@ class SharedInput:
             else:
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(KEEPALIVE_INTERVAL):
-                        await self._arrived.wait()
+                        await self._data_arrived.wait()
                 if not unread and self._is_full():
                     yield b""
 
     def _is_full(self) -> bool:
-        return max(self._backlog.values(), default=0) >= MAX_COMMAND_INPUT
+        return max(self._unread_bytes.values(), default=0) >= MAX_COMMAND_INPUT
 
     def _check_demand(self) -> None:
-        if self._has_ended or not self._backlog:
-            self._wanted.set()
-        elif 0 in self._backlog.values():
+        if self._has_ended or not self._unread_bytes:
+            self._more_wanted.set()
+        elif 0 in self._unread_bytes.values():
             if self._is_full():
                 self._on_full()
             else:
-                self._wanted.set()
+                self._more_wanted.set()

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Final
 
 from plasmatui.model import wire
-from plasmatui.remote.channel import Collected
+from plasmatui.remote.channel import OutputCollector
 from plasmatui.text import clean_columns, decode
 
 PROGRESS_DELAY: Final = 0.5
@@ -16,41 +16,44 @@ PROGRESS_DELAY: Final = 0.5
 
 
 class CommandOutput:
-    """Keeps `most` bytes of standard output. `on_progress` gets the result so far."""
+    """Keeps `max_bytes` bytes of standard output. `on_progress` gets the result so far."""
 
-    def __init__(self, node: str, most: int, on_progress: Callable[[wire.CommandResult], None] | None) -> None:
+    def __init__(self, node: str, max_bytes: int, on_progress: Callable[[wire.CommandResult], None] | None) -> None:
         self._node = node
-        self._kept = Collected(most)
+        self._collected = OutputCollector(max_bytes)
         self._stdout_digest = hashlib.sha256()
         self._stderr_digest = hashlib.sha256()
         self._on_progress = on_progress
-        self._timer: asyncio.TimerHandle | None = None
-        self._reported_all = False
+        self._progress_timer: asyncio.TimerHandle | None = None
+        self._has_reported_truncation = False
 
     def add(self, data: bytes, is_stderr: bool) -> None:
-        self._kept(data, is_stderr)
+        self._collected(data, is_stderr)
         digest = self._stderr_digest if is_stderr else self._stdout_digest
         digest.update(data)
-        if self._on_progress is not None and self._timer is None and not self._reported_all:
-            self._timer = asyncio.get_running_loop().call_later(PROGRESS_DELAY, self._report, self._on_progress)
+        if self._on_progress is not None and self._progress_timer is None and not self._has_reported_truncation:
+            self._progress_timer = asyncio.get_running_loop().call_later(
+                PROGRESS_DELAY, self._report_progress, self._on_progress
+            )
 
-    def _report(self, on_progress: Callable[[wire.CommandResult], None]) -> None:
-        self._timer = None
-        self._reported_all = self._kept.left_out > 0  # an endless output must not keep the engine busy
+    def _report_progress(self, on_progress: Callable[[wire.CommandResult], None]) -> None:
+        self._progress_timer = None
+        # An endless output must not keep the engine busy.
+        self._has_reported_truncation = self._collected.dropped_bytes > 0
         on_progress(self.result())
 
     def close(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
+        if self._progress_timer is not None:
+            self._progress_timer.cancel()
 
     def result(self, *, status: int | None = None, problem: wire.Problem | None = None) -> wire.CommandResult:
         digest = self._stdout_digest.digest() + self._stderr_digest.digest()
         return wire.CommandResult(
             self._node,
             status,
-            stdout=clean_columns(decode(self._kept.out)),
-            stderr=clean_columns(decode(self._kept.err)),
-            left_out=self._kept.left_out,
+            stdout=clean_columns(decode(self._collected.out)),
+            stderr=clean_columns(decode(self._collected.err)),
+            left_out=self._collected.dropped_bytes,
             problem=problem,
-            digest=digest if self._kept.left_out else b"",
+            digest=digest if self._collected.dropped_bytes else b"",
         )

@@ -14,66 +14,66 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
-from plasmatui.engine.active_inventory import UsedInventory
-from plasmatui.engine.alerts.failed_start import LastHook
+from plasmatui.engine.active_inventory import ActiveInventory
+from plasmatui.engine.alerts.failed_start import FailedStartHook
 from plasmatui.engine.alerts.notifier import Notifier
-from plasmatui.engine.backend import Backend, MakeBackend
-from plasmatui.engine.boots.boot_watch import WatchHub
+from plasmatui.engine.backend import Backend, BackendFactory
+from plasmatui.engine.boots.boot_watch import BootWatchHub
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.health.checklist_requests import ChecksRequests
-from plasmatui.engine.health.connections import Systems
-from plasmatui.engine.health.hardware_monitor import HardwareWatch
-from plasmatui.engine.health.ignored_sensors import Silencing
+from plasmatui.engine.health.checklist_requests import ChecklistRequests
+from plasmatui.engine.health.connections import NodeConnections
+from plasmatui.engine.health.hardware_monitor import HardwareMonitor
+from plasmatui.engine.health.ignored_sensors import IgnoredSensorRequests
 from plasmatui.engine.health.monitoring_for_operations import MonitoringForOperations
 from plasmatui.engine.health.quorum_guard import QuorumGuard
-from plasmatui.engine.health.service_monitor import HealthWatch
-from plasmatui.engine.health.system_monitor import SystemLooks
+from plasmatui.engine.health.service_monitor import ServiceMonitor
+from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.engine.health.undeclared_clusters import UndeclaredMembers
-from plasmatui.engine.health.why_off import WhyOffWatch
-from plasmatui.engine.health.workload_monitor import WorkloadWatch
-from plasmatui.engine.identity.identity_reader import Survey
+from plasmatui.engine.health.why_off import WhyOffMonitor
+from plasmatui.engine.health.workload_monitor import WorkloadMonitor
+from plasmatui.engine.identity.identity_reader import IdentityReader
 from plasmatui.engine.identity.known_machines import KnownMachines
 from plasmatui.engine.identity.node_files import NodeFiles
-from plasmatui.engine.identity.rename_tracker import Belongings
+from plasmatui.engine.identity.rename_tracker import RenameTracker
 from plasmatui.engine.operations.failed_operations import FailedOperations
-from plasmatui.engine.operations.frozen_entries import OrderedNodes
-from plasmatui.engine.operations.incompatible_operations import Withheld
-from plasmatui.engine.operations.inventory_changes import Amendments
-from plasmatui.engine.operations.lifecycles import Lifecycles
+from plasmatui.engine.operations.frozen_entries import FrozenEntries
+from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
+from plasmatui.engine.operations.inventory_changes import InventoryChanges
+from plasmatui.engine.operations.lifecycles import LifecycleTracker
 from plasmatui.engine.operations.pending_plans import PendingPlans
 from plasmatui.engine.operations.plan_checks import PlanChecks
-from plasmatui.engine.operations.recorder import JournalLedger
-from plasmatui.engine.operations.step_logs import OperationLogs, tidy
-from plasmatui.engine.process.description import Description
-from plasmatui.engine.process.idleness import Idleness
-from plasmatui.engine.process.loop_meter import Meter
-from plasmatui.engine.process.lost_journal import LostJournal, emptied
-from plasmatui.engine.process.memory import return_memory
+from plasmatui.engine.operations.recorder import JournalRecorder
+from plasmatui.engine.operations.step_logs import StepLogs, prune_periodically
+from plasmatui.engine.process.description import EngineDescription
+from plasmatui.engine.process.idleness import IdleTimer
+from plasmatui.engine.process.loop_meter import LoopMeter
+from plasmatui.engine.process.lost_journal import LostJournalNotice, describe_missing_journal
+from plasmatui.engine.process.memory import trim_memory_periodically
 from plasmatui.engine.process.metrics_port import MetricsPort
-from plasmatui.engine.process.other_engines import engine_id, other_engine
+from plasmatui.engine.process.other_engines import detect_other_engine, load_or_create_engine_id
 from plasmatui.engine.process.previous_engine import PreviousEngine
-from plasmatui.engine.process.process import EngineStartError, notify, watchdog_interval
-from plasmatui.engine.process.suspension import Standstills
-from plasmatui.engine.process.syslog_forwarder import LogForwarder
-from plasmatui.engine.process.tasks import Tasks
+from plasmatui.engine.process.process import EngineStartError, notify_systemd, watchdog_interval
+from plasmatui.engine.process.suspension import SuspensionDetector
+from plasmatui.engine.process.syslog_forwarder import SyslogForwarder
+from plasmatui.engine.process.tasks import BackgroundTasks
 from plasmatui.engine.pxe import PxeRequests, boot_servers_notice
 from plasmatui.engine.remote_commands import RemoteCommands
 from plasmatui.engine.router_addresses import with_router_addresses
 from plasmatui.engine.server.access import Gatekeeper
 from plasmatui.engine.server.requests import RequestHandler
 from plasmatui.engine.server.server import Server
-from plasmatui.engine.server.shared_socket import Sharing
+from plasmatui.engine.server.shared_socket import SharedSocket
 from plasmatui.engine.shells import ShellRequests
-from plasmatui.engine.state.change_batch import KEPT_EVENTS
+from plasmatui.engine.state.change_batch import MAX_KEPT_EVENTS
 from plasmatui.engine.state.installed_systems import InstalledSystems
 from plasmatui.engine.state.monitored_time import MonitoredTime
-from plasmatui.engine.state.notes_and_locks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.engine.state.past import PastRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.engine.team.consoles import TeamConsoles
-from plasmatui.engine.team.shared_facts import TeamFacts
+from plasmatui.engine.team.shared_facts import SharedFacts
 from plasmatui.engine.team.shared_store import open_shared_store
-from plasmatui.engine.trace.recent_exchanges import TraceKeeper
+from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.masked import mask_all, mask_unnamed
 from plasmatui.journal.boots import BootJournal
@@ -89,11 +89,11 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
 from plasmatui.model.rows import KEPT_OPERATIONS
 from plasmatui.model.words import Lifecycle, Power
-from plasmatui.operations.runner.node_in_use import SERVED, times_served
+from plasmatui.operations.runner.node_in_use import TIMES_SERVED_KEY_PREFIX, times_served
 from plasmatui.operations.runner.runner import Runner
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError
-from plasmatui.remote.fence import fenced
+from plasmatui.remote.fence import with_fencing_token
 from plasmatui.workloads.guard import WorkloadGuard
 from plasmatui.workloads.registry import Workloads
 
@@ -102,10 +102,10 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-BACKEND_LIMIT = 10.0
+BMC_CLOSE_TIMEOUT = 10.0
 """Time limit in seconds for closing all BMC sessions."""
 
-REFUSE_LIMIT = 90.0
+FENCING_TIMEOUT = 90.0
 """Seconds for telling a node to refuse older commands. This includes waiting for a running one."""
 
 
@@ -113,259 +113,279 @@ class Engine:
     """A running engine. `start` creates it, `close` ends it.
 
     Attributes:
-        stopped: set when the engine wants to end. reason: why.
+        stop_requested: set when the engine wants to end. stop_reason: why.
     """
 
     def __init__(
         self,
         paths: EnginePaths,
         inventory: Inventory,
-        backend: MakeBackend,
+        backend: BackendFactory,
         journal: SqliteJournal,
         numbers: Numbers,
-        idle: float | None,
-        agreed: EtcdClient | None = None,
+        idle_timeout: float | None,
+        shared_store: EtcdClient | None = None,
     ) -> None:
-        self.stopped = asyncio.Event()
-        self.reason = ""
+        self.stop_requested = asyncio.Event()
+        self.stop_reason = ""
         self._paths = paths
         started = time.time()
-        self._tasks = Tasks()
-        self._begun = False
-        self._meter = Meter(self._beat)
-        self._watchdog = watchdog_interval()
-        self._signalled = time.monotonic()
+        self._tasks = BackgroundTasks()
+        self._has_restored_state = False
+        self._loop_meter = LoopMeter(self._on_heartbeat)
+        self._watchdog_interval = watchdog_interval()
+        self._watchdog_notified_at = time.monotonic()
         self._journal = journal
         self._store = Store(
             inventory.nodes.values(),
-            on_line=journal.add_event,
-            on_audit=self._audited,
-            on_heard=journal.add_audit,
-            on_lifecycle=self._stands,
-            on_stage=lambda node, payload: self._team.stage(node, payload, self._coordinator.facts),
+            on_event_line=journal.add_event,
+            on_audit=self._on_audit_line,
+            on_foreign_audit=journal.add_audit,
+            on_lifecycle=self._on_lifecycle_changed,
+            on_stage=lambda node, payload: self._shared_facts.share_stage(node, payload, self._coordinator.facts),
             first_event=numbers.event + 1,
             first_audit=numbers.audit + 1,
         )
-        ordered = OrderedNodes(self._store, lambda: self._runner.busy())
-        self._inventory = UsedInventory(
-            paths.current, inventory, self._store, ordered, self._use, lambda node: self._backend.retry(node)
+        frozen_entries = FrozenEntries(self._store, lambda: self._runner.operation_by_busy_node())
+        self._active_inventory = ActiveInventory(
+            paths.current,
+            inventory,
+            self._store,
+            frozen_entries,
+            self._apply_inventory,
+            lambda node: self._backend.retry(node),
         )
 
         def in_use() -> Inventory:
-            return self._inventory.current
+            return self._active_inventory.current
 
-        self._watch = WatchHub(inventory, self._store, BootJournal(journal))
+        self._boot_watch = BootWatchHub(inventory, self._store, BootJournal(journal))
         self._consoles = ConsoleHub(
             paths.consoles,
             self._store,
-            tap=self._watch.on_console,
-            always=inventory.policy.consoles == "always",
+            tap=self._boot_watch.on_console_data,
+            records_always=inventory.policy.consoles == "always",
             busy=lambda: self._runner.busy_nodes(),
         )
-        self._backend: Backend = backend(inventory, self._event, self._consoles.on_data)
-        self._watch.boots.event_logs.read = lambda node: self._backend.controller(node).sel()
+        self._backend: Backend = backend(inventory, self._on_hardware_event, self._consoles.on_data)
+        self._boot_watch.boots.event_logs.read_sel = lambda node: self._backend.controller(node).sel()
         self._memory = Memory(journal)
-        self._monitored_time = MonitoredTime(self._memory, self._is_heard)
-        self.lost_journal = LostJournal(paths, self._store)
-        self._heritage = PreviousEngine(self._memory, self._consoles, self._store, journal, self._tasks.spawn)
-        self._marks = MarkRequests(self._store, self._memory)
-        self._logs = OperationLogs(paths.operations)
-        self._trace = TraceKeeper(paths, self._logs.add)
-        self._ledger = JournalLedger(self._store, journal, self._logs, self._touched, self._trace.row_changed)
-        self._systems = Systems(inventory, paths, self._runs_installer)
-        self._belongings = Belongings(self._store, self._memory, self._systems.keys)
-        self.files = NodeFiles(
+        self._monitored_time = MonitoredTime(self._memory, self._has_listeners)
+        self.lost_journal = LostJournalNotice(paths, self._store)
+        self._previous_engine = PreviousEngine(self._memory, self._consoles, self._store, journal, self._tasks.spawn)
+        self._notes_and_locks = NotesAndLocks(self._store, self._memory)
+        self._step_logs = StepLogs(paths.operations)
+        self._recent_exchanges = RecentExchanges(paths, self._step_logs.add)
+        self._recorder = JournalRecorder(
+            self._store, journal, self._step_logs, self._on_busy_nodes_changed, self._recent_exchanges.on_row
+        )
+        self._connections = NodeConnections(inventory, paths, self._runs_installer)
+        self._rename_tracker = RenameTracker(self._store, self._memory, self._connections.host_keys)
+        self.node_files = NodeFiles(
             self._store,
             self._memory,
-            self._systems.keys,
-            self._belongings.owners(),
-            lambda: self._inventory.latest,
-            self._inventory.reading,
+            self._connections.host_keys,
+            self._rename_tracker.machine_lookup(),
+            lambda: self._active_inventory.latest,
+            self._active_inventory.reload_lock,
         )
-        self._known = KnownMachines(self._store, in_use, self._memory)
-        self._survey = Survey(self._store, self._known, self._backend, self._systems)
-        self._store.on_identity, self._watch.boots.on_signal = self._survey.on_facts, self._on_signal
-        self._standstills = Standstills(self._stood_still)
-        id_ = engine_id(paths.engine_id)
+        self._known_machines = KnownMachines(self._store, in_use, self._memory)
+        self._identity_reader = IdentityReader(self._store, self._known_machines, self._backend, self._connections)
+        self._store.on_identity, self._boot_watch.boots.on_signal = self._identity_reader.on_facts, self._on_boot_signal
+        self._suspension_detector = SuspensionDetector(self._on_suspension)
+        id_ = load_or_create_engine_id(paths.engine_id)
         locks = MemoryLocks()
-        self._team = TeamFacts(self._store, self._memory, self._belongings)
-        self._coordinator = self._marks.coordinator = self._agree(agreed, locks, id_)
-        self._marks.refuse_older = self._refuse_older
-        workloads = Workloads(in_use, lambda: self._systems.hosts, lambda: self._systems.cluster, self._store.cordoned)
-        self._workloads = WorkloadWatch(self._store, workloads, lambda: bool(self._server.clients))
-        self._guard = guard = QuorumGuard(
-            in_use,
-            lambda: self._systems.cluster,
-            self._memory,
-            self._bare_nodes(),
-            self._store.cordoned,
-            self._coordinator,
-            WorkloadGuard(workloads, lambda: self._store.states, self._bare_nodes().idle),
-            lambda: self._systems.hosts,
-            self._store.drained,
+        self._shared_facts = SharedFacts(self._store, self._memory, self._rename_tracker)
+        self._coordinator = self._notes_and_locks.coordinator = self._make_coordinator(shared_store, locks, id_)
+        self._notes_and_locks.fence_node = self._fence_node
+        workloads = Workloads(
+            in_use, lambda: self._connections.hosts, lambda: self._connections.cluster, self._store.cordoned_nodes
         )
-        site = Site(
+        self._workload_monitor = WorkloadMonitor(self._store, workloads, lambda: bool(self._server.clients))
+        self._quorum_guard = guard = QuorumGuard(
+            in_use,
+            lambda: self._connections.cluster,
+            self._memory,
+            self._undeclared_members(),
+            self._store.cordoned_nodes,
+            self._coordinator,
+            WorkloadGuard(workloads, lambda: self._store.states, self._undeclared_members().idle_nodes),
+            lambda: self._connections.hosts,
+            self._store.drained_nodes,
+        )
+        site = SiteAccess(
             self._backend,
-            self._ledger,
-            self._watch.boots,
+            self._recorder,
+            self._boot_watch.boots,
             guard,
             in_use,
-            lambda: self._systems.hosts,
-            lambda: self._systems.cluster,
-            self._store.cordoned,
+            lambda: self._connections.hosts,
+            lambda: self._connections.cluster,
+            self._store.cordoned_nodes,
             paths.jobs,
-            Amendments(paths.current, self.reload).apply,
-            self._marks.against,
-            self._standstills.since,
+            InventoryChanges(paths.current, self.reload).apply,
+            self._notes_and_locks.describe_foreign_locks,
+            self._suspension_detector.suspended_seconds_since,
             id_,
-            self._other_engine,
+            self._other_engine_warning,
             self._coordinator,
             lambda node: self._store.states.get(node) or NodeState(node),
-            identities=self._survey,
+            identities=self._identity_reader,
             services=lambda node: self._store.services.get(node),
-            groups=lambda: self._store.groups,
-            failed=lambda: self._store.failed,
+            raft_groups=lambda: self._store.raft_group_states,
+            failed_operations=lambda: self._store.failed_operations,
             memory=self._memory,
-            refresh=self._inventory.refresh_if_valid,
-            latest=lambda: self._inventory.latest,
+            refresh_inventory=self._active_inventory.reload_if_changed_and_valid,
+            latest_inventory=lambda: self._active_inventory.latest,
             workloads=workloads,
-            console=self._consoles.tail,
-            console_until=self._consoles.until,
+            console_since=self._consoles.bytes_since,
+            console_until=self._consoles.read_until,
             monitoring=MonitoringForOperations(
                 self._store,
-                lambda: self._health.machines.signs,
-                lambda node: self._looks.look(node),
-                lambda node: self._why_off.read(node),
-                lambda node: self._health.look_at(node),
+                lambda: self._service_monitor.machine_monitor.life_signs,
+                lambda node: self._system_monitor.check_node(node),
+                lambda node: self._why_off_monitor.read_now(node),
+                lambda node: self._service_monitor.check_node(node),
             ),
         )
-        self._runner = Runner(site, locks, pace=self._pace, first_number=numbers.operation + 1)
+        self._runner = Runner(site, locks, pace=self._pace_from_policy, first_number=numbers.operation + 1)
         self._team_consoles = TeamConsoles(
             self._store,
             self._consoles,
             self._coordinator,
-            lambda: [node for node, busy in self._runner.busy().items() if busy.begun],
+            lambda: [node for node, busy in self._runner.operation_by_busy_node().items() if busy.has_started],
             self._tasks.spawn,
         )
-        self._marks.operations = self._runner.having
-        self._withheld = Withheld(self._store, journal, locks, guard, self._runner.wake)
-        self._lifecycles = Lifecycles(self._store, self._coordinator.held, self._memory)
-        self._watch.boots.adopted_at = self._lifecycles.adopted_at
-        self._installed = InstalledSystems(
-            self._store, self._memory, lambda node: bool(self._known.contradictions(node)), self._share_system
+        self._notes_and_locks.operations_on_nodes = self._runner.operations_on
+        self._incompatible_operations = IncompatibleOperations(self._store, journal, locks, guard, self._runner.wake)
+        self._lifecycles = LifecycleTracker(self._store, self._coordinator.held, self._memory)
+        self._boot_watch.boots.adopted_at = self._lifecycles.adopted_at
+        self._installed_systems = InstalledSystems(
+            self._store,
+            self._memory,
+            lambda node: bool(self._known_machines.contradictions(node)),
+            self._share_installed_system,
         )
-        self._failed = FailedOperations(self._store, self._memory)
-        self._pending = PendingPlans(self._store)
-        self._health = HealthWatch(
+        self._failed_operations = FailedOperations(self._store, self._memory)
+        self._pending_plans = PendingPlans(self._store)
+        self._service_monitor = ServiceMonitor(
             self._store,
             in_use,
-            lambda: self._systems.cluster,
+            lambda: self._connections.cluster,
             self._memory,
-            lambda: bool(self._runner.running),
+            lambda: bool(self._runner.running_numbers),
             lambda: bool(self._server.clients),
-            self._workloads,
-            self._standstills.since,
+            self._workload_monitor,
+            self._suspension_detector.suspended_seconds_since,
         )
-        self._metrics = MetricsPort(self._store, self.status, started)
-        self._forwarder = LogForwarder(self._store, journal, self._memory, in_use)
-        machines = self._health.machines
-        machines.restarts.console_until = self._consoles.until
-        self._watch.on_lock_up = machines.signs.on_lock_up
-        machines.signs.last_output = self._consoles.last_output
-        machines.signs.last_line = self._consoles.last_line
+        self._metrics_port = MetricsPort(self._store, self.status, started)
+        self._syslog_forwarder = SyslogForwarder(self._store, journal, self._memory, in_use)
+        machine_monitor = self._service_monitor.machine_monitor
+        machine_monitor.restart_monitor.read_console_until = self._consoles.read_until
+        self._boot_watch.on_soft_lockup = machine_monitor.life_signs.on_soft_lockup
+        machine_monitor.life_signs.last_console_output_at = self._consoles.last_output_at
+        machine_monitor.life_signs.last_console_line = self._consoles.last_line
         self._plan_checks = PlanChecks(
             self._store,
             journal,
-            self._runner.objections,
+            self._runner.find_refusals,
             lambda: in_use().cluster,
-            self._is_heard,
-            self._runner.effects,
-            self._runner.blockers,
+            self._has_listeners,
+            self._runner.possible_effects,
+            self._runner.read_blockers,
         )
-        self._notifier = Notifier(self._store, self._memory, in_use, machines, LastHook(paths))
-        self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)
-        self._why_off = WhyOffWatch(self._store, self._memory, machines, self._backend.controller)
-        machines.restarts.power_report = self._why_off.report
-        self._hardware.on_temperatures = self._why_off.temperatures_read
-        self._looks = SystemLooks(self._store, in_use, lambda: self._systems.hosts, machines, self._hardware.check)
-        checks = ChecksRequests(
+        self._notifier = Notifier(self._store, self._memory, in_use, machine_monitor, FailedStartHook(paths))
+        self._hardware_monitor = HardwareMonitor(self._store, in_use, machine_monitor, self._backend.query)
+        self._why_off_monitor = WhyOffMonitor(self._store, self._memory, machine_monitor, self._backend.controller)
+        machine_monitor.restart_monitor.read_power_report = self._why_off_monitor.read_power_report
+        self._hardware_monitor.on_temperatures = self._why_off_monitor.on_temperatures
+        self._system_monitor = SystemMonitor(
+            self._store, in_use, lambda: self._connections.hosts, machine_monitor, self._hardware_monitor.check_node
+        )
+        checks = ChecklistRequests(
             self._store,
             self._backend.query,
-            self._systems,
+            self._connections,
             in_use,
             paths,
             lambda: journal.problem,
-            self._survey,
-            self._workloads.poll,
-            self._looks.check_machines,
+            self._identity_reader,
+            self._workload_monitor.poll,
+            self._system_monitor.check_machines,
             {
-                "system": self._looks.why_unwatched,
-                "hardware": self._hardware.why_unwatched,
-                "restart history": self._looks.why_restarts_unwatched,
-                "disk health": self._looks.disks.why_unwatched,
+                "system": self._system_monitor.why_unmonitored,
+                "hardware": self._hardware_monitor.why_unmonitored,
+                "restart history": self._system_monitor.why_restarts_unmonitored,
+                "disk health": self._system_monitor.disk_monitor.why_unmonitored,
             },
         )
-        self._pxe = PxeRequests(self._store, self._watch.boots, checks, in_use)
+        self._pxe_requests = PxeRequests(self._store, self._boot_watch.boots, checks, in_use)
         handler = RequestHandler(
             store=self._store,
             bmcs=self._backend,
             runner=self._runner,
-            withheld=self._withheld,
+            incompatible=self._incompatible_operations,
             consoles=self._consoles,
             journal=journal,
-            watch=self._watch,
+            boot_watch=self._boot_watch,
             control=self,
-            logs=self._logs,
-            trace=self._trace,
-            systems=self._systems,
+            logs=self._step_logs,
+            trace=self._recent_exchanges,
+            systems=self._connections,
             cluster=lambda: in_use().cluster,
-            health=self._health,
+            service_monitor=self._service_monitor,
             checks=checks,
-            pxe=self._pxe,
-            marks=self._marks,
+            pxe=self._pxe_requests,
+            notes_and_locks=self._notes_and_locks,
             past=PastRequests(
-                self._store, PastJournal(journal), self._watch.boots, self._consoles, self._monitored_time
+                self._store, PastJournal(journal), self._boot_watch.boots, self._consoles, self._monitored_time
             ),
-            looks=self._looks,
-            pending=self._pending,
-            failed=self._failed,
-            silencing=Silencing(self._store, self._marks, paths.current, self.refresh),
-            commands=RemoteCommands(self._store, self._marks, lambda: self._systems.hosts),
+            system_monitor=self._system_monitor,
+            pending=self._pending_plans,
+            failed=self._failed_operations,
+            ignored_sensors=IgnoredSensorRequests(
+                self._store, self._notes_and_locks, paths.current, self.reload_if_changed
+            ),
+            commands=RemoteCommands(self._store, self._notes_and_locks, lambda: self._connections.hosts),
             shells=ShellRequests(
-                self._store, in_use, lambda: self._systems.hosts, self._watch.boots.fingerprints, self._marks
+                self._store,
+                in_use,
+                lambda: self._connections.hosts,
+                self._boot_watch.boots.host_key_fingerprints,
+                self._notes_and_locks,
             ),
         )
-        gate = Gatekeeper(lambda: in_use().policy.access, self._refused)
+        gatekeeper = Gatekeeper(lambda: in_use().policy.access, self._on_client_refused)
         self._server = Server(
             (paths.socket, paths.state_socket),
             handler,
-            lambda *who: self._description.welcome(*who),
-            gate,
-            on_clients=self.attached,
+            lambda *who: self._description.make_welcome(*who),
+            gatekeeper,
+            on_clients_changed=self.on_clients_changed,
         )
-        self._sharing = Sharing(paths, self._server)
-        self._idleness = Idleness(
-            idle,
-            lambda: self._consoles.holds_engine or self._is_monitored(),
-            lambda: bool(self._server.clients or self._runner.running or self._store.pending),
+        self._shared_socket = SharedSocket(paths, self._server)
+        self._idle_timer = IdleTimer(
+            idle_timeout,
+            lambda: self._consoles.keeps_engine_running or self._has_alert_channel(),
+            lambda: bool(self._server.clients or self._runner.running_numbers or self._store.pending_plans),
             self.stop,
         )
-        self._description = Description(
+        self._description = EngineDescription(
             id=id_,
-            started=started,
+            started_at=started,
             paths=paths,
             inventory=in_use,
             store=self._store,
             journal=journal,
             server=self._server,
-            sharing=self._sharing,
+            shared_socket=self._shared_socket,
             runner=self._runner,
-            withheld=self._withheld,
+            incompatible_operations=self._incompatible_operations,
             consoles=self._consoles,
-            meter=self._meter,
-            idleness=self._idleness,
+            loop_meter=self._loop_meter,
+            idle_timer=self._idle_timer,
             coordinator=self._coordinator,
-            other_engine=self._other_engine,
+            other_engine_warning=self._other_engine_warning,
         )
 
     @classmethod
@@ -373,7 +393,7 @@ class Engine:
         cls,
         paths: EnginePaths,
         inventory: Inventory,
-        backend: MakeBackend,
+        backend: BackendFactory,
         *,
         idle: float | None = None,
         before_serving: Callable[[Engine], None] = lambda _: None,
@@ -391,146 +411,151 @@ class Engine:
         """
         await asyncio.to_thread(mask_all, inventory)
         inventory = with_router_addresses(inventory)
-        agreed = await open_shared_store(inventory)
-        said: list[str] = []
-        journal = SqliteJournal(paths.journal, said.append)
-        gone = emptied(paths)
+        shared_store = await open_shared_store(inventory)
+        early_problems: list[str] = []
+        journal = SqliteJournal(paths.journal, early_problems.append)
+        journal_loss = describe_missing_journal(paths)
         await journal.open()
-        engine = cls(paths, inventory, backend, journal, await journal.last_numbers(), idle, agreed)
-        journal.on_problem = engine._journal_says
-        if gone:
-            engine.lost_journal.happened(gone)
-        for text in said:
-            engine._journal_says(text)
-        await engine._begin(before_serving)
+        engine = cls(paths, inventory, backend, journal, await journal.last_numbers(), idle, shared_store)
+        journal.on_problem = engine._on_journal_problem
+        if journal_loss:
+            engine.lost_journal.record_loss(journal_loss)
+        for text in early_problems:
+            engine._on_journal_problem(text)
+        await engine._restore_and_start(before_serving)
         return engine
 
-    async def _begin(self, before_serving: Callable[[Engine], None]) -> None:
-        events = await self._journal.events("", 0, KEPT_EVENTS)
+    async def _restore_and_start(self, before_serving: Callable[[Engine], None]) -> None:
+        events = await self._journal.events("", 0, MAX_KEPT_EVENTS)
         operations = await self._journal.summaries(KEPT_OPERATIONS)
-        self._store.began(__version__)
-        self._store.recall(reversed(events), reversed(operations))
+        self._store.record_engine_start(__version__)
+        self._store.restore_history(reversed(events), reversed(operations))
         await self._memory.recall()
-        await self._forwarder.retarget(self._inventory.current.policy.syslog)
-        await self._belongings.follow(self._inventory.latest, self._inventory.current)
-        self._heritage.recall()
-        self._why_off.recall(self._heritage.away)
-        self._installed.recall()
-        self._failed.recall()
-        self._health.machines.recall()
-        self._marks.recall()
-        self._marks.share_again()
-        self._guard.recall()
-        self._inventory.say()
-        self._logs.start()
-        self._trace.start()
-        self._lifecycles.adopt(await self._systems.take_over_keys())
-        await self._watch.start()
+        await self._syslog_forwarder.set_server(self._active_inventory.current.policy.syslog)
+        await self._rename_tracker.apply_renames(self._active_inventory.latest, self._active_inventory.current)
+        self._previous_engine.restore()
+        self._why_off_monitor.note_unmonitored_time(self._previous_engine.downtime_seconds)
+        self._installed_systems.restore()
+        self._failed_operations.restore()
+        self._service_monitor.machine_monitor.restore_findings()
+        self._notes_and_locks.restore()
+        self._notes_and_locks.resend_unshared_locks()
+        self._quorum_guard.restore()
+        self._active_inventory.publish_notices()
+        self._step_logs.start()
+        self._recent_exchanges.start()
+        self._lifecycles.adopt_installed_nodes(await self._connections.import_site_host_keys())
+        await self._boot_watch.start()
         await self._backend.start()
-        await self._consoles.start(self._inventory.current.with_console, self._backend.keeper)
-        self._watch.recall_consoles(self._consoles)
+        await self._consoles.start(self._active_inventory.current.with_console, self._backend.open_consoles)
+        self._boot_watch.restore_console_lines(self._consoles)
         with contextlib.suppress(CoordinationError):  # the coordinator reports its `problem` and tries again
             await self._coordinator.refresh()
-            self._team.offer(self._coordinator.facts)
-        self._begun = True
+            self._shared_facts.share_unknown_facts(self._coordinator.facts)
+        self._has_restored_state = True
         kept = (self._paths.operations, self._paths.jobs)
-        await self._heritage.take_up(self._runner, self._withheld, self._ledger, kept)
-        self._lifecycles.settle_all()
-        self._hardware.retarget()
+        await self._previous_engine.resume_operations(self._runner, self._incompatible_operations, self._recorder, kept)
+        self._lifecycles.end_stale_lifecycles()
+        self._hardware_monitor.apply_inventory()
         self._tasks.spawn(self._coordinator.run(), "other engines")
-        self._tasks.spawn(self._meter.run(), "meter")
-        self._tasks.spawn(return_memory(), "memory")
-        self._tasks.spawn(self._standstills.run(), "clocks")
-        self._tasks.spawn(self._health.run(), "health")
-        self._tasks.spawn(self._workloads.run(), "workloads")
-        self._tasks.spawn(self._looks.run(self._is_heard), "looks at systems")
-        self._tasks.spawn(self._hardware.rounds.run(self._is_heard), "sensors")
+        self._tasks.spawn(self._loop_meter.run(), "meter")
+        self._tasks.spawn(trim_memory_periodically(), "memory")
+        self._tasks.spawn(self._suspension_detector.run(), "clocks")
+        self._tasks.spawn(self._service_monitor.run(), "health")
+        self._tasks.spawn(self._workload_monitor.run(), "workloads")
+        self._tasks.spawn(self._system_monitor.run(self._has_listeners), "looks at systems")
+        self._tasks.spawn(self._hardware_monitor.periodic_checks.run(self._has_listeners), "sensors")
         self._tasks.spawn(self._monitored_time.run(), "monitored time")
-        self._tasks.spawn(self._why_off.run(), "why machines are off")
+        self._tasks.spawn(self._why_off_monitor.run(), "why machines are off")
         self._tasks.spawn(self._plan_checks.run(), "plan checks")
-        self._tasks.spawn(self._notifier.collect(), "messages")
-        self._tasks.spawn(self._notifier.deliver(), "hook notify")
-        self._tasks.spawn(self._guard.run(), "effects on voters")
-        self._tasks.spawn(self._survey.run(), "identities")
-        self._tasks.spawn(self._idleness.run(), "idle")
-        self._tasks.spawn(self._forwarder.run(), "log server")
-        self._tasks.spawn(tidy(kept, lambda: (*self._runner.running, *self._withheld.numbers)), "old logs and jobs")
+        self._tasks.spawn(self._notifier.queue_alerts_forever(), "messages")
+        self._tasks.spawn(self._notifier.deliver_forever(), "hook notify")
+        self._tasks.spawn(self._quorum_guard.run(), "effects on voters")
+        self._tasks.spawn(self._identity_reader.run(), "identities")
+        self._tasks.spawn(self._idle_timer.run(), "idle")
+        self._tasks.spawn(self._syslog_forwarder.run(), "log server")
+        self._tasks.spawn(
+            prune_periodically(kept, lambda: (*self._runner.running_numbers, *self._incompatible_operations.numbers)),
+            "old logs and jobs",
+        )
         before_serving(self)
         try:
             await self._server.start()
         except (OSError, UnsafeDirectoryError) as error:
-            self.reason = "its socket cannot be made"
+            self.stop_reason = "its socket cannot be made"
             await self.close()
             raise EngineStartError(f"the socket {self._paths.socket} cannot be made: {error}") from error
         try:
-            await self._sharing.retarget(self._inventory.current.policy.access)
+            await self._shared_socket.apply_access_policy(self._active_inventory.current.policy.access)
         except EngineStartError as error:
-            self.reason = str(error)
+            self.stop_reason = str(error)
             await self.close()
             raise
-        self._tasks.spawn(self._sharing.keep(lambda: self._inventory.current.policy.access), "sockets")
-        await self._metrics.retarget(self._inventory.current.policy.metrics)
-        await self._notifier.retarget()
-        self._store.note(f"engine {__version__} started, process {os.getpid()}")
-        log.info("serving %s on %s", self._inventory.current.path, self._paths.socket)
+        self._tasks.spawn(
+            self._shared_socket.keep_sockets_alive(lambda: self._active_inventory.current.policy.access), "sockets"
+        )
+        await self._metrics_port.listen_on(self._active_inventory.current.policy.metrics)
+        await self._notifier.apply_inventory()
+        self._store.publish_note(f"engine {__version__} started, process {os.getpid()}")
+        log.info("serving %s on %s", self._active_inventory.current.path, self._paths.socket)
 
     async def close(self) -> None:
         """Shut down in order: leave operations in a safe state, end BMC sessions, write the journal, inform clients."""
-        log.info("stopping: %s", self.reason)
-        self._store.note(f"engine stopping: {self.reason}")
-        await self._tasks.cancel()
-        await self._pending.close()
+        log.info("stopping: %s", self.stop_reason)
+        self._store.publish_note(f"engine stopping: {self.stop_reason}")
+        await self._tasks.cancel_all()
+        await self._pending_plans.close()
         await self._runner.close()
         await self._coordinator.close()
-        await self._trace.close()
-        await self._logs.close()
-        await self._pxe.close()
-        await self._metrics.close()
-        await self._systems.close()
+        await self._recent_exchanges.close()
+        await self._step_logs.close()
+        await self._pxe_requests.close()
+        await self._metrics_port.close()
+        await self._connections.close()
         try:
-            async with asyncio.timeout(BACKEND_LIMIT):
+            async with asyncio.timeout(BMC_CLOSE_TIMEOUT):
                 await self._backend.close()
         except TimeoutError:
-            log.warning("some BMC sessions were not ended within %g s", BACKEND_LIMIT)
-        self._heritage.close()
-        self._marks.close()
+            log.warning("some BMC sessions were not ended within %g s", BMC_CLOSE_TIMEOUT)
+        self._previous_engine.close()
+        self._notes_and_locks.close()
         await self._consoles.close()
-        await self._watch.close()
+        await self._boot_watch.close()
         self._store.flush()
-        await self._server.close(f"the engine was stopped: {self.reason}")
-        await self._forwarder.close()
+        await self._server.close(f"the engine was stopped: {self.stop_reason}")
+        await self._syslog_forwarder.close()
         await self._journal.close()
-        self._sharing.release()
+        self._shared_socket.release_lock()
 
     # --- for clients -------------------------------------------------------------------------------------------------
 
     def stop(self, reason: str) -> None:
         """Begin the orderly shutdown."""
-        if not self.stopped.is_set():
-            self.reason = reason
-            self.stopped.set()
+        if not self.stop_requested.is_set():
+            self.stop_reason = reason
+            self.stop_requested.set()
 
     async def reload(self, changed: frozenset[str] = frozenset()) -> None:
-        """Read the inventory again; see `UsedInventory.reload`."""
-        await self._inventory.reload(changed)
+        """Read the inventory again; see `ActiveInventory.reload`."""
+        await self._active_inventory.reload(changed)
         if changed:  # an operation may have retired them
-            await self.files.move(only=changed)
+            await self.node_files.move_due_folders(only=changed)
 
-    async def refresh(self) -> bool:
-        """Read the inventory again if its file has changed; see `UsedInventory.refresh`."""
-        return await self._inventory.refresh()
+    async def reload_if_changed(self) -> bool:
+        """Read the inventory again if its file has changed; see `ActiveInventory.reload_if_changed`."""
+        return await self._active_inventory.reload_if_changed()
 
     def reload_soon(self) -> None:
         """Call `reload` after a signal."""
         self._tasks.spawn(self._reload_after_signal(), "reload")
 
     def mask_new_secrets(self) -> None:
-        mask_unnamed(self._inventory.latest)
+        mask_unnamed(self._active_inventory.latest)
 
-    def attached(self) -> None:
+    def on_clients_changed(self) -> None:
         """Update clients and idle time after a client connected, left, or opened another view."""
-        self._idleness.used()
-        self._store.attached(self._server.clients)
+        self._idle_timer.reset()
+        self._store.set_clients(self._server.clients)
 
     def status(self) -> wire.EngineStatus:
         return self._description.status()
@@ -538,53 +563,53 @@ class Engine:
     # --- inside ---------------------------------------------------------------------------------------------------
 
     async def _reload_after_signal(self) -> None:
-        if await self._inventory.reload_and_say():
-            await self.files.move()
-            await self.files.save_host_keys()
+        if await self._active_inventory.reload_and_report_errors():
+            await self.node_files.move_due_folders()
+            await self.node_files.save_host_keys()
 
-    async def _use(self, inventory: Inventory) -> None:
+    async def _apply_inventory(self, inventory: Inventory) -> None:
         """Make all parts use a changed inventory."""
         await asyncio.to_thread(mask_all, inventory)
-        self._known.retarget()
-        self._consoles.always = inventory.policy.consoles == "always"
-        await self._backend.retarget(inventory)
-        await self._systems.retarget(inventory)
-        if await self._belongings.follow(self._inventory.latest, inventory):
-            self._marks.recall()
-            self._guard.recall()
-            self._known.retarget()
-        self._installed.recall()
-        self._health.machines.recall()
-        self._lifecycles.adopt(await self._systems.take_over_keys())
-        await self._consoles.replace(inventory.with_console)
-        await self._watch.replace(inventory)
-        self._workloads.retarget()
-        self._health.retarget()
-        await self._metrics.retarget(inventory.policy.metrics)
-        await self._forwarder.retarget(inventory.policy.syslog)
-        self._marks.recall()
+        self._known_machines.apply_inventory()
+        self._consoles.records_always = inventory.policy.consoles == "always"
+        await self._backend.apply_inventory(inventory)
+        await self._connections.apply_inventory(inventory)
+        if await self._rename_tracker.apply_renames(self._active_inventory.latest, inventory):
+            self._notes_and_locks.restore()
+            self._quorum_guard.restore()
+            self._known_machines.apply_inventory()
+        self._installed_systems.restore()
+        self._service_monitor.machine_monitor.restore_findings()
+        self._lifecycles.adopt_installed_nodes(await self._connections.import_site_host_keys())
+        await self._consoles.replace_nodes(inventory.with_console)
+        await self._boot_watch.apply_inventory(inventory)
+        self._workload_monitor.apply_inventory()
+        self._service_monitor.apply_inventory()
+        await self._metrics_port.listen_on(inventory.policy.metrics)
+        await self._syslog_forwarder.set_server(inventory.policy.syslog)
+        self._notes_and_locks.restore()
         try:
-            await self._sharing.retarget(inventory.policy.access)
-            self._store.notice("shared", "")
+            await self._shared_socket.apply_access_policy(inventory.policy.access)
+            self._store.set_notice("shared", "")
         except EngineStartError as error:
-            self._store.notice("shared", str(error))
-        await self._server.regrade()
-        await self._notifier.retarget()
-        self._hardware.retarget()
+            self._store.set_notice("shared", str(error))
+        await self._server.recheck_client_roles()
+        await self._notifier.apply_inventory()
+        self._hardware_monitor.apply_inventory()
 
-    def _is_monitored(self) -> bool:
+    def _has_alert_channel(self) -> bool:
         """Whether a finding reaches somebody without a client."""
-        inventory = self._inventory.current
+        inventory = self._active_inventory.current
         return bool(inventory.policy.metrics or inventory.policy.syslog or "notify" in inventory.hooks)
 
-    def _on_signal(self, node: str, signal: Signal, heard: float) -> None:
-        self._known.on_signal(node, signal, heard)
-        self._health.machines.signs.on_signal(node, signal)
+    def _on_boot_signal(self, node: str, signal: Signal, received_at: float) -> None:
+        self._known_machines.on_signal(node, signal, received_at)
+        self._service_monitor.machine_monitor.life_signs.on_signal(node, signal)
 
-    def _is_heard(self) -> bool:
-        return bool(self._server.clients) or self._is_monitored()
+    def _has_listeners(self) -> bool:
+        return bool(self._server.clients) or self._has_alert_channel()
 
-    def _agree(self, client: EtcdClient | None, locks: MemoryLocks, id_: str) -> Coordinator:
+    def _make_coordinator(self, client: EtcdClient | None, locks: MemoryLocks, id_: str) -> Coordinator:
         """Return the coordinator that this engine uses to agree with other engines."""
         if client is None:
             return Alone()
@@ -592,108 +617,108 @@ class Engine:
 
         return EtcdCoordinator(
             client,
-            self._inventory.current.cluster,
+            self._active_inventory.current.cluster,
             id_,
-            lambda: self._description.info(),
+            lambda: self._description.info_for_other_engines(),
             locks.held,
-            lambda: self._guard.voters_away(),
-            self._others_did,
-            self._team,
-            out_until=lambda node: self._guard.out_until(node),
+            lambda: self._quorum_guard.reserved_voters(),
+            self._on_other_engines_changed,
+            self._shared_facts,
+            out_until=lambda node: self._quorum_guard.counts_as_out_until(node),
         )
 
-    def _audited(self, line: AuditLine) -> None:
+    def _on_audit_line(self, line: AuditLine) -> None:
         self._journal.add_audit(line)
         self._coordinator.facts.audit(line)
 
-    def _stands(self, node: str, payload: LifecycleChanged) -> None:
-        self._heritage.keep(node, payload)
-        if self._begun and payload.lifecycle is Lifecycle.ACTIVE:
-            self._memory.put(SERVED + node, b"%d" % (times_served(node, self._memory) + 1))
-        if self._begun and not self._team.hearing:
+    def _on_lifecycle_changed(self, node: str, payload: LifecycleChanged) -> None:
+        self._previous_engine.save_lifecycle(node, payload)
+        if self._has_restored_state and payload.lifecycle is Lifecycle.ACTIVE:
+            self._memory.put(TIMES_SERVED_KEY_PREFIX + node, b"%d" % (times_served(node, self._memory) + 1))
+        if self._has_restored_state and not self._shared_facts.is_applying_remote_fact:
             self._coordinator.facts.tell(f"lifecycle/{node}", msgspec.msgpack.encode(payload))
 
     def _runs_installer(self, node: str) -> bool:
         return node in self._store.states and self._store.states[node].runs_installer
 
-    def _share_system(self, node: str, fact: bytes) -> None:
-        if self._begun and not self._team.hearing:
+    def _share_installed_system(self, node: str, fact: bytes) -> None:
+        if self._has_restored_state and not self._shared_facts.is_applying_remote_fact:
             self._coordinator.facts.tell(f"system/{node}", fact)
 
-    async def _refuse_older(self, node: str, token: int) -> None:
+    async def _fence_node(self, node: str, token: int) -> None:
         """Make a node refuse commands with a lower token. Raises `CommandError` if it does not answer."""
-        with fenced(node, token):
-            await self._systems.hosts.system(node).run(("true",), limit=REFUSE_LIMIT, check=True)
+        with with_fencing_token(node, token):
+            await self._connections.hosts.system(node).run(("true",), timeout=FENCING_TIMEOUT, check=True)
 
-    def _others_did(self) -> None:
+    def _on_other_engines_changed(self) -> None:
         """Process changes of other engines: started, stopped, took or released nodes, or became unreachable."""
         problem = self._coordinator.problem
-        told = (
+        text = (
             f"{problem}. Until the store answers, no voter will be disrupted and no disk will be wiped"
             if problem
             else ""
         )
-        self._store.notice("shared store", told and f"the shared store cannot be used: {told}")
+        self._store.set_notice("shared store", text and f"the shared store cannot be used: {text}")
         self._runner.wake()
 
-    def _other_engine(self) -> str:
+    def _other_engine_warning(self) -> str:
         """Return why there seems to be another engine that does not coordinate with this one."""
-        if self._inventory.current.policy.shared is not None:
+        if self._active_inventory.current.policy.shared is not None:
             return ""
-        return other_engine(self._store.states.values(), self._heritage.left)
+        return detect_other_engine(self._store.states.values(), self._previous_engine.leftover_consoles)
 
-    def _stood_still(self, seconds: float) -> None:
-        self._store.note(f"this host was frozen for {seconds:.0f} s (suspended, paused, or its clock was set)")
-        self._runner.stood_still(seconds)
+    def _on_suspension(self, seconds: float) -> None:
+        self._store.publish_note(f"this host was frozen for {seconds:.0f} s (suspended, paused, or its clock was set)")
+        self._runner.on_host_resumed(seconds)
 
-    def _touched(self) -> None:
+    def _on_busy_nodes_changed(self) -> None:
         """Update the consoles and the inventory after an operation took or released a node."""
-        self._consoles.refresh_soon()
-        if self._inventory.waits:
-            self._tasks.spawn(self._inventory.release(), "nodes as they are now")
+        self._consoles.update_wanted_soon()
+        if self._active_inventory.has_deferred_changes:
+            self._tasks.spawn(self._active_inventory.apply_deferred_changes(), "nodes as they are now")
 
-    def _refused(self, user: str, uid: int) -> None:
+    def _on_client_refused(self, user: str, uid: int) -> None:
         self._store.audit(user, "", "connect", "refused: no role in policy.access", origin=Origin(uid))
 
-    def _event(self, event: Event) -> None:
+    def _on_hardware_event(self, event: Event) -> None:
         """Apply an event from the hardware. Console states combine the keeper's part with our readers and writer."""
         if isinstance(event.payload, ConsoleChanged):
             self._consoles.on_state(event.node, event.payload.state)
-            self._heritage.on_console(event.node, event.payload.state)
+            self._previous_engine.on_console_state(event.node, event.payload.state)
         elif isinstance(event.payload, RunningFlagsSeen):
-            self._why_off.runs_with(event.node, event.payload.flags)
+            self._why_off_monitor.record_running_flags(event.node, event.payload.flags)
         else:
             before = self._store.states.get(event.node)
             self._store.apply(event)
             if before is not None and before.power != self._store.states[event.node].power:
-                self._why_off.power_changed(event.node)
+                self._why_off_monitor.on_power_changed(event.node)
 
-    def _bare_nodes(self) -> UndeclaredMembers:
+    def _undeclared_members(self) -> UndeclaredMembers:
         async def power(node: str) -> Power:
             return (await self._backend.query(node, "power")).power or Power.UNKNOWN
 
         return UndeclaredMembers(lambda node: self._store.states.get(node) or NodeState(node), power)
 
-    def _pace(self) -> Pace:
-        policy = self._inventory.current.policy
+    def _pace_from_policy(self) -> Pace:
+        policy = self._active_inventory.current.policy
         return Pace(policy.parallel, policy.stagger, policy.per_rack, policy.bandwidth)
 
-    def _journal_says(self, text: str) -> None:
+    def _on_journal_problem(self, text: str) -> None:
         log.warning("%s", text)
-        self._store.notice("journal", self._journal.problem)
-        self._store.note(text)
+        self._store.set_notice("journal", self._journal.problem)
+        self._store.publish_note(text)
         if replaced := self._journal.take_replaced():
-            self.lost_journal.happened(replaced)
+            self.lost_journal.record_loss(replaced)
 
-    def _beat(self) -> None:
-        self._team_consoles.look()
-        self._heritage.beat()
-        self._marks.forget_shared()
-        self._store.notice("journal behind", self._journal.late)
-        self._store.notice("another engine", self._other_engine())
-        self._store.notice("boot servers", boot_servers_notice(self._inventory.current))
-        if self._inventory.has_new_addresses():
-            self._tasks.spawn(self._inventory.follow_addresses(), "addresses from a router")
-        if self._watchdog and time.monotonic() - self._signalled >= self._watchdog:
-            self._signalled = time.monotonic()
-            notify("WATCHDOG=1")
+    def _on_heartbeat(self) -> None:
+        self._team_consoles.take_needed_consoles()
+        self._previous_engine.save_heartbeat()
+        self._notes_and_locks.clear_unshared_markers()
+        self._store.set_notice("journal behind", self._journal.late)
+        self._store.set_notice("another engine", self._other_engine_warning())
+        self._store.set_notice("boot servers", boot_servers_notice(self._active_inventory.current))
+        if self._active_inventory.has_new_addresses():
+            self._tasks.spawn(self._active_inventory.apply_new_addresses(), "addresses from a router")
+        if self._watchdog_interval and time.monotonic() - self._watchdog_notified_at >= self._watchdog_interval:
+            self._watchdog_notified_at = time.monotonic()
+            notify_systemd("WATCHDOG=1")

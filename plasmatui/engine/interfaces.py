@@ -19,7 +19,7 @@ class ProblemError(Exception):
         self.problem = wire.Problem(id, clean_text(message))  # it often repeats what a client sent
 
 
-def known_nodes(wanted: tuple[str, ...], names: Collection[str]) -> tuple[str, ...]:
+def require_known_nodes(wanted: tuple[str, ...], names: Collection[str]) -> tuple[str, ...]:
     """Return `wanted` without duplicates.
 
     Raises:
@@ -34,10 +34,10 @@ def known_nodes(wanted: tuple[str, ...], names: Collection[str]) -> tuple[str, .
     return tuple(dict.fromkeys(wanted))
 
 
-class Keeper(Protocol):
+class OpenConsoles(Protocol):
     """Keeps the requested serial consoles open. Bytes and state changes arrive by callback."""
 
-    def want(self, nodes: frozenset[str]) -> None:
+    def set_wanted(self, nodes: frozenset[str]) -> None:
         """Set which consoles must be open. Others are closed."""
 
     def write(self, node: str, data: bytes) -> None:

@@ -11,12 +11,12 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from plasmatui.engine.boots.boot_tracker import BootWatch
+from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.engine.bundle.redact import Redactor
-from plasmatui.engine.health.checklist_requests import ChecksRequests, import_rooms
+from plasmatui.engine.health.checklist_requests import ChecklistRequests, import_check_modules
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.server.shared_answers import Shared
+from plasmatui.engine.server.shared_answers import CachedAnswer
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.model import wire
@@ -27,16 +27,16 @@ if TYPE_CHECKING:
     from plasmatui.pxe.render.drift import Compared
     from plasmatui.pxe.render.rendering import Prepared
 
-SERVICES_AGE, IMAGES_AGE, DRIFT_AGE = 15.0, 5.0, 5.0
+SERVICES_MAX_AGE, IMAGES_MAX_AGE, DRIFT_MAX_AGE = 15.0, 5.0, 5.0
 """Seconds that an answer is reused, because the servers log each query."""
-LIMIT: Final = 30.0
-PROGRESS: Final = 0.5
+CHECK_TIMEOUT: Final = 30.0
+PROGRESS_INTERVAL: Final = 0.5
 """Seconds between two progress messages while reading an image."""
-MOST_FILES: Final = 300
-MOST_LINES: Final = 4000
-LONGEST: Final = 2000
+MAX_DRIFTED_FILES: Final = 300
+MAX_DIFF_LINES: Final = 4000
+MAX_DIFF_LINE_CHARS: Final = 2000
 
-_ROOMS = (
+_LAZY_MODULES = (
     "plasmatui.pxe.images.stock",
     "plasmatui.pxe.images.publishing",
     "plasmatui.pxe.render.rendering",
@@ -48,66 +48,68 @@ class PxeRequests:
     """Answers the requests of `model.pxe`."""
 
     def __init__(
-        self, store: Store, boots: BootWatch, checks: ChecksRequests, inventory: Callable[[], Inventory]
+        self, store: Store, boots: BootTracker, checks: ChecklistRequests, inventory: Callable[[], Inventory]
     ) -> None:
         self._store = store
         self._boots = boots
-        self._checks = checks
+        self._checklist = checks
         self._inventory = inventory
-        self._verified: dict[str, Verified] = {}
-        self._services = Shared("PXE services", self._look_services, SERVICES_AGE, LIMIT)
-        self._images = Shared("images", self._look_images, IMAGES_AGE, LIMIT)
-        self._drift = Shared("drift", self._look_drift, DRIFT_AGE, LIMIT)
+        self._verified_by_version: dict[str, Verified] = {}
+        self._services_answer = CachedAnswer("PXE services", self._check_services, SERVICES_MAX_AGE, CHECK_TIMEOUT)
+        self._images_answer = CachedAnswer("images", self._list_images, IMAGES_MAX_AGE, CHECK_TIMEOUT)
+        self._drift_answer = CachedAnswer("drift", self._check_drift, DRIFT_MAX_AGE, CHECK_TIMEOUT)
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
-            wire.AskPxeServices: lambda _, __, body: self._services.get(fresh=body.fresh),
-            wire.AskImages: lambda _, __, body: self._images.get(fresh=body.fresh),
-            wire.AskDrift: lambda _, __, body: self._drift.get(fresh=body.fresh),
-            wire.AskDriftDiff: self._diff,
-            wire.VerifyImage: self._verify,
-            wire.ActivateImage: self._activate,
-            wire.RollBackImage: self._roll_back,
+            wire.AskPxeServices: lambda _, __, body: self._services_answer.get(fresh=body.fresh),
+            wire.AskImages: lambda _, __, body: self._images_answer.get(fresh=body.fresh),
+            wire.AskDrift: lambda _, __, body: self._drift_answer.get(fresh=body.fresh),
+            wire.AskDriftDiff: self._answer_drift_diff,
+            wire.VerifyImage: self._verify_image,
+            wire.ActivateImage: self._activate_image,
+            wire.RollBackImage: self._roll_back_image,
         }
 
     async def close(self) -> None:
         """Stop running checks."""
-        await asyncio.gather(*(each.close() for each in (self._services, self._images, self._drift)))
+        await asyncio.gather(
+            *(each.close() for each in (self._services_answer, self._images_answer, self._drift_answer))
+        )
 
     # --- services -------------------------------------------------------------------------------------------------
 
-    async def _look_services(self) -> wire.PxeServices:
-        await asyncio.to_thread(import_rooms)
-        from plasmatui.checks.boot_servers import services
+    async def _check_services(self) -> wire.PxeServices:
+        await asyncio.to_thread(import_check_modules)
+        from plasmatui.checks.boot_servers import check_services
 
-        context = self._checks.context()
+        context = self._checklist.make_context()
         try:
-            return wire.PxeServices(await services(context), time.time())
+            return wire.PxeServices(await check_services(context), time.time())
         finally:
             await context.close()
 
     # --- images ---------------------------------------------------------------------------------------------------
 
-    async def _look_images(self) -> wire.Images:
-        await asyncio.to_thread(_import_pxe)
+    async def _list_images(self) -> wire.Images:
+        await asyncio.to_thread(_import_pxe_modules)
         from plasmatui.pxe.images.booted import BOOTS
         from plasmatui.pxe.images.stock import stock
 
         boots = {name: await self._boots.timelines(name, BOOTS) for name in tuple(self._store.nodes)}
-        return await asyncio.to_thread(stock, self._root(), boots, dict(self._verified))
+        return await asyncio.to_thread(stock, self._assets_dir(), boots, dict(self._verified_by_version))
 
-    async def _verify(self, session: Session, number: int, body: wire.VerifyImage) -> wire.ReplyBody:
-        await asyncio.to_thread(_import_pxe)
+    async def _verify_image(self, session: Session, number: int, body: wire.VerifyImage) -> wire.ReplyBody:
+        await asyncio.to_thread(_import_pxe_modules)
         from plasmatui.pxe.images.stock import Reading, told_checks, verify
         from plasmatui.pxe.images.store import Store as Images
         from plasmatui.pxe.images.store import StoreError
 
         reading = Reading()
         task = asyncio.create_task(
-            asyncio.to_thread(verify, Images(self._root()), body.version, reading), name=f"verify {body.version}"
+            asyncio.to_thread(verify, Images(self._assets_dir()), body.version, reading), name=f"verify {body.version}"
         )
         try:
-            while not (await asyncio.wait((task,), timeout=PROGRESS))[0]:
-                await session.outbound.room()
-                session.item(number, wire.ImageProgress(body.version, reading.read))
+            while not (await asyncio.wait((task,), timeout=PROGRESS_INTERVAL))[0]:
+                await session.outbound.wait_for_room()
+                session.send_item(number, wire.ImageProgress(body.version, reading.read))
             seen = task.result()
         except StoreError as error:
             raise ProblemError("unsupported", clean_line(str(error), 400)) from None
@@ -116,14 +118,14 @@ class PxeRequests:
         finally:
             reading.over.set()
             task.cancel()
-        self._verified[body.version] = seen
-        self._images.forget()
+        self._verified_by_version[body.version] = seen
+        self._images_answer.invalidate()
         verified = wire.ImageVerified(body.version, told_checks(seen.checks))
-        await session.outbound.room()
-        session.item(number, verified)
+        await session.outbound.wait_for_room()
+        session.send_item(number, verified)
         return verified
 
-    async def _activate(self, session: Session, _: int, body: wire.ActivateImage) -> wire.ReplyBody:
+    async def _activate_image(self, session: Session, _: int, body: wire.ActivateImage) -> wire.ReplyBody:
         from plasmatui.pxe.images.publishing import activate
         from plasmatui.pxe.images.store import Store as Images
 
@@ -131,9 +133,9 @@ class PxeRequests:
             version = images.find(body.version)
             return version.profile, activate(images, version), version.name
 
-        return await self._switch(session, f"images activate {body.version}", switch)
+        return await self._switch_image(session, f"images activate {body.version}", switch)
 
-    async def _roll_back(self, session: Session, _: int, body: wire.RollBackImage) -> wire.ReplyBody:
+    async def _roll_back_image(self, session: Session, _: int, body: wire.RollBackImage) -> wire.ReplyBody:
         from plasmatui.pxe.images.publishing import rollback
         from plasmatui.pxe.images.store import Store as Images
         from plasmatui.pxe.images.store import StoreError
@@ -143,15 +145,15 @@ class PxeRequests:
                 raise StoreError(f"a rollback of {body.profile} does not lead to {body.version} any more", "look again")
             return body.profile, *rollback(images, body.profile)
 
-        return await self._switch(session, f"images rollback {body.profile}", switch)
+        return await self._switch_image(session, f"images rollback {body.profile}", switch)
 
-    async def _switch(
+    async def _switch_image(
         self, session: Session, text: str, switch: Callable[[Any], tuple[str, str, str]]
     ) -> wire.ImageSwitched:
         from plasmatui.pxe.images.store import Store as Images
         from plasmatui.pxe.images.store import StoreError
 
-        images, by, origin = Images(self._root()), session.id.user, session.id.origin
+        images, by, origin = Images(self._assets_dir()), session.id.user, session.id.origin
         self._store.audit(by, "", text, "begun", origin=origin)
         try:
             profile, before, after = await asyncio.to_thread(switch, images)
@@ -161,29 +163,29 @@ class PxeRequests:
             self._store.audit(by, "", text, f"failed: {message}", origin=origin)
             raise ProblemError("refused", message) from None
         finally:
-            self._images.forget()
+            self._images_answer.invalidate()
         self._store.audit(by, "", text, "done", origin=origin, before=before, after=after)
-        self._store.note(f"{by}: machines of {profile} now boot {after} instead of {before or 'nothing'}")
+        self._store.publish_note(f"{by}: machines of {profile} now boot {after} instead of {before or 'nothing'}")
         return wire.ImageSwitched(profile, before, after, await asyncio.to_thread(_script_warnings, images))
 
-    def _root(self) -> Path:
+    def _assets_dir(self) -> Path:
         return Path(os.path.expanduser(self._inventory().pxe.assets))
 
     # --- drift ----------------------------------------------------------------------------------------------------
 
-    async def _look_drift(self) -> wire.Drift:
+    async def _check_drift(self) -> wire.Drift:
         if self._inventory().pxe.builtin:  # no file is rendered for these servers
             return wire.Drift("", time.time())
-        await asyncio.to_thread(_import_pxe)
-        return await asyncio.to_thread(_drift, self._inventory().path)
+        await asyncio.to_thread(_import_pxe_modules)
+        return await asyncio.to_thread(_find_drift, self._inventory().path)
 
-    async def _diff(self, _: Session, __: int, body: wire.AskDriftDiff) -> wire.ReplyBody:
-        await asyncio.to_thread(_import_pxe)
+    async def _answer_drift_diff(self, _: Session, __: int, body: wire.AskDriftDiff) -> wire.ReplyBody:
+        await asyncio.to_thread(_import_pxe_modules)
         try:
-            async with asyncio.timeout(LIMIT):
-                return await asyncio.to_thread(_diff, self._inventory().path, body.relative)
+            async with asyncio.timeout(CHECK_TIMEOUT):
+                return await asyncio.to_thread(_diff_deployed_file, self._inventory().path, body.relative)
         except TimeoutError:
-            raise ProblemError("timeout", f"{body.relative} was not compared within {LIMIT:g} s") from None
+            raise ProblemError("timeout", f"{body.relative} was not compared within {CHECK_TIMEOUT:g} s") from None
 
 
 def boot_servers_notice(inventory: Inventory) -> str:
@@ -196,8 +198,8 @@ def boot_servers_notice(inventory: Inventory) -> str:
     return str(status.error or next(iter(status.faults), ""))
 
 
-def _import_pxe() -> None:
-    for name in _ROOMS:
+def _import_pxe_modules() -> None:
+    for name in _LAZY_MODULES:
         importlib.import_module(name)
 
 
@@ -208,13 +210,14 @@ def _script_warnings(images: Any) -> tuple[str, ...]:
     return tuple(clean_line(each, 400) for each in script_warnings(images))
 
 
-class _NothingError(Exception):
+class _CannotCompareError(Exception):
     pass
 
 
-def _compared(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
-    """Render the current inventory file and compare the result with the deployed files. Raises `_NothingError`."""
-    from plasmatui.checks.host import is_here
+def _render_and_compare(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
+    """Render the current inventory file and compare the result with the deployed files. Raises
+    `_CannotCompareError`."""
+    from plasmatui.checks.host import is_own_address
     from plasmatui.flake.output import OUTPUTS
     from plasmatui.pxe.render.drift import compare, is_rendered, read_deployed
     from plasmatui.pxe.render.quoting import RefusedError
@@ -223,71 +226,71 @@ def _compared(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
     try:
         prepared = prepare(path)
         named = prepared.inventory.pxe.deployed
-        if not named and not is_here(str(prepared.site.server)):
-            raise _NothingError(
+        if not named and not is_own_address(str(prepared.site.server)):
+            raise _CannotCompareError(
                 f"the PXE server {prepared.site.server} is another host. Set `pxe.deployed` to a local copy of its "
                 "files, or run `plasmatui render --diff /` on that host"
             )
         directory = Path(os.path.expanduser(named or "/"))
         if not directory.is_dir():
-            raise _NothingError(
+            raise _CannotCompareError(
                 f"{directory} is not a directory. Correct `pxe.deployed`, or run `plasmatui render -o {directory}`"
             )
         script = directory / f"{'server/' if is_rendered(directory) else ''}{script_path(prepared.site)}"
         files, images = expected(prepared, read_deployed(script) or "", deployed=(directory,), outputs=OUTPUTS)
         return prepared, directory, compare(files, directory), images
     except InventoryError as error:
-        raise _NothingError(f"the inventory cannot be rendered: {error}") from None
+        raise _CannotCompareError(f"the inventory cannot be rendered: {error}") from None
     except (ImagesError, RefusedError) as error:
-        raise _NothingError(str(error)) from None
+        raise _CannotCompareError(str(error)) from None
     except OSError as error:
-        raise _NothingError(f"{error.filename or path}: {error.strerror or error}") from None
+        raise _CannotCompareError(f"{error.filename or path}: {error.strerror or error}") from None
 
 
-def _drift(path: Path) -> wire.Drift:
+def _find_drift(path: Path) -> wire.Drift:
     from plasmatui.pxe.render.drift import is_rendered
 
     try:
-        prepared, directory, compared, images = _compared(path)
-    except _NothingError as nothing:
-        return wire.Drift("", time.time(), problem=clean_line(" / ".join(str(nothing).splitlines()), 1000))
+        prepared, directory, compared, images = _render_and_compare(path)
+    except _CannotCompareError as error:
+        return wire.Drift("", time.time(), problem=clean_line(" / ".join(str(error).splitlines()), 1000))
     counts: dict[str, int] = {}
     for each in compared:
         counts[each.state] = counts.get(each.state, 0) + 1
     rendered = is_rendered(directory)
-    files = [_told(each, prepared, directory, rendered, images) for each in compared if each.state != "same"]
+    files = [_to_drift_file(each, prepared, directory, rendered, images) for each in compared if each.state != "same"]
     files.sort(key=lambda file: (file.state == wire.DriftState.MISSING, file.output, file.relative))
-    return wire.Drift(str(directory), time.time(), tuple(files[:MOST_FILES]), counts, images)
+    return wire.Drift(str(directory), time.time(), tuple(files[:MAX_DRIFTED_FILES]), counts, images)
 
 
-def _diff(path: Path, relative: str) -> wire.DriftDiff:
+def _diff_deployed_file(path: Path, relative: str) -> wire.DriftDiff:
     from plasmatui.pxe.render.drift import is_rendered
 
     try:
-        prepared, directory, compared, images = _compared(path)
-    except _NothingError as nothing:
-        raise ProblemError("unsupported", clean_line(str(nothing), 1000)) from None
+        prepared, directory, compared, images = _render_and_compare(path)
+    except _CannotCompareError as error:
+        raise ProblemError("unsupported", clean_line(str(error), 1000)) from None
     found = next((each for each in compared if each.file.relative == relative), None)
     if found is None:
         raise ProblemError("unsupported", f"{clean_line(relative, 200)} is not a rendered file")
     lines = found.diff() if found.error is None else ()
-    file = _told(found, prepared, directory, is_rendered(directory), images)
+    file = _to_drift_file(found, prepared, directory, is_rendered(directory), images)
     redactor = Redactor(None)  # deployed files may contain secrets that are not in the inventory
-    told = tuple(redactor.text(line[:LONGEST]) for line in lines[:MOST_LINES])
-    return wire.DriftDiff(file, told, len(lines) - len(told))
+    redacted = tuple(redactor.redact_text(line[:MAX_DIFF_LINE_CHARS]) for line in lines[:MAX_DIFF_LINES])
+    return wire.DriftDiff(file, redacted, len(lines) - len(redacted))
 
 
-def _told(each: Compared, prepared: Prepared, directory: Path, rendered: bool, images: bool) -> wire.DriftFile:
+def _to_drift_file(each: Compared, prepared: Prepared, directory: Path, rendered: bool, images: bool) -> wire.DriftFile:
     from plasmatui.pxe.render.rendering import SCRIPT_OUTPUT, active_images
 
     output = each.file.name
-    words = ["plasmatui", "render", "--only", output]
+    argv = ["plasmatui", "render", "--only", output]
     if images and output == SCRIPT_OUTPUT:
-        words += ["--images", str(active_images(prepared.site))]
+        argv += ["--images", str(active_images(prepared.site))]
     if rendered:
-        fix = shlex.join([*words, "-o", str(directory)])
+        fix = shlex.join([*argv, "-o", str(directory)])
     else:
-        fix = shlex.join([*words, "-o", "rendered"])
+        fix = shlex.join([*argv, "-o", "rendered"])
         fix += " && " + shlex.join(("install", "-D", "-m644", f"rendered/{each.file.relative}", str(each.path)))
     reason = each.error.strerror or str(each.error) if each.error is not None else ""
     return wire.DriftFile(output, each.file.relative, clean_line(str(each.path), 400), each.state, reason, fix)

@@ -8,11 +8,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.engine.command_audit import MAX_COMMAND, CommandAudit, as_one_line
+from plasmatui.engine.command_audit import MAX_COMMAND_CHARS, CommandAudit, as_one_line
 from plasmatui.engine.command_input import SharedInput
-from plasmatui.engine.interfaces import ProblemError, known_nodes
+from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.state.notes_and_locks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, ProgramTimeoutError
@@ -22,54 +22,54 @@ from plasmatui.trace.recording import withheld
 if TYPE_CHECKING:  # asyncssh takes a fifth of a second
     from plasmatui.remote.hosts import Hosts
 
-AT_ONCE: Final = 64
+MAX_PARALLEL_NODES: Final = 64
 """The default fanout of clush."""
 
-MAX_OUTPUT: Final = 64 * 1024
+MAX_OUTPUT_BYTES: Final = 64 * 1024
 """Bytes of each node's standard output that are kept. As many of its standard error are kept."""
 
-IN_LOGIN_SHELL: Final = 'test "${SHELL%/bash}" = "$SHELL" || exec "$SHELL" -c "$1"; exec sh -c "$1"'
+LOGIN_SHELL_WRAPPER: Final = 'test "${SHELL%/bash}" = "$SHELL" || exec "$SHELL" -c "$1"; exec sh -c "$1"'
 """Runs a line as ssh would, if the login shell is bash. Scripts have lines of sh, which fish and zsh would misread."""
 
 
-class _Turns(asyncio.Semaphore):
-    """Lets a command run on `AT_ONCE` nodes at a time."""
+class _FanoutLimiter(asyncio.Semaphore):
+    """Lets a command run on `MAX_PARALLEL_NODES` nodes at a time."""
 
     def __init__(self, nodes: int) -> None:
-        super().__init__(AT_ONCE)
-        self._held_back = max(0, nodes - AT_ONCE)
+        super().__init__(MAX_PARALLEL_NODES)
+        self._nodes_held_back = max(0, nodes - MAX_PARALLEL_NODES)
 
     def admit_all(self) -> None:
-        for _ in range(self._held_back):
+        for _ in range(self._nodes_held_back):
             self.release()
-        self._held_back = 0
+        self._nodes_held_back = 0
 
 
 class RemoteCommands:
     """Answers `RunCommand` and `CommandInput`."""
 
-    def __init__(self, store: Store, marks: MarkRequests, hosts: Callable[[], Hosts]) -> None:
+    def __init__(self, store: Store, notes_and_locks: NotesAndLocks, hosts: Callable[[], Hosts]) -> None:
         self._store = store
-        self._marks = marks
+        self._notes_and_locks = notes_and_locks
         self._hosts = hosts
-        self._inputs: dict[SharedInput, Session] = {}
+        self._session_by_input: dict[SharedInput, Session] = {}
 
     async def run(self, session: Session, number: int, body: wire.RunCommand) -> wire.ReplyBody:
-        turns = _Turns(len(body.nodes))
+        limiter = _FanoutLimiter(len(body.nodes))
         # The input is not stored, so nodes that wait for their turn must begin before more of it can pass.
-        piped = SharedInput(body.nodes, on_full=turns.admit_all)
+        piped = SharedInput(body.nodes, on_full=limiter.admit_all)
         if body.input is not None:
             piped.add(body.input, is_last=True)
-        self._inputs[piped] = session
+        self._session_by_input[piped] = session
         try:
-            await self._run_on_all(session, number, body, piped, turns)
+            await self._run_on_all(session, number, body, piped, limiter)
         finally:
-            del self._inputs[piped]
+            del self._session_by_input[piped]
             piped.close()
         return wire.Done()
 
-    async def pass_input(self, session: Session, _: int, body: wire.CommandInput) -> wire.ReplyBody:
-        waiting = [piped for piped, owner in self._inputs.items() if owner is session]
+    async def forward_input(self, session: Session, _: int, body: wire.CommandInput) -> wire.ReplyBody:
+        waiting = [piped for piped, owner in self._session_by_input.items() if owner is session]
         for piped in waiting:
             piped.add(body.data, is_last=not body.more)
         for piped in waiting:
@@ -77,60 +77,62 @@ class RemoteCommands:
         return wire.Done()
 
     async def _run_on_all(
-        self, session: Session, number: int, body: wire.RunCommand, piped: SharedInput, turns: _Turns
+        self, session: Session, number: int, body: wire.RunCommand, piped: SharedInput, limiter: _FanoutLimiter
     ) -> None:
-        nodes = known_nodes(body.nodes, self._store.nodes)
-        if len(as_one_line(body.command)) > MAX_COMMAND:
-            raise ProblemError("too-large", f"the command has more than {MAX_COMMAND} characters")
-        await self._marks.refresh()
-        self._marks.refuse(session, nodes, break_lock=body.break_lock)
+        nodes = require_known_nodes(body.nodes, self._store.nodes)
+        if len(as_one_line(body.command)) > MAX_COMMAND_CHARS:
+            raise ProblemError("too-large", f"the command has more than {MAX_COMMAND_CHARS} characters")
+        await self._notes_and_locks.refresh_from_other_engines()
+        self._notes_and_locks.refuse_if_locked(session, nodes, break_lock=body.break_lock)
         await asyncio.to_thread(importlib.import_module, "plasmatui.remote.hosts")
 
         async def answer(node: str) -> None:
-            async with turns:
-                result = await self._run_on(node, session, number, body, piped)
-                piped.leave(node)
-                await session.outbound.room()
-                session.item(number, result)
+            async with limiter:
+                result = await self._run_on_node(node, session, number, body, piped)
+                piped.remove_node(node)
+                await session.outbound.wait_for_room()
+                session.send_item(number, result)
 
         async with asyncio.TaskGroup() as group:
             for node in nodes:
                 group.create_task(answer(node), name=f"command on {node}")
 
-    async def _run_on(
+    async def _run_on_node(
         self, node: str, session: Session, number: int, body: wire.RunCommand, piped: SharedInput
     ) -> wire.CommandResult:
         from plasmatui.engine.command_output import CommandOutput
-        from plasmatui.remote.channel import Feed
+        from plasmatui.remote.channel import LiveInput
 
         audit = CommandAudit(self._store, session, node, body.command)
-        audit.ordered("with --break-lock" if body.break_lock else "")
-        output = CommandOutput(node, MAX_OUTPUT, partial(_send_progress, session, number) if body.progress else None)
-        argv = ("sh", "-c", IN_LOGIN_SHELL, "sh", body.command)
+        audit.record_start("with --break-lock" if body.break_lock else "")
+        output = CommandOutput(
+            node, MAX_OUTPUT_BYTES, partial(_send_progress, session, number) if body.progress else None
+        )
+        argv = ("sh", "-c", LOGIN_SHELL_WRAPPER, "sh", body.command)
         try:
             host = self._hosts().system(node)
-            feed = Feed(piped.read(node), restarts_limit=body.input_restarts_timeout)
+            feed = LiveInput(piped.read(node), restarts_timeout=body.input_restarts_timeout)
             with withheld("the user's command"):
-                ran = await host.stream(argv, output.add, limit=body.timeout, input=feed, sudo=False)
+                ran = await host.run_streaming(argv, output.add, timeout=body.timeout, input=feed, sudo=False)
         except CommandError as error:
-            problem = _problem(error, node, body)
-            audit.failed(problem.message)
+            problem = _problem_from_error(error, node, body)
+            audit.record_failure(problem.message)
             return output.result(problem=problem)
         except asyncio.CancelledError:
-            audit.ended(None)
+            audit.record_exit(None)
             raise
         finally:
             output.close()
-        audit.ended(ran.status)
+        audit.record_exit(ran.status)
         return output.result(status=ran.status)
 
 
 def _send_progress(session: Session, number: int, so_far: wire.CommandResult) -> None:
-    if not session.outbound.slow:
-        session.item(number, so_far)
+    if not session.outbound.is_client_slow:
+        session.send_item(number, so_far)
 
 
-def _problem(error: CommandError, node: str, body: wire.RunCommand) -> wire.Problem:
+def _problem_from_error(error: CommandError, node: str, body: wire.RunCommand) -> wire.Problem:
     if isinstance(error, ProgramTimeoutError):
         text = f"{node}: the command did not end within {body.timeout:g} s, so its outcome is unknown; {error.ending}"
         return wire.Problem(error.id, text)

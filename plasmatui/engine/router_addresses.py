@@ -5,25 +5,25 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from plasmatui.engine.health.raised_findings import Raised
+from plasmatui.engine.health.raised_findings import RaisedFindings
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.pxe.builtin.observed import Sighting, read_sightings, with_sightings, without_sightings
 
-INTERVAL: Final = 2.0
+POLL_INTERVAL: Final = 2.0
 """Seconds between two readings of what `serve` has observed."""
 
-_FINDING: Final = "address-changed"
+_FINDING_ID: Final = "address-changed"
 
 
 def with_router_addresses(inventory: Inventory) -> Inventory:
     """Return the inventory with the addresses that were observed last."""
-    return with_sightings(without_sightings(inventory), _sightings(inventory))
+    return with_sightings(without_sightings(inventory), _observed_addresses(inventory))
 
 
-def _sightings(inventory: Inventory) -> dict[str, Sighting]:
+def _observed_addresses(inventory: Inventory) -> dict[str, Sighting]:
     pxe = inventory.pxe
     return read_sightings(pxe) if pxe.dhcp == BUILTIN and pxe.proxy is not False else {}
 
@@ -32,31 +32,33 @@ class RouterAddresses:
     """Notices new observations, and gives each node that has moved a finding."""
 
     def __init__(self, store: Store) -> None:
-        self._raised = Raised(store, "boot servers")
-        self._seen: dict[str, Sighting] = {}
-        self._reported: set[str] = set()
-        self._next_poll = 0.0
+        self._findings = RaisedFindings(store, "boot servers")
+        self._last_sightings: dict[str, Sighting] = {}
+        self._reported_nodes: set[str] = set()
+        self._next_poll_at = 0.0
 
     def have_changed(self, inventory: Inventory) -> bool:
         """Whether `serve` has observed something since the last call."""
-        if time.monotonic() < self._next_poll:
+        if time.monotonic() < self._next_poll_at:
             return False
-        self._next_poll = time.monotonic() + INTERVAL
-        before, self._seen = self._seen, _sightings(inventory)
-        return self._seen != before
+        self._next_poll_at = time.monotonic() + POLL_INTERVAL
+        before, self._last_sightings = self._last_sightings, _observed_addresses(inventory)
+        return self._last_sightings != before
 
-    def report(self, inventory: Inventory) -> None:
+    def update_findings(self, inventory: Inventory) -> None:
         """Raise and clear the findings. Each move is reported once."""
-        self._raised.forget()
-        for name in sorted((self._reported | inventory.moved.keys()) & inventory.nodes.keys()):
-            self._raised.settle(
-                name, (_FINDING,), {_FINDING: _finding(inventory, name)} if name in inventory.moved else {}
+        self._findings.forget_removed_nodes()
+        for name in sorted((self._reported_nodes | inventory.moved.keys()) & inventory.nodes.keys()):
+            self._findings.update(
+                name,
+                (_FINDING_ID,),
+                {_FINDING_ID: _address_changed_finding(inventory, name)} if name in inventory.moved else {},
             )
-        self._reported = set(inventory.moved)
+        self._reported_nodes = set(inventory.moved)
 
 
-def _finding(inventory: Inventory, name: str) -> Finding:
-    kind, node, written = FINDINGS[_FINDING], inventory.nodes[name], inventory.moved[name]
+def _address_changed_finding(inventory: Inventory, name: str) -> Finding:
+    kind, node, written = FINDINGS[_FINDING_ID], inventory.nodes[name], inventory.moved[name]
     if node.provisioning_ip:
         cause = f"The router has given it {node.provisioning_ip}, and the inventory has {written or 'no address'}."
     else:

@@ -21,7 +21,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.sections.nodes import Places
 from plasmatui.remote.ssh_config import SshConfig
 from plasmatui.remote.target import Role, target_of
-from plasmatui.remote.target_settings import jump_of, settings_of
+from plasmatui.remote.target_settings import find_settings, jump_hosts_of
 
 
 def lockout_warnings(firewall: Firewall, sources: Mapping[str, IPv4Address], *, guessed: bool = False) -> list[str]:
@@ -135,8 +135,10 @@ def offline_lockout_warnings(firewall: Firewall, nodes: Collection[str]) -> list
 async def _behind_jump_hosts(inventory: Inventory, nodes: Collection[str]) -> set[str]:
     config = SshConfig(inventory.ssh.config)
     targets = [target_of(inventory, node, Role.SYSTEM) for node in nodes]
-    found = await asyncio.gather(*(settings_of(config, target) for target in targets))
-    return {target.node for target, (_, settings) in zip(targets, found, strict=True) if jump_of(target, settings)}
+    found = await asyncio.gather(*(find_settings(config, target) for target in targets))
+    return {
+        target.node for target, (_, settings) in zip(targets, found, strict=True) if jump_hosts_of(target, settings)
+    }
 
 
 def _report(inventory: Inventory, places: Places, problems: Problems) -> None:

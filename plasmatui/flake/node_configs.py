@@ -24,7 +24,7 @@ from plasmatui.inventory.interfaces import has_address
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.inventory.openings import Opening, Openings
 from plasmatui.model.node import Node
-from plasmatui.nix.disks.disks import LASTING
+from plasmatui.nix.disks.disks import BY_ID_PREFIX
 from plasmatui.pxe.render.arguments import consoles
 from plasmatui.pxe.render.earlier import (
     DEFAULTS_LINE,
@@ -187,7 +187,7 @@ def _configuration(
     netdevs, networks = networkd(inventory, node, static_address(inventory, node, kept))
     services = {name: _has_module(inventory, name, kept) for name in _services(inventory, node)}
     yields = known_as not in deployed.strict
-    has_disk_ids = all(disk.startswith(LASTING) for disk in node.disks)
+    has_disk_ids = all(disk.startswith(BY_ID_PREFIX) for disk in node.disks)
     return fill(
         NIX,
         "configuration.nix.j2",

@@ -23,16 +23,16 @@ from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.text.splice import Value
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
-from plasmatui.nix.evaluation import Finder, evaluate, options_function
-from plasmatui.nix.flake import Location
-from plasmatui.nix.images import PREFIX
+from plasmatui.nix.evaluation import ConfigurationFinder, evaluate, options_nix_function
+from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.images import NETBOOT_PREFIX
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
-from plasmatui.remote.connecting import Opener
-from plasmatui.remote.target import Role, Target, split_host
+from plasmatui.remote.connecting import ConnectionOpener
+from plasmatui.remote.target import Role, SshTarget, split_host
 
 T = TypeVar("T")
 
-_CONFIGURATIONS, _HIVE = flake.HOLDERS
+_CONFIGURATIONS, _HIVE = flake.CONFIGURATION_SETS
 _OLD_HIVE, _DEPLOY = ("colmena",), ("deploy", "nodes")
 _NAME: Final = re.compile(r"[\w.@+-]+", re.ASCII)
 _NOT_IN_HIVE: Final = ("meta", "defaults", "network")
@@ -80,7 +80,7 @@ class _Host:
     """A machine, as far as it is known. `options` are those of its configuration."""
 
     name: str
-    at: Location | _InFile
+    at: ConfigurationLocation | _InFile
     options: dict[str, Any]
     ssh: dict[str, Any] = field(default_factory=dict)
     builds_itself: bool = False
@@ -107,7 +107,7 @@ def read_hive(path: Path, name: str, notes: Notes, progress: Callable[[str], Non
     """
     reader = _Reader(Inventory(Path("inventory.yaml"), "", "", "", {}, {}), notes, progress)
     try:
-        return asyncio.run(reader.machines_of_hive(Location(str(path.absolute()), (), file=True), name))
+        return asyncio.run(reader.machines_of_hive(ConfigurationLocation(str(path.absolute()), (), is_file=True), name))
     except (CommandError, OutputError) as error:
         raise UnreadableError(f"{name}: {_reason(error)}") from None
 
@@ -121,8 +121,8 @@ class _Reader:
         self._inventory = inventory
         self._notes = notes
         self._progress = progress
-        self._source = flake.reference(inventory) if inventory.flake else ""
-        self._file = flake.default_file(inventory)
+        self._source = flake.flake_reference(inventory) if inventory.flake else ""
+        self._file = flake.default_nix_file(inventory)
 
     async def machines(self) -> list[Machine]:
         names = await self._names()
@@ -140,10 +140,10 @@ class _Reader:
             advice = "add the output `colmenaHive = colmena.lib.makeHive self.outputs.colmena;`"
             self._notes.ask(str(self._at(*_OLD_HIVE)), f"so far only colmena can build {fold(unbuilt)}; {advice}")
         await asyncio.gather(*(self._add_deploy(name, hosts) for name in names[_DEPLOY] if name not in failed))
-        opener = Opener(Ssh())
+        opener = ConnectionOpener(Ssh())
         return [await self._machine(host, opener) for host in hosts.values() if await self._is_node(host, opener)]
 
-    async def machines_of_hive(self, at: Location, file: str) -> list[Machine]:
+    async def machines_of_hive(self, at: ConfigurationLocation, file: str) -> list[Machine]:
         self._progress(f"evaluating {file}")
         names = flake.parse_names(await self._evaluate(at, hives.NAMES))
         if not names:
@@ -152,7 +152,7 @@ class _Reader:
         self._notes.took(f"{file}: updates need a flake; if the hive belongs to one, import the flake's directory")
         hosts = [_Host(name, _InFile(file, name), {}) for name in self._usable(names, file)]
         await self._add_hive(hosts, at, file)
-        opener = Opener(Ssh())
+        opener = ConnectionOpener(Ssh())
         return [await self._machine(host, opener) for host in hosts]
 
     def _usable(self, names: tuple[str, ...], place: str) -> tuple[str, ...]:
@@ -163,9 +163,9 @@ class _Reader:
     async def _names(self) -> dict[tuple[str, ...], tuple[str, ...]]:
         """Return the names in each output that may have machines."""
         self._progress(f"evaluating {self._source}")
-        finder = Finder(str(find_tool("nix", self._inventory)), nix_environment(self._inventory))
+        finder = ConfigurationFinder(str(find_tool("nix", self._inventory)), nix_environment(self._inventory))
         holders = (_CONFIGURATIONS, _HIVE, _OLD_HIVE, _DEPLOY, *_CLANS)
-        names = {each: await finder.names(self._at(*each)) for each in holders}
+        names = {each: await finder.list_names(self._at(*each)) for each in holders}
         if not any(names.values()):
             found = next(iter(finder.errors.values()), "it has no nixosConfigurations, colmenaHive or deploy.nodes")
             raise CommandError("command-failed", found)
@@ -175,21 +175,21 @@ class _Reader:
         self._notes.took(f"{self._source}: evaluated by nix: {', '.join(listed)}")
         return {holder: self._usable(found, self._source) for holder, found in names.items()}
 
-    def _at(self, *attribute: str) -> Location:
-        return Location(self._file or self._source, attribute, bool(self._file))
+    def _at(self, *attribute: str) -> ConfigurationLocation:
+        return ConfigurationLocation(self._file or self._source, attribute, bool(self._file))
 
-    async def _evaluate(self, at: Location, function: str) -> bytes:
+    async def _evaluate(self, at: ConfigurationLocation, function: str) -> bytes:
         return await evaluate(
-            self._inventory, at, lambda nix, at: flake.apply_argv(nix, at, function, below=""), self._progress
+            self._inventory, at, lambda nix, at: flake.eval_apply_argv(nix, at, function, below=""), self._progress
         )
 
-    async def _options(self, at: Location, options: tuple[str, ...], select: str) -> dict[str, Any]:
+    async def _options(self, at: ConfigurationLocation, options: tuple[str, ...], select: str) -> dict[str, Any]:
         """Return attributes of what the Nix function `select` makes of a value. Raises CommandError, OutputError."""
         # `seq`: a value that throws is an error, not one without options.
-        function = f"value: let set = {select} value; in builtins.seq set (({options_function(options)}) set)"
-        return flake.decode(await self._evaluate(at, function), dict[str, Any], "options of a configuration")
+        function = f"value: let set = {select} value; in builtins.seq set (({options_nix_function(options)}) set)"
+        return flake.decode_json(await self._evaluate(at, function), dict[str, Any], "options of a configuration")
 
-    async def _read(self, at: Location, options: tuple[str, ...], select: str) -> dict[str, Any] | None:
+    async def _read(self, at: ConfigurationLocation, options: tuple[str, ...], select: str) -> dict[str, Any] | None:
         """As `_options`. None, with a note, if nix fails."""
         try:
             return await self._options(at, options, select)
@@ -202,7 +202,7 @@ class _Reader:
         found = await self._read(self._at(*holder), (option,), "(machines: machines)") if holder else None
         return dict(found[option]) if found else {}
 
-    async def _is_node(self, host: _Host, opener: Opener) -> bool:
+    async def _is_node(self, host: _Host, opener: ConnectionOpener) -> bool:
         """A container is a node if a tool deploys to it, or ssh knows it. Any other is updated with its host."""
         is_container = host.options.get("boot.isContainer") is True
         if is_container and not host.ssh.get("address") and not await _is_known_to_ssh(host.name, opener):
@@ -210,8 +210,8 @@ class _Reader:
             return False
         return True
 
-    async def _host(self, name: str, at: Location, clan_target: str) -> _Host | None:
-        if name.startswith(PREFIX):
+    async def _host(self, name: str, at: ConfigurationLocation, clan_target: str) -> _Host | None:
+        if name.startswith(NETBOOT_PREFIX):
             self._notes.set_aside(name, str(at), "it is a netboot image")
             return None
         options = await self._read(at, _SYSTEM, "(system: system.config)")
@@ -236,7 +236,7 @@ class _Reader:
         host.builds_itself |= options["deployment.buildOnTarget"] is True
         host.options["deployment.tags"] = options["deployment.tags"]
 
-    async def _add_hive(self, hosts: list[_Host], at: Location, place: str) -> None:
+    async def _add_hive(self, hosts: list[_Host], at: ConfigurationLocation, place: str) -> None:
         """Add what a hive says about hosts. Hosts whose address stays unknown are named once for each reason."""
         unknown: dict[str, list[str]] = {}
         for host, why in zip(hosts, await asyncio.gather(*(self._add_node(host, at) for host in hosts)), strict=True):
@@ -245,7 +245,7 @@ class _Reader:
         for why, names in unknown.items():
             self._notes.took(f"{place}: {fold(names)}: only what needs no nixpkgs is taken, and no address: {why}")
 
-    async def _add_node(self, host: _Host, at: Location) -> str:
+    async def _add_node(self, host: _Host, at: ConfigurationLocation) -> str:
         """Add a host's node of a hive, with its configuration if that is not known yet. Return why its address is
         not known, or ""."""
         ways = hives.without_nixpkgs(host.name)
@@ -303,7 +303,7 @@ class _Reader:
             self._notes.took(f"{host.at}: options of ssh are ignored: {', '.join(others)}; ~/.ssh/config is read")
         return found
 
-    async def _machine(self, host: _Host, opener: Opener) -> Machine:
+    async def _machine(self, host: _Host, opener: ConnectionOpener) -> Machine:
         ssh, options = dict(host.ssh), host.options
         if ssh.get("address", host.name) == host.name:
             ssh.pop("address", None)
@@ -366,10 +366,12 @@ class _Reader:
                 self._notes.ask(str(host.at), f"found the {what} {text[:80]!a}, expected {error}: it is skipped")
 
 
-async def _is_known_to_ssh(name: str, opener: Opener) -> bool:
+async def _is_known_to_ssh(name: str, opener: ConnectionOpener) -> bool:
     """Whether `ssh NAME` is in use, so that the engine needs no address."""
     try:
-        await opener.resolve(Target(name, Role.SYSTEM, name, 22, "root", unset=frozenset(("address", "port", "user"))))
+        await opener.resolve(
+            SshTarget(name, Role.SYSTEM, name, 22, "root", defaulted_fields=frozenset(("address", "port", "user")))
+        )
     except CommandError:
         return False
     return True

@@ -11,7 +11,7 @@ class MemoryLocks:
     def __init__(self) -> None:
         self._held: dict[str, int] = {}
 
-    def take(self, nodes: Iterable[str], number: int) -> dict[str, int]:
+    def acquire(self, nodes: Iterable[str], number: int) -> dict[str, int]:
         """Lock the free ones of `nodes` for operation `number`. Return the others with the operations that hold
         them."""
         busy: dict[str, int] = {}

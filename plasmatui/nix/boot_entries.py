@@ -12,36 +12,41 @@ from typing import Any, Final
 
 import msgspec
 
-DIRECTORIES: Final = ("/boot/loader", "/boot/efi/loader", "/efi/loader")
+LOADER_DIRECTORIES: Final = ("/boot/loader", "/boot/efi/loader", "/efi/loader")
 
-READ_ARGV: Final = ("grep", "-rHsE", "^(title|version|options|default|preferred)[[:space:]]", *DIRECTORIES)
-"""Print each entry's title, version and options, and the default of `loader.conf`; see `parse_files`. Fails if a
+READ_ENTRY_FILES_ARGV: Final = (
+    "grep",
+    "-rHsE",
+    "^(title|version|options|default|preferred)[[:space:]]",
+    *LOADER_DIRECTORIES,
+)
+"""Print each entry's title, version and options, and the default of `loader.conf`; see `parse_entry_files`. Fails if a
 directory is missing, but prints the rest."""
 
-LIST_ARGV: Final = ("bootctl", "list", "--json=short")
-"""List the entries that the boot loader sees, including unified kernel images; see `parse_list`."""
+BOOTCTL_LIST_ARGV: Final = ("bootctl", "list", "--json=short")
+"""List the entries that the boot loader sees, including unified kernel images; see `parse_bootctl_list`."""
 
-_ONE_SHOT: Final = "/sys/firmware/efi/efivars/LoaderEntryOneShot-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
-WRITE_ONCE_ARGV: Final = (
+_ONE_SHOT_VARIABLE_PATH: Final = "/sys/firmware/efi/efivars/LoaderEntryOneShot-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
+WRITE_ONE_SHOT_ARGV: Final = (
     "sh",
     "-c",
-    f"chattr -i {_ONE_SHOT} 2>/dev/null; dd of={_ONE_SHOT} bs=4096 iflag=fullblock conv=notrunc status=none "
-    f"&& cat {_ONE_SHOT}",
+    f"chattr -i {_ONE_SHOT_VARIABLE_PATH} 2>/dev/null; dd of={_ONE_SHOT_VARIABLE_PATH} bs=4096 iflag=fullblock "
+    f"conv=notrunc status=none && cat {_ONE_SHOT_VARIABLE_PATH}",
 )
-"""Store the input, a `once_variable`, and print it. This is for an installer: `bootctl set-oneshot` refuses in a system
-that systemd-boot has not started. efivarfs takes a variable in a single write, and makes its file immutable."""
+"""Store the input, a `one_shot_variable`, and print it. This is for an installer: `bootctl set-oneshot` refuses in a
+system that systemd-boot has not started. efivarfs takes a variable in a single write, and makes its file immutable."""
 
-_LINE: Final = re.compile(
+_SETTING_LINE_RE: Final = re.compile(
     r"(?:.*/)?(?P<file>[^/:]+\.conf):(?P<key>title|version|options|default|preferred)\s+(?P<value>.*)"
 )
-_COUNTERS: Final = re.compile(r"\+\d+(?:-\d+)?(?=\.\w+$)")
-_NUMBER: Final = re.compile(r"\bGeneration (\d+)")
-_NAMED: Final = re.compile(r"^nixos-generation-(\d+)\b")
-_PROFILE_IN_TITLE: Final = re.compile(r" \[([\w.-]{1,200})\]")
-_SPECIALISATION_IN_TITLE: Final = re.compile(r" \([^()]{1,200}\)$")
+_BOOT_COUNTERS_RE: Final = re.compile(r"\+\d+(?:-\d+)?(?=\.\w+$)")
+_GENERATION_IN_VERSION_RE: Final = re.compile(r"\bGeneration (\d+)")
+_GENERATION_IN_FILE_NAME_RE: Final = re.compile(r"^nixos-generation-(\d+)\b")
+_PROFILE_IN_TITLE_RE: Final = re.compile(r" \[([\w.-]{1,200})\]")
+_SPECIALISATION_IN_TITLE_RE: Final = re.compile(r" \([^()]{1,200}\)$")
 """A title is "NixOS [PROFILE] (SPECIALISATION)". From 26.05 on, nothing else tells these entries apart."""
 
-_INIT: Final = re.compile(r"(?:^|\s)init=(\S+)")
+_INIT_PATH_RE: Final = re.compile(r"(?:^|\s)init=(\S+)")
 
 
 class BootEntry(msgspec.Struct, frozen=True):
@@ -63,35 +68,35 @@ class BootEntry(msgspec.Struct, frozen=True):
     is_specialisation: bool = False
 
 
-def parse_files(output: str) -> tuple[BootEntry, ...]:
-    """Parse the output of `READ_ARGV`. An EFI variable that overrides the default is not seen here."""
+def parse_entry_files(output: str) -> tuple[BootEntry, ...]:
+    """Parse the output of `READ_ENTRY_FILES_ARGV`. An EFI variable that overrides the default is not seen here."""
     found: dict[str, dict[str, str]] = {}
     for line in output.splitlines():
-        if match := _LINE.fullmatch(line):
+        if match := _SETTING_LINE_RE.fullmatch(line):
             found.setdefault(match["file"], {})[match["key"]] = match["value"]
     settings = found.pop("loader.conf", {})
     entries = [
-        _entry(file, each.get("title", ""), each.get("version", ""), each.get("options", ""))
+        _parse_entry(file, each.get("title", ""), each.get("version", ""), each.get("options", ""))
         for file, each in found.items()
     ]
     pattern = settings.get("preferred") or settings.get("default", "*")
-    default = max(entries, key=lambda each: (_matches(each.id, pattern), each.number), default=None)
+    default = max(entries, key=lambda each: (_matches_default_pattern(each.id, pattern), each.number), default=None)
     return tuple(msgspec.structs.replace(each, default=each is default) for each in entries)
 
 
-def _matches(id_: str, pattern: str) -> bool:
+def _matches_default_pattern(id_: str, pattern: str) -> bool:
     """Whether an entry matches the default of `loader.conf`. NixOS writes an entry's name, or `nixos-*`."""
     return id_ in (pattern, f"{pattern}.conf") or (pattern.endswith("*") and id_.startswith(pattern[:-1]))
 
 
-def parse_list(output: bytes) -> tuple[BootEntry, ...]:
-    """Parse the output of `LIST_ARGV`. Return nothing if it is malformed."""
+def parse_bootctl_list(output: bytes) -> tuple[BootEntry, ...]:
+    """Parse the output of `BOOTCTL_LIST_ARGV`. Return nothing if it is malformed."""
     try:
         listed = msgspec.json.decode(output, type=list[dict[str, Any]])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return ()
     return tuple(
-        _entry(
+        _parse_entry(
             str(each["id"]),
             str(each.get("title") or ""),
             str(each.get("version") or ""),
@@ -114,33 +119,33 @@ def find_entry(entries: Iterable[BootEntry], number: int, toplevel: str) -> Boot
     )
 
 
-def once_argv(id_: str) -> tuple[str, ...]:
+def boot_once_argv(id_: str) -> tuple[str, ...]:
     """Boot an entry once; later boots use the default again. "" cancels this. The reboot is a separate command."""
     return ("bootctl", "set-oneshot", id_)
 
 
-def once_variable(id_: str) -> bytes:
+def one_shot_variable(id_: str) -> bytes:
     """Return the EFI variable that boots an entry once, as systemd's Boot Loader Interface defines it."""
     attributes = 0b111  # non-volatile, and accessible during the boot and at run time
     return attributes.to_bytes(4, "little") + f"{id_}\0".encode("utf-16-le")
 
 
-def default_argv(id_: str) -> tuple[str, ...]:
+def set_default_argv(id_: str) -> tuple[str, ...]:
     """Make an entry the default; "" leaves the choice to `loader.conf`."""
     return ("bootctl", "set-default", id_)
 
 
-def _entry(file: str, title: str, version: str, options: str, *, default: bool = False) -> BootEntry:
-    number = _NUMBER.search(version) or _NAMED.match(file)
-    init = _INIT.search(options)
+def _parse_entry(file: str, title: str, version: str, options: str, *, default: bool = False) -> BootEntry:
+    number = _GENERATION_IN_VERSION_RE.search(version) or _GENERATION_IN_FILE_NAME_RE.match(file)
+    init = _INIT_PATH_RE.search(options)
     if not file.endswith(".conf"):
         title = ""  # that of a unified kernel image has another form
-    profile = _PROFILE_IN_TITLE.search(title)
+    profile = _PROFILE_IN_TITLE_RE.search(title)
     return BootEntry(
-        id=_COUNTERS.sub("", file),
+        id=_BOOT_COUNTERS_RE.sub("", file),
         number=int(number[1]) if number else 0,
         init=init[1] if init else "",
         default=default,
         profile=profile[1] if profile else "",
-        is_specialisation="-specialisation-" in file or _SPECIALISATION_IN_TITLE.search(title) is not None,
+        is_specialisation="-specialisation-" in file or _SPECIALISATION_IN_TITLE_RE.search(title) is not None,
     )

@@ -10,21 +10,21 @@ from typing import Final
 
 from plasmatui.nix import boot_entries, grub
 from plasmatui.nix.boot_entries import BootEntry, find_entry
-from plasmatui.nix.system_history import Entry
+from plasmatui.nix.system_history import HistoryEntry
 from plasmatui.text import clean_line
 
-ARGVS: Final = (
-    boot_entries.LIST_ARGV,
-    boot_entries.READ_ARGV,
+READ_LOADER_ARGVS: Final = (
+    boot_entries.BOOTCTL_LIST_ARGV,
+    boot_entries.READ_ENTRY_FILES_ARGV,
     ("grep", "efivarfs", "/proc/mounts"),
-    ("cat", grub.MENU),
-    grub.ENVIRONMENTS_ARGV,
-    grub.STORAGE_ARGV,
+    ("cat", grub.MENU_PATH),
+    grub.READ_ENVIRONMENTS_ARGV,
+    grub.PROBE_STORAGE_ARGV,
 )
 """Print what `parse_loader` reads. Those for the other boot loader fail."""
 
 
-class Kind(Enum):
+class LoaderKind(Enum):
     SYSTEMD_BOOT = "systemd-boot"
     """This includes lanzaboote."""
 
@@ -33,94 +33,104 @@ class Kind(Enum):
 
 
 @dataclass(frozen=True)
-class Loader:
+class BootLoader:
     """A boot loader.
 
     Attributes:
         entries: those of NixOS systems.
-        obstacle: why it cannot boot any entry once; "" if it can.
-        environment: GRUB's variables. next_entries: its choice for one boot on each disk that it starts from.
+        why_no_boot_once: why it cannot boot any entry once; "" if it can.
+        grub_environment: GRUB's variables. next_entries: its choice for one boot on each disk that it starts from.
     """
 
-    kind: Kind = Kind.OTHER
+    kind: LoaderKind = LoaderKind.OTHER
     entries: tuple[BootEntry, ...] = ()
-    obstacle: str = "it has neither systemd-boot nor GRUB"
-    environment: Mapping[str, str] = field(default_factory=dict)
+    why_no_boot_once: str = "it has neither systemd-boot nor GRUB"
+    grub_environment: Mapping[str, str] = field(default_factory=dict)
     next_entries: tuple[str, ...] = ()
 
     @property
-    def default(self) -> BootEntry | None:
+    def default_entry(self) -> BootEntry | None:
         """The entry that boots by default. If an entry is chosen for one boot, systemd-boot names that one instead."""
         return next((each for each in self.entries if each.default), None)
 
     @property
-    def progress(self) -> int:
+    def newest_generations_sum(self) -> int:
         """The sum of each profile's newest generation. Of two menus of a node, the later one has the larger sum."""
         newest: dict[str, int] = {}
         for entry in self.entries:
             newest[entry.profile] = max(entry.number, newest.get(entry.profile, 0))
         return sum(newest.values())
 
-    def entry(self, system: str, number: int = 0) -> BootEntry | None:
+    def entry_for(self, system: str, number: int = 0) -> BootEntry | None:
         return find_entry(self.entries, number, system)
 
-    def boots(self, number: int, *systems: str) -> bool:
+    def boots_by_default(self, number: int, *systems: str) -> bool:
         """Whether the default is one of the systems of a generation."""
-        if (default := self.default) is None:
+        if (default := self.default_entry) is None:
             return False
-        if self.kind is Kind.GRUB and _is_current(default):  # the system that wrote the menu, or a specialisation
-            return any(_is_current(each) and each.init == f"{one}/init" for each in self.entries for one in systems)
+        # The system that wrote the menu, or a specialisation.
+        if self.kind is LoaderKind.GRUB and _is_top_level_entry(default):
+            return any(
+                _is_top_level_entry(each) and each.init == f"{one}/init" for each in self.entries for one in systems
+            )
         return any(find_entry((default,), number, system) for system in systems)
 
-    def once_argv(self, entry: str) -> tuple[str, ...]:
+    def boot_once_argv(self, entry: str) -> tuple[str, ...]:
         """Boot an entry once; "" cancels that. Raises ValueError if it cannot be stored."""
-        if self.kind is Kind.GRUB:
-            return grub.choose_argv(self.environment, entry, mirrored=len(self.next_entries) > 1)
-        return boot_entries.once_argv(entry)
+        if self.kind is LoaderKind.GRUB:
+            return grub.boot_once_argv(self.grub_environment, entry, mirrored=len(self.next_entries) > 1)
+        return boot_entries.boot_once_argv(entry)
 
 
-def _is_current(entry: BootEntry) -> bool:
+def _is_top_level_entry(entry: BootEntry) -> bool:
     return ">" not in entry.id
 
 
-def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
-    """Parse the outputs of `ARGVS`. Where the files of a former boot loader are left, prefer the loader that has an
-    entry for `system`, and then the one that was written last."""
+def parse_loader(outputs: Sequence[bytes], system: str) -> BootLoader:
+    """Parse the outputs of `READ_LOADER_ARGVS`. Where the files of a former boot loader are left, prefer the loader
+    that has an entry for `system`, and then the one that was written last."""
     files, mounts, text, block, storage = (each.decode(errors="replace") for each in outputs[1:])
-    listed = tuple(entry for entry in boot_entries.parse_list(outputs[0]) if entry.number)
+    listed = tuple(entry for entry in boot_entries.parse_bootctl_list(outputs[0]) if entry.number)
     read_only = "its EFI variables are read-only" if re.search(r" efivarfs ro\b", mounts) else ""
     environment = grub.parse_environment(block)
     menu = grub.parse_menu(text, environment)
     obstacle = ""
-    if name := grub.unwritable(storage):
+    if name := grub.unwritable_storage_name(storage):
         obstacle = f"its /boot is on {name}, where GRUB cannot write, so it cannot boot a system only once"
-    elif any(not _is_current(entry) and entry.id in menu.locked for entry in menu.entries):
+    elif any(not _is_top_level_entry(entry) and entry.id in menu.password_protected for entry in menu.entries):
         obstacle = "GRUB asks for a password before it boots another generation"
     loaders = (
-        Loader(Kind.SYSTEMD_BOOT, listed or boot_entries.parse_files(files), read_only),
-        Loader(Kind.GRUB, menu.entries, obstacle, environment, grub.next_entries(block)),
+        BootLoader(LoaderKind.SYSTEMD_BOOT, listed or boot_entries.parse_entry_files(files), read_only),
+        BootLoader(LoaderKind.GRUB, menu.entries, obstacle, environment, grub.parse_next_entries(block)),
     )
 
-    def rank(each: Loader) -> tuple[bool, bool, int, bool]:
-        return each.entry(system) is not None, bool(each.entries), each.progress, each.boots(0, system)
+    def rank(each: BootLoader) -> tuple[bool, bool, int, bool]:
+        return (
+            each.entry_for(system) is not None,
+            bool(each.entries),
+            each.newest_generations_sum,
+            each.boots_by_default(0, system),
+        )
 
-    return max((Loader(), *loaders), key=rank)
+    return max((BootLoader(), *loaders), key=rank)
 
 
-def window(loader: Loader, history: Sequence[Entry]) -> int:
+def count_generations_in_menu(loader: BootLoader, history: Sequence[HistoryEntry]) -> int:
     """Return how many of the newest generations are known to get an entry. `configurationLimit` is that or more."""
     numbers = {entry.number for entry in loader.entries if not entry.profile}
     return sum(1 for each in history if not each.profile and each.number in numbers)
 
 
-def loses_entry(loader: Loader, history: Sequence[Entry], system: str, limit: int | None, keep: int = 0) -> bool:
+def would_lose_entry(
+    loader: BootLoader, history: Sequence[HistoryEntry], system: str, limit: int | None, keep: int = 0
+) -> bool:
     """Whether a system's boot entry is dropped when one more generation is added, and the menu is written again.
 
     Args:
         limit: the `configurationLimit` of the new system. keep: how many generations are kept beside it; 0 for all.
     """
     numbers = [each.number for each in history if each.system == system and not each.profile]
-    entry = loader.entry(system, max(numbers, default=0))
+    entry = loader.entry_for(system, max(numbers, default=0))
     if entry is None or not entry.number:
         return False
     generations = [each.number for each in history if each.profile == entry.profile]
@@ -132,7 +142,9 @@ def loses_entry(loader: Loader, history: Sequence[Entry], system: str, limit: in
     return min(newer, keep or newer) >= limit
 
 
-def must_be_added(loader: Loader, history: Sequence[Entry], old: str, new: str, *, is_new: bool) -> tuple[str, ...]:
+def systems_to_add(
+    loader: BootLoader, history: Sequence[HistoryEntry], old: str, new: str, *, is_new: bool
+) -> tuple[str, ...]:
     """Return the systems to add as the newest generations, so that both get an entry under a `configurationLimit`.
 
     Args:
@@ -141,44 +153,49 @@ def must_be_added(loader: Loader, history: Sequence[Entry], old: str, new: str, 
     systems = [each.system for each in history if not each.profile]
     added = (new,) if is_new else ()
     systems += added if systems[-1:] != [new] else ()  # nix reuses the newest generation
-    kept = set(systems[-max(2 if is_new else 1, window(loader, history)) :])
-    if loader.kind is Kind.GRUB or any(each.profile and each.system == old for each in history):
+    kept = set(systems[-max(2 if is_new else 1, count_generations_in_menu(loader, history)) :])
+    if loader.kind is LoaderKind.GRUB or any(each.profile and each.system == old for each in history):
         kept.add(old)  # GRUB always has an entry for its default, and each profile has a limit of its own
-    return added if {old, new} <= kept else (new,) if old in kept and loader.kind is Kind.GRUB else (old, new)
+    return added if {old, new} <= kept else (new,) if old in kept and loader.kind is LoaderKind.GRUB else (old, new)
 
 
 @dataclass(frozen=True)
-class Trial:
-    """A boot that is to be tried. `old` is the system to return to, and its specialisation that ran. `number` is its
-    generation. `written` says that the old system has written the loader for this boot."""
+class TrialBoot:
+    """A boot that is to be tried. `old_systems` is the system to return to, and its specialisation that ran.
+    `old_generation` is its generation. `is_loader_written` says that the old system has written the loader for this
+    boot."""
 
-    number: int
-    old: tuple[str, ...]
-    written: bool = False
+    old_generation: int
+    old_systems: tuple[str, ...]
+    is_loader_written: bool = False
 
 
-def no_way_back(loader: Loader, trial: Trial, history: Sequence[Entry] = (), limit: int | None = None) -> str:
+def why_no_rollback(
+    loader: BootLoader, trial: TrialBoot, history: Sequence[HistoryEntry] = (), limit: int | None = None
+) -> str:
     """Return why a node cannot boot a new system once and return to its old one; "" if it can.
 
     Args:
         history, limit: its generations, and the `configurationLimit` of the new configuration if that is known. They
             foretell which entries the loader will have.
     """
-    if loader.obstacle:
-        return loader.obstacle
-    if trial.written:
-        if not any(loader.entry(system, trial.number) for system in trial.old):
+    if loader.why_no_boot_once:
+        return loader.why_no_boot_once
+    if trial.is_loader_written:
+        if not any(loader.entry_for(system, trial.old_generation) for system in trial.old_systems):
             return "its boot loader has dropped the old system; its configurationLimit must be 2 or more"
-    elif loader.kind is Kind.SYSTEMD_BOOT:
+    elif loader.kind is LoaderKind.SYSTEMD_BOOT:
         numbers = [each.number for each in history if not each.profile]
         # Generations that were added after the loader was written have no entry either.
         dropped = min(numbers, default=0) < min(entry.number for entry in loader.entries)
-        if window(loader, history) == 1 and (dropped or limit == 1):
+        if count_generations_in_menu(loader, history) == 1 and (dropped or limit == 1):
             return "systemd-boot keeps one generation only; its configurationLimit must be 2 or more"
         return ""  # the default can be set
-    elif loader.default is not None and _is_current(loader.default):
+    elif loader.default_entry is not None and _is_top_level_entry(loader.default_entry):
         return ""  # it will be the system that writes the menu
-    if not loader.boots(trial.number, *trial.old):
-        default = clean_line(loader.default.id, 120) if loader.default is not None else "not an entry of NixOS"
+    if not loader.boots_by_default(trial.old_generation, *trial.old_systems):
+        default = (
+            clean_line(loader.default_entry.id, 120) if loader.default_entry is not None else "not an entry of NixOS"
+        )
         return f"the default of its boot loader is not the old system: it is {default}"
     return ""

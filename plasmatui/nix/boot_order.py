@@ -12,31 +12,31 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Final
 
-LABEL: Final = "NixOS (plasmatui)"
-LIST_ARGV: Final = ("efibootmgr", "--verbose")
+BOOT_ENTRY_LABEL: Final = "NixOS (plasmatui)"
+LIST_ENTRIES_ARGV: Final = ("efibootmgr", "--verbose")
 
-_IN_NEW_SYSTEM: Final = """mount --bind /mnt/nix/store /nix/store || exit
+_RUN_FROM_NEW_SYSTEM_SCRIPT: Final = """mount --bind /mnt/nix/store /nix/store || exit
 for program in /nix/store/*-"$0"-*/bin/"$0"; do [ ! -x "$program" ] || exec "$program" "$@"; done
 echo "neither the installer nor the new system has $0" >&2; exit 127"""
 
-_ESP: Final = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b"
-_ENTRY: Final = re.compile(r"^Boot([0-9A-F]{4})[* ] (.*)$", re.MULTILINE)
-_ORDER: Final = re.compile(r"^BootOrder: ([0-9A-F,]*)", re.MULTILINE)
-_PARTITION: Final = re.compile(rf"^\S*?([0-9]+) {_ESP} ([0-9a-f-]{{36}})$", re.MULTILINE)
-_INACTIVE: Final = re.compile(r"^Boot([0-9A-F]{4})  ", re.MULTILINE)
-_CURRENT: Final = re.compile(r"^BootCurrent: ([0-9A-F]{4})", re.MULTILINE)
+_ESP_TYPE_GUID: Final = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b"
+_ENTRY_RE: Final = re.compile(r"^Boot([0-9A-F]{4})[* ] (.*)$", re.MULTILINE)
+_BOOT_ORDER_RE: Final = re.compile(r"^BootOrder: ([0-9A-F,]*)", re.MULTILINE)
+_ESP_LINE_RE: Final = re.compile(rf"^\S*?([0-9]+) {_ESP_TYPE_GUID} ([0-9a-f-]{{36}})$", re.MULTILINE)
+_INACTIVE_ENTRY_RE: Final = re.compile(r"^Boot([0-9A-F]{4})  ", re.MULTILINE)
+_BOOT_CURRENT_RE: Final = re.compile(r"^BootCurrent: ([0-9A-F]{4})", re.MULTILINE)
 
 # Nodes of device paths (UEFI specification, "Device Path Protocol"), as efivar prints them.
-_NETWORK: Final = re.compile(r"\b(MAC|Uri)\(")
-_PARTITION_PATH: Final = re.compile(r"\bHD\(")
-_DISK: Final = re.compile(r"\b(NVMe|Sata|SAS|SCSI|Ata|eMMC|SD)\(|\bBBS\(HD,")
-_REMOVABLE: Final = re.compile(r"\b(USB|CDROM)\(|\bBBS\((USB|CDROM|Floppy),|\b(CD|DVD)\b")
-_FIRMWARE_PROGRAM: Final = re.compile(r"(?i)\bEFI (Internal )?Shell\b|\bUEFI Shell\b")
+_NETWORK_PATH_RE: Final = re.compile(r"\b(MAC|Uri)\(")
+_PARTITION_PATH_RE: Final = re.compile(r"\bHD\(")
+_DISK_PATH_RE: Final = re.compile(r"\b(NVMe|Sata|SAS|SCSI|Ata|eMMC|SD)\(|\bBBS\(HD,")
+_REMOVABLE_PATH_RE: Final = re.compile(r"\b(USB|CDROM)\(|\bBBS\((USB|CDROM|Floppy),|\b(CD|DVD)\b")
+_EFI_SHELL_RE: Final = re.compile(r"(?i)\bEFI (Internal )?Shell\b|\bUEFI Shell\b")
 """A shell waits for a person for ever. Its device path differs between vendors, and its label does not."""
 
 
 @dataclass(frozen=True)
-class SystemPartition:
+class EfiSystemPartition:
     """An EFI system partition: its disk's device, its number on that disk, and its UUID."""
 
     disk: str
@@ -57,56 +57,60 @@ class BootEntries:
     inactive: frozenset[str] = frozenset()
     current: str = ""
 
-    def of(self, partition: SystemPartition) -> list[str]:
+    def entries_for(self, partition: EfiSystemPartition) -> list[str]:
         """Return the numbers of the entries that boot from a partition."""
         return [number for number, text in self.entries.items() if partition.uuid in text.lower()]
 
 
-def from_new_system(argv: Sequence[str]) -> tuple[str, ...]:
+def from_new_system_argv(argv: Sequence[str]) -> tuple[str, ...]:
     """Return a command with its program taken from the system below /mnt. Only that process sees the other store."""
-    return ("unshare", "--mount", "sh", "-c", _IN_NEW_SYSTEM, *argv)
+    return ("unshare", "--mount", "sh", "-c", _RUN_FROM_NEW_SYSTEM_SCRIPT, *argv)
 
 
-def partitions_argv(disk: str) -> tuple[str, ...]:
+def list_partitions_argv(disk: str) -> tuple[str, ...]:
     return ("lsblk", "--raw", "--noheadings", "--output", "NAME,PARTTYPE,PARTUUID", disk)
 
 
-def parse_partitions(disk: str, output: str) -> list[SystemPartition]:
-    """Return the EFI system partitions in the output of `partitions_argv`."""
-    return [SystemPartition(disk, number, uuid) for number, uuid in _PARTITION.findall(output)]
+def parse_partitions(disk: str, output: str) -> list[EfiSystemPartition]:
+    """Return the EFI system partitions in the output of `list_partitions_argv`."""
+    return [EfiSystemPartition(disk, number, uuid) for number, uuid in _ESP_LINE_RE.findall(output)]
 
 
 def parse_entries(output: str) -> BootEntries:
-    """Parse the output of `LIST_ARGV`."""
-    order, current = _ORDER.search(output), _CURRENT.search(output)
+    """Parse the output of `LIST_ENTRIES_ARGV`."""
+    order, current = _BOOT_ORDER_RE.search(output), _BOOT_CURRENT_RE.search(output)
     return BootEntries(
-        entries=dict(_ENTRY.findall(output)),
+        entries=dict(_ENTRY_RE.findall(output)),
         order=tuple(filter(None, order[1].split(","))) if order else (),
-        inactive=frozenset(_INACTIVE.findall(output)),
+        inactive=frozenset(_INACTIVE_ENTRY_RE.findall(output)),
         current=current[1] if current else "",
     )
 
 
-def entry_commands(now: BootEntries, partitions: Sequence[SystemPartition], arch: str) -> list[tuple[str, ...]]:
+def update_entries_argvs(
+    now: BootEntries, partitions: Sequence[EfiSystemPartition], arch: str
+) -> list[tuple[str, ...]]:
     """Return the commands that delete our entries of earlier installations, and give each partition an entry."""
-    current = {number for partition in partitions for number in now.of(partition)}
-    stale = [number for number, text in now.entries.items() if text.startswith(LABEL) and number not in current]
+    current = {number for partition in partitions for number in now.entries_for(partition)}
+    stale = [
+        number for number, text in now.entries.items() if text.startswith(BOOT_ENTRY_LABEL) and number not in current
+    ]
     loader = rf"\EFI\BOOT\BOOT{'AA64' if arch == 'arm64' else 'X64'}.EFI"
-    create = ("efibootmgr", "--quiet", "--create-only", "--label", LABEL, "--loader", loader)
+    create = ("efibootmgr", "--quiet", "--create-only", "--label", BOOT_ENTRY_LABEL, "--loader", loader)
     return [
         *(("efibootmgr", "--quiet", "--delete-bootnum", "--bootnum", number) for number in stale),
-        *((*create, "--disk", each.disk, "--part", each.number) for each in partitions if not now.of(each)),
+        *((*create, "--disk", each.disk, "--part", each.number) for each in partitions if not now.entries_for(each)),
     ]
 
 
-def wanted_order(now: BootEntries, partitions: Sequence[SystemPartition]) -> tuple[str, ...]:
+def wanted_boot_order(now: BootEntries, partitions: Sequence[EfiSystemPartition]) -> tuple[str, ...]:
     """Return the order with the partitions' entries before the first entry that would keep them from booting.
 
     Every other entry before that one keeps its place. It may be a network boot, by which a provider starts its rescue
     system, and many firmwares do not show that in the device path. Numbers without an entry are dropped, since
     efibootmgr refuses an order that has one.
     """
-    ours = [number for partition in partitions for number in now.of(partition)]
+    ours = [number for partition in partitions for number in now.entries_for(partition)]
     alive = [number for number in now.order if number in now.entries]
     ahead = list(takewhile(lambda number: number not in ours and not _boots_locally(now, number), alive))
     return (*ahead, *ours, *(number for number in alive[len(ahead) :] if number not in ours))
@@ -115,12 +119,12 @@ def wanted_order(now: BootEntries, partitions: Sequence[SystemPartition]) -> tup
 def _boots_locally(now: BootEntries, number: str) -> bool:
     """Whether an entry is known to start something on the machine itself, so that later entries are never tried."""
     text = now.entries[number]
-    if number in now.inactive or _NETWORK.search(text):
+    if number in now.inactive or _NETWORK_PATH_RE.search(text):
         return False
-    if _REMOVABLE.search(text) and not _PARTITION_PATH.search(text):  # such a drive is usually empty
+    if _REMOVABLE_PATH_RE.search(text) and not _PARTITION_PATH_RE.search(text):  # such a drive is usually empty
         return number == now.current
-    return bool(_DISK.search(text) or _PARTITION_PATH.search(text) or _FIRMWARE_PROGRAM.search(text))
+    return bool(_DISK_PATH_RE.search(text) or _PARTITION_PATH_RE.search(text) or _EFI_SHELL_RE.search(text))
 
 
-def order_argv(order: Sequence[str]) -> tuple[str, ...]:
+def set_boot_order_argv(order: Sequence[str]) -> tuple[str, ...]:
     return ("efibootmgr", "--quiet", "--bootorder", ",".join(order))

@@ -11,26 +11,26 @@ from typing import Final
 
 from plasmatui.base import process
 
-TIMEOUT: Final = 120.0
+GIT_TIMEOUT: Final = 120.0
 
-KEPT: Final = 14 * 86400.0
+MAX_UNUSED_AGE: Final = 14 * 86400.0
 """Seconds for which a checkout stays after its last plan: twice as long as a node may wait for its turn."""
 
 # The clone borrows the original's objects, and --intent-to-add neither stores a file nor runs a filter on it.
-_SCRIPT: Final = """set -e; unset $(git rev-parse --local-env-vars)
+_MAKE_CHECKOUT_SCRIPT: Final = """set -e; unset $(git rev-parse --local-env-vars)
 top=$(git -C "$1" rev-parse --show-toplevel); cd "$2"; rm -rf .git
 git clone --quiet --bare --shared --template= "$top" .git; git config core.bare false; echo "$3" > .git/HEAD
 git add --force --intent-to-add ."""
 
 
-async def make(copy: Path, original: Path, revision: str) -> bool:
+async def make_checkout(copy: Path, original: Path, revision: str) -> bool:
     """Make `copy` a checkout of the repository around `original`, at `revision`. Return whether that worked."""
-    argv = ("sh", "-c", _SCRIPT, "sh", str(original), str(copy), revision)
-    return (await process.run(argv, timeout=TIMEOUT, env=os.environ)).code == 0
+    argv = ("sh", "-c", _MAKE_CHECKOUT_SCRIPT, "sh", str(original), str(copy), revision)
+    return (await process.run(argv, timeout=GIT_TIMEOUT, env=os.environ)).code == 0
 
 
-def prune(directory: Path) -> None:
+def prune_checkouts(directory: Path) -> None:
     """Remove the checkouts that no plan has used for a long time."""
     for each in directory.iterdir():
-        if each.stat().st_mtime < time.time() - KEPT:
+        if each.stat().st_mtime < time.time() - MAX_UNUSED_AGE:
             shutil.rmtree(each, ignore_errors=True)

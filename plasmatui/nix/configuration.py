@@ -13,19 +13,21 @@ import msgspec
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.nix import configured_nics as nix_networks
 from plasmatui.nix import derivations, hidden_networks, key_paths, reachability
-from plasmatui.nix.configured_nics import Networks
+from plasmatui.nix.configured_nics import ConfiguredNetworks
 from plasmatui.nix.disks import layout, pools
-from plasmatui.nix.disks.disk_script import asks, keys_in
+from plasmatui.nix.disks.disk_script import asks_for_input, key_files_in
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.evaluation import options_function
-from plasmatui.nix.flake import JSON_LOG, Location, apply_argv
+from plasmatui.nix.evaluation import options_nix_function
+from plasmatui.nix.flake import JSON_LOG_ARGUMENTS, ConfigurationLocation, eval_apply_argv
 from plasmatui.nix.tools import OutputError
 
-SECRETS_AT: Final = "/etc/nixos/secrets/"
+NODE_SECRETS_DIR: Final = "/etc/nixos/secrets/"
 """Directory on the node to which an installation copies the node's secrets."""
 
-_USUAL_FILES: Final = frozenset(("%h/.ssh/authorized_keys", ".ssh/authorized_keys", "/etc/ssh/authorized_keys.d/%u"))
-_APPLY: Final = """config: let
+_DEFAULT_AUTHORIZED_KEYS_FILES: Final = frozenset(
+    ("%h/.ssh/authorized_keys", ".ssh/authorized_keys", "/etc/ssh/authorized_keys.d/%u")
+)
+_CONFIGURATION_NIX_FUNCTION: Final = """config: let
   b = builtins;
   layout = LAYOUT;
   strings = v: if b.isString v then [ v ] else if b.isList v then b.concatMap strings v
@@ -66,7 +68,7 @@ in {
   reads = if config ? sops || config ? age then [ ] else b.concatMap read [ NAMES ];
 }"""
 # nix prints attributes in the order of their names, so the layout's error comes before that of a missing script.
-_SYSTEM: Final = """ // { toplevel = config.system.build.toplevel.outPath;
+_SYSTEM_ATTRIBUTES_NIX: Final = """ // { toplevel = config.system.build.toplevel.outPath;
   to_build = [ config.system.build.toplevel.drvPath config.system.build.diskoScript.drvPath ]; }"""
 
 
@@ -81,7 +83,7 @@ class Configuration(msgspec.Struct, frozen=True):
         modules: drivers of the initrd; none if unknown.
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
         kernel: the version of its Linux; "" if unknown.
-        options: the values of `key_paths.OPTIONS` and `hidden_networks.OPTIONS`.
+        options: the values of `key_paths.KEY_OPTIONS` and `hidden_networks.NETWORK_OPTIONS`.
         networks: None if it may set up any NIC.
         access: its network and its sshd; None if unknown.
         has_efibootmgr: it installs that program, or has a boot loader whose installation needs it.
@@ -98,59 +100,71 @@ class Configuration(msgspec.Struct, frozen=True):
     modules: tuple[str, ...] = ()
     loader: str = ""
     options: dict[str, Any] = {}
-    networks: Networks | None = None
-    to_build: tuple[derivations.Derivation, ...] = ()
+    networks: ConfiguredNetworks | None = None
+    to_build: tuple[derivations.DerivationPath, ...] = ()
     toplevel: Annotated[str, msgspec.Meta(pattern=r"^/\S+$")] = ""
     kernel: str = ""
-    access: reachability.Access | None = None
+    access: reachability.AccessSettings | None = None
     pool_folders: dict[str, str] = {}
     has_efibootmgr: bool = False
 
-    def lets_in(self, user: str) -> str | None:
+    def authorized_keys_for(self, user: str) -> str | None:
         """Return the keys that may log in as a user, in the form of authorized_keys; None if they come from another
         source."""
         listed = "\n".join(self.keys.get(user, ()))
-        if not listed.strip() or self.command != "none" or not _USUAL_FILES.issuperset(self.files):
+        if not listed.strip() or self.command != "none" or not _DEFAULT_AUTHORIZED_KEYS_FILES.issuperset(self.files):
             return None
         return listed
 
-    def disk_keys(self, built: str = "") -> tuple[str, ...]:
+    def disk_key_files(self, built: str = "") -> tuple[str, ...]:
         """Return the files that are read in the installer while disks are formatted. `built` is the script built for
         it."""
-        return keys_in(f"{self.script}\n{built}")
+        return key_files_in(f"{self.script}\n{built}")
 
     @property
-    def encrypts(self) -> bool:
+    def encrypts_disks(self) -> bool:
         """Whether the layout encrypts a disk, with LUKS or with a file system's own key."""
-        return self.layout.has_luks or bool(self.disk_keys())
+        return self.layout.has_luks or bool(self.disk_key_files())
 
     @property
-    def places(self) -> key_paths.KeyPlaces:
+    def key_locations(self) -> key_paths.KeyLocations:
         """Where the system reads its keys."""
-        return key_paths.read_places(self.options)
+        return key_paths.parse_key_locations(self.options)
 
     @property
-    def asks(self) -> bool:
+    def asks_for_passphrase(self) -> bool:
         """Whether formatting the disks asks for a passphrase. Nobody can enter one during an installation."""
-        return asks(self.script)
+        return asks_for_input(self.script)
 
     @property
-    def secrets(self) -> tuple[str, ...]:
+    def required_secrets(self) -> tuple[str, ...]:
         """Return the files of the node's secrets that the cluster's services read, by their names in the secrets
         directory."""
-        found = dict.fromkeys(text for text in self.reads if text.startswith(SECRETS_AT))
-        return tuple(path.removeprefix(SECRETS_AT) for path in found)
+        found = dict.fromkeys(text for text in self.reads if text.startswith(NODE_SECRETS_DIR))
+        return tuple(path.removeprefix(NODE_SECRETS_DIR) for path in found)
 
 
-def configuration_argv(nix: str, at: Location, services: Iterable[str], *, system: bool = False) -> tuple[str, ...]:
+def configuration_argv(
+    nix: str, at: ConfigurationLocation, services: Iterable[str], *, system: bool = False
+) -> tuple[str, ...]:
     """Evaluate the configuration. Of `services`, only the platform's own have their settings read: in a module of
     NixOS with the same name, `settings` may be a renamed option, and reading that aborts the evaluation.
     With `system`, the whole system is evaluated too, so that its build needs no evaluation of its own."""
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
-    apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names).replace("POOLS", pools.APPLY)
-    apply = apply.replace("OPTIONS", options_function((*key_paths.OPTIONS, *hidden_networks.OPTIONS)))
-    apply = apply.replace("NETWORKS", nix_networks.APPLY).replace("ACCESS", reachability.APPLY)
-    return (*apply_argv(nix, at, apply + _SYSTEM), *JSON_LOG) if system else apply_argv(nix, at, apply)
+    apply = (
+        _CONFIGURATION_NIX_FUNCTION.replace("LAYOUT", layout.LAYOUT_NIX_FUNCTION)
+        .replace("NAMES", names)
+        .replace("POOLS", pools.POOL_FOLDERS_NIX_FUNCTION)
+    )
+    apply = apply.replace("OPTIONS", options_nix_function((*key_paths.KEY_OPTIONS, *hidden_networks.NETWORK_OPTIONS)))
+    apply = apply.replace("NETWORKS", nix_networks.NETWORKS_NIX_FUNCTION).replace(
+        "ACCESS", reachability.ACCESS_NIX_FUNCTION
+    )
+    return (
+        (*eval_apply_argv(nix, at, apply + _SYSTEM_ATTRIBUTES_NIX), *JSON_LOG_ARGUMENTS)
+        if system
+        else eval_apply_argv(nix, at, apply)
+    )
 
 
 def parse_configuration(output: bytes) -> Configuration:

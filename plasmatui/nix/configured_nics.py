@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui.base.macs import parse_mac
 
-APPLY: Final = """(config: let
+NETWORKS_NIX_FUNCTION: Final = """(config: let
     net = config.networking;
     networkd = config.systemd.network;
     words = v: b.filter (word: b.isString word && word != "") (b.split " +" (toString v));
@@ -39,38 +39,38 @@ APPLY: Final = """(config: let
     renames = !net.usePredictableInterfaceNames || b.any renames (b.attrValues networkd.links)
       || has "NAME *=" config.services.udev.extraRules;
   })"""
-"""A nix function that returns `Networks` for a configuration, or null if it may set up any NIC by other means. `b`
-stands for nix's builtins. The unit of the generated `emergency.nix` does not count, since it is off on a healthy
-node."""
+"""A nix function that returns `ConfiguredNetworks` for a configuration, or null if it may set up any NIC by other
+means. `b` stands for nix's builtins. The unit of the generated `emergency.nix` does not count, since it is off on a
+healthy node."""
 
 
-class CardMatch(msgspec.Struct, frozen=True):
+class NicMatch(msgspec.Struct, frozen=True):
     """The NICs that one network is for: by MAC address and by shell pattern of the name. Empty means any."""
 
     macs: tuple[str, ...] = ()
     names: tuple[str, ...] = ()
 
 
-class Networks(msgspec.Struct, frozen=True):
+class ConfiguredNetworks(msgspec.Struct, frozen=True):
     """The networks of a configuration. `renames` says that its NICs may have other names than in the installer."""
 
-    matches: tuple[CardMatch, ...] = ()
+    matches: tuple[NicMatch, ...] = ()
     renames: bool = False
 
-    def may_set_up(self, mac: str, names: Iterable[str]) -> bool:
+    def may_configure_nic(self, mac: str, names: Iterable[str]) -> bool:
         """Whether the NIC with this MAC address, and these names in the installer, may get a network. In doubt it
         may."""
         names = tuple(names)
         # An installer that has the kernel's own names tells nothing about the predictable ones.
         comparable = not self.renames and not any(fnmatchcase(name, "eth[0-9]*") for name in names[:1])
-        return any(_has_mac(each, mac) and (not comparable or _has_name(each, names)) for each in self.matches)
+        return any(_matches_mac(each, mac) and (not comparable or _matches_name(each, names)) for each in self.matches)
 
 
-def _has_mac(match: CardMatch, mac: str) -> bool:
+def _matches_mac(match: NicMatch, mac: str) -> bool:
     return not match.macs or any(parse_mac(each) in (mac, None) for each in match.macs)
 
 
-def _has_name(match: CardMatch, names: tuple[str, ...]) -> bool:
+def _matches_name(match: NicMatch, names: tuple[str, ...]) -> bool:
     if not match.names or match.names[0].startswith("!"):
         return True
     return any(fnmatchcase(name, pattern) for name in names for pattern in match.names)

@@ -17,15 +17,15 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.nix.json_log import BuildLog
-from plasmatui.nix.lines import LineSplitter, shown
+from plasmatui.nix.lines import LineSplitter, display_line
 
-SPAN: Final = 10.0
+RATE_WINDOW_SECONDS: Final = 10.0
 """Seconds over which the rate is averaged, since paths differ much in size."""
-_COPYING: Final = re.compile(r"copying (?:(\d+) paths?\.\.\.|path '(/nix/store/[^']+)')")
-_SIZE: Final = re.compile(r"(/nix/store/\S+)\s+(\d+)")
+_COPYING_LINE_RE: Final = re.compile(r"copying (?:(\d+) paths?\.\.\.|path '(/nix/store/[^']+)')")
+_PATH_SIZE_RE: Final = re.compile(r"(/nix/store/\S+)\s+(\d+)")
 
 
-class Copied(msgspec.Struct, frozen=True):
+class CopyProgress(msgspec.Struct, frozen=True):
     """Paths and bytes copied, and their totals; 0 if unknown."""
 
     paths: int = 0
@@ -34,49 +34,51 @@ class Copied(msgspec.Struct, frozen=True):
     bytes_expected: int = 0
 
 
-def of_log(log: BuildLog) -> Copied:
+def copy_progress_of(log: BuildLog) -> CopyProgress:
     """Return the progress from nix's own log."""
     seen = log.progress
-    return Copied(seen.paths, seen.paths_expected, seen.bytes, seen.bytes_expected)
+    return CopyProgress(seen.paths, seen.paths_expected, seen.bytes, seen.bytes_expected)
 
 
-def parse_sizes(output: str) -> dict[str, int]:
+def parse_path_sizes(output: str) -> dict[str, int]:
     """Return bytes by store path, from the output of `packages.closure_argv`."""
-    return {path: int(size) for line in output.splitlines() for path, size in _SIZE.findall(line)}
+    return {path: int(size) for line in output.splitlines() for path, size in _PATH_SIZE_RE.findall(line)}
 
 
-class PathLines:
-    """Reads the progress from nix's plain-text output. `sizes`: see `parse_sizes`."""
+class PlainCopyParser:
+    """Reads the progress from nix's plain-text output. `sizes`: see `parse_path_sizes`."""
 
     def __init__(self, sizes: Mapping[str, int]) -> None:
-        self._sizes = sizes
+        self._size_by_path = sizes
         self._lines = LineSplitter()
-        self._begun: list[str] = []
-        self._expected = 0
+        self._started_paths: list[str] = []
+        self._expected_count = 0
 
-    def feed(self, data: bytes) -> Copied:
+    def feed(self, data: bytes) -> CopyProgress:
         for line in self._lines.feed(data):
-            if (found := _COPYING.search(shown(line))) is None:
+            if (found := _COPYING_LINE_RE.search(display_line(line))) is None:
                 continue
             if found[2]:
-                self._begun.append(found[2])
+                self._started_paths.append(found[2])
             else:
-                self._begun, self._expected = [], int(found[1][:9])
-        arrived = self._begun[:-1]  # the last one is still being copied
-        whole = sum(self._sizes.values()) if self._expected >= len(self._sizes) else 0
-        return Copied(len(arrived), self._expected, sum(self._sizes.get(path, 0) for path in arrived), whole)
+                self._started_paths, self._expected_count = [], int(found[1][:9])
+        arrived = self._started_paths[:-1]  # the last one is still being copied
+        whole = sum(self._size_by_path.values()) if self._expected_count >= len(self._size_by_path) else 0
+        return CopyProgress(
+            len(arrived), self._expected_count, sum(self._size_by_path.get(path, 0) for path in arrived), whole
+        )
 
 
-class Pace:
+class CopyRateMeter:
     """Computes the speed of a copy from repeated progress values."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._seen: deque[tuple[float, int]] = deque()
+        self._samples: deque[tuple[float, int]] = deque()
 
-    def told(self, copied: Copied) -> str:
+    def format_progress(self, copied: CopyProgress) -> str:
         """Return a text such as `412 of 1031 paths, 1.2 GB of 1.9 GB, 98 MB/s`. Unknown values are omitted."""
-        rate = self._rate(copied.bytes)
+        rate = self._update_rate(copied.bytes)
         size = units.size(copied.bytes) if copied.bytes or copied.bytes_expected else ""
         whole = f" of {units.size(copied.bytes_expected)}" if copied.bytes_expected else ""
         parts = (
@@ -86,12 +88,12 @@ class Pace:
         )
         return ", ".join(part for part in parts if part)
 
-    def _rate(self, size: int) -> int:
+    def _update_rate(self, size: int) -> int:
         now = self._clock()
-        if self._seen and size < self._seen[-1][1]:  # another copy began
-            self._seen.clear()
-        self._seen.append((now, size))
-        while len(self._seen) > 2 and now - self._seen[1][0] >= SPAN:
-            self._seen.popleft()
-        begin, before = self._seen[0]
+        if self._samples and size < self._samples[-1][1]:  # another copy began
+            self._samples.clear()
+        self._samples.append((now, size))
+        while len(self._samples) > 2 and now - self._samples[1][0] >= RATE_WINDOW_SECONDS:
+            self._samples.popleft()
+        begin, before = self._samples[0]
         return int((size - before) / (now - begin)) if now - begin >= 1 else 0

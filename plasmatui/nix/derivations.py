@@ -12,59 +12,70 @@ import msgspec
 
 from plasmatui.model.system import LockedFlake
 from plasmatui.nix import flake
-from plasmatui.nix.evaluation import options_function
-from plasmatui.nix.flake import FEATURES, JSON_LOG, Location
+from plasmatui.nix.evaluation import options_nix_function
+from plasmatui.nix.flake import FEATURE_ARGUMENTS, JSON_LOG_ARGUMENTS, ConfigurationLocation
 
-SYSTEM = ("toplevel",)
+SYSTEM_BUILD_ATTRIBUTES = ("toplevel",)
 """The attributes of `system.build` that make up a system."""
 
-Derivation = Annotated[str, msgspec.Meta(pattern=r'^/[^"\\$\s]+\.drv$')]
+DerivationPath = Annotated[str, msgspec.Meta(pattern=r'^/[^"\\$\s]+\.drv$')]
 
 
-class Evaluated(msgspec.Struct, frozen=True):
-    """Paths of derivations in this host's store, and options by name as `evaluation.options_function` reads them."""
+class EvaluatedSystem(msgspec.Struct, frozen=True):
+    """Paths of derivations in this host's store, and options by name as `evaluation.options_nix_function` reads
+    them."""
 
-    derivations: tuple[Derivation, ...]
+    derivations: tuple[DerivationPath, ...]
     options: dict[str, Any]
 
 
-def evaluate_argv(nix: str, at: Location, parts: Sequence[str], options: Iterable[str]) -> tuple[str, ...]:
-    """Print `Evaluated`. `parts` are attributes of `system.build`."""
+def evaluate_argv(nix: str, at: ConfigurationLocation, parts: Sequence[str], options: Iterable[str]) -> tuple[str, ...]:
+    """Print `EvaluatedSystem`. `parts` are attributes of `system.build`."""
     derivations = " ".join(f"config.system.build.{part}.drvPath" for part in parts)
-    function = f"config: {{ derivations = [ {derivations} ]; options = ({options_function(options)}) config; }}"
-    return (*flake.apply_argv(nix, at, function), *JSON_LOG)
+    function = f"config: {{ derivations = [ {derivations} ]; options = ({options_nix_function(options)}) config; }}"
+    return (*flake.eval_apply_argv(nix, at, function), *JSON_LOG_ARGUMENTS)
 
 
-def parse_evaluated(output: bytes) -> Evaluated:
+def parse_evaluated(output: bytes) -> EvaluatedSystem:
     """Parse the output of `evaluate_argv`. Raises OutputError."""
-    return flake.decode(output, Evaluated, "the derivations of a system")
+    return flake.decode_json(output, EvaluatedSystem, "the derivations of a system")
 
 
-def realise_argv(nix: str, at: Location, derivations: Sequence[str], link: Path | None = None) -> tuple[str, ...]:
-    """Build derivations; see `flake.parse_built`. They are imported, since their path alone means their outputs up to
-    nix 2.14, and the file itself after that."""
+def realise_argv(
+    nix: str, at: ConfigurationLocation, derivations: Sequence[str], link: Path | None = None
+) -> tuple[str, ...]:
+    """Build derivations; see `flake.parse_build_result`. They are imported, since their path alone means their outputs
+    up to nix 2.14, and the file itself after that."""
     named = {f"part{index}": json.dumps(path) for index, path in enumerate(derivations)}
     expression = f"{{ {''.join(f'{name} = import {path}; ' for name, path in named.items())}}}"
-    build = (nix, *FEATURES, "build", "--json", *flake.link_arguments(link), *JSON_LOG, *at.options)
+    build = (
+        nix,
+        *FEATURE_ARGUMENTS,
+        "build",
+        "--json",
+        *flake.out_link_arguments(link),
+        *JSON_LOG_ARGUMENTS,
+        *at.nix_options,
+    )
     return (*build, "--impure", "--expr", expression, *named)
 
 
-def store_arguments(host: str) -> tuple[str, ...]:
+def remote_store_arguments(host: str) -> tuple[str, ...]:
     """Return the arguments that make nix build on `host` (`user@address`), in that host's store."""
     return ("--eval-store", "auto", "--store", f"ssh-ng://{host}")
 
 
-def were_collected(derivations: Iterable[str], printed: str) -> bool:
+def were_garbage_collected(derivations: Iterable[str], printed: str) -> bool:
     """Whether nix failed because the garbage collector has deleted one of these paths since it was made."""
     gone = r"['\"]?(?:: No such file| is not valid| does not exist| is required, but)"
     return any(re.search(re.escape(path) + gone, printed) for path in derivations)
 
 
-def has_settings(at: Location, locked: LockedFlake | None) -> bool:
+def may_have_nix_config(at: ConfigurationLocation, locked: LockedFlake | None) -> bool:
     """Whether a flake may have `nixConfig`, such as binary caches. nix applies that only to a build that names the
     flake, so it cannot be built from its derivations."""
-    if at.file or locked is None:
-        return not at.file
+    if at.is_file or locked is None:
+        return not at.is_file
     try:
         return b"nixConfig" in Path(locked.path, locked.directory, "flake.nix").read_bytes()
     except OSError:

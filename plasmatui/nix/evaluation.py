@@ -12,21 +12,21 @@ from typing import Final
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
-from plasmatui.nix.evaluation_queue import Show, evaluations
-from plasmatui.nix.flake import Location
-from plasmatui.nix.programs import Ran, run_local
+from plasmatui.nix.evaluation_queue import ShowText, evaluation_queue
+from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.programs import ProgramResult, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 
-LIMIT: Final = 600.0
+EVALUATION_TIMEOUT: Final = 600.0
 """Seconds for evaluating a configuration. Large ones take minutes."""
 
-_TAIL: Final = 16 * 1024
+_STDERR_TAIL_BYTES: Final = 16 * 1024
 """Bytes of nix's messages that are kept to explain a failure."""
 
-_ABSENT: Final = re.compile(rb"does not provide attribute|in selection path .* not found")
-_OPTION: Final = re.compile(r"(?:[\w-]+|\*)(?:\.(?:[\w-]+|\*))*", re.ASCII)
+_ATTRIBUTE_MISSING_RE: Final = re.compile(rb"does not provide attribute|in selection path .* not found")
+_OPTION_NAME_RE: Final = re.compile(r"(?:[\w-]+|\*)(?:\.(?:[\w-]+|\*))*", re.ASCII)
 
-_OPTIONS: Final = """config: let
+_READ_OPTIONS_NIX_FUNCTION: Final = """config: let
   b = builtins;
   tried = value: let result = b.tryEval value; in if result.success then result.value else null;
   each = f: v: if b.isList v then map f v else if b.isAttrs v then b.mapAttrs (_: f) v else null;
@@ -46,7 +46,7 @@ _OPTIONS: Final = """config: let
 in b.mapAttrs (_: path: at path config) wanted"""
 
 
-def options_function(options: Iterable[str]) -> str:
+def options_nix_function(options: Iterable[str]) -> str:
     """Return a Nix function from a configuration to the values of options, by their names.
 
     An option that is absent, has no value or throws is null. `*` stands for each item of a list or attribute set:
@@ -54,13 +54,16 @@ def options_function(options: Iterable[str]) -> str:
     secrets. Paths are not copied to the store, and a package is given by its name.
     """
     wanted = {option: option.split(".") for option in options}
-    if wrong := [option for option in wanted if not _OPTION.fullmatch(option)]:
+    if wrong := [option for option in wanted if not _OPTION_NAME_RE.fullmatch(option)]:
         raise ValueError(f"found {wrong[0]!r}, expected the name of an option")
-    return _OPTIONS.replace("WANTED", json.dumps(wanted))
+    return _READ_OPTIONS_NIX_FUNCTION.replace("WANTED", json.dumps(wanted))
 
 
 async def evaluate(
-    inventory: Inventory, at: Location, argv: Callable[[str, Location], Sequence[str]], show: Show = lambda _: None
+    inventory: Inventory,
+    at: ConfigurationLocation,
+    argv: Callable[[str, ConfigurationLocation], Sequence[str]],
+    show: ShowText = lambda _: None,
 ) -> bytes:
     """Run nix for a configuration when it is its turn, and return its output. `argv` gets the path of nix and the
     location.
@@ -69,38 +72,43 @@ async def evaluate(
         CommandError: nix is missing, failed or timed out; with the reason.
     """
     nix, env = str(await asyncio.to_thread(find_tool, "nix", inventory)), nix_environment(inventory)
-    messages = _Messages()
+    messages = _StderrTail()
 
-    async def attempt(at: Location) -> Ran:
+    async def attempt(at: ConfigurationLocation) -> ProgramResult:
         messages.clear()
-        return await run_local(argv(nix, at), env, messages.keep)
+        return await run_local(argv(nix, at), env, messages.feed)
 
-    async def within_limit() -> Ran:
-        async with asyncio.timeout(LIMIT):
-            return await run_at(at, nix, env, attempt)
+    async def within_limit() -> ProgramResult:
+        async with asyncio.timeout(EVALUATION_TIMEOUT):
+            return await run_with_location_fallback(at, nix, env, attempt)
 
     try:
-        ran = await evaluations().run(within_limit, show=show, log=show)
+        ran = await evaluation_queue().run(within_limit, show=show, log=show)
     except TimeoutError:
-        raise CommandError("timeout", f"the flake was not evaluated within {LIMIT:.0f} s") from None
+        raise CommandError("timeout", f"the flake was not evaluated within {EVALUATION_TIMEOUT:.0f} s") from None
     if ran.code != 0:
-        raise CommandError("command-failed", f"the flake: {messages.reason(ran.code)}")
+        raise CommandError("command-failed", f"the flake: {messages.explain_failure(ran.code)}")
     return ran.out
 
 
-async def run_at(at: Location, nix: str, env: Mapping[str, str], attempt: Callable[[Location], Awaitable[Ran]]) -> Ran:
+async def run_with_location_fallback(
+    at: ConfigurationLocation,
+    nix: str,
+    env: Mapping[str, str],
+    attempt: Callable[[ConfigurationLocation], Awaitable[ProgramResult]],
+) -> ProgramResult:
     """Run `attempt`, and once more if it failed because the configuration is in another of the usual places.
 
     The search comes second, so that the usual case costs one call of nix.
     """
     ran = await attempt(at)
-    if ran.code == 0 or not at.others:
+    if ran.code == 0 or not at.fallback_attributes:
         return ran
-    found = await Finder(nix, env).find(at)
+    found = await ConfigurationFinder(nix, env).find(at)
     return ran if found is None or found.attribute == at.attribute else await attempt(found)
 
 
-class Finder:
+class ConfigurationFinder:
     """Finds configurations by the names in a flake, without evaluating them. Each attribute set is listed once.
 
     Attributes:
@@ -108,41 +116,43 @@ class Finder:
     """
 
     def __init__(self, nix: str, env: Mapping[str, str]) -> None:
-        self.errors: dict[Location, str] = {}
+        self.errors: dict[ConfigurationLocation, str] = {}
         self._nix = nix
         self._env = env
-        self._listed: dict[Location, tuple[str, ...]] = {}
+        self._names_by_location: dict[ConfigurationLocation, tuple[str, ...]] = {}
 
-    async def find(self, at: Location) -> Location | None:
+    async def find(self, at: ConfigurationLocation) -> ConfigurationLocation | None:
         """Return the first of a location's attributes that exists, or None."""
-        for attribute in (at.attribute, *at.others):
-            place = dataclasses.replace(at, attribute=attribute, others=())
-            if not attribute or attribute[-1] in await self.names(dataclasses.replace(place, attribute=attribute[:-1])):
+        for attribute in (at.attribute, *at.fallback_attributes):
+            place = dataclasses.replace(at, attribute=attribute, fallback_attributes=())
+            if not attribute or attribute[-1] in await self.list_names(
+                dataclasses.replace(place, attribute=attribute[:-1])
+            ):
                 return place
         return None
 
-    async def names(self, at: Location) -> tuple[str, ...]:
+    async def list_names(self, at: ConfigurationLocation) -> tuple[str, ...]:
         """Return the names in an attribute set; none if it does not evaluate."""
-        if at not in self._listed:
-            messages = _Messages()
-            ran = await run_local(flake.listing_argv(self._nix, at), self._env, messages.keep)
+        if at not in self._names_by_location:
+            messages = _StderrTail()
+            ran = await run_local(flake.list_attributes_argv(self._nix, at), self._env, messages.feed)
             try:
-                self._listed[at] = flake.parse_names(ran.out)
+                self._names_by_location[at] = flake.parse_names(ran.out)
             except OutputError as error:
-                self._listed[at] = ()
-                if not _ABSENT.search(messages):
-                    self.errors[at] = messages.reason(ran.code) if ran.code else str(error)
-        return self._listed[at]
+                self._names_by_location[at] = ()
+                if not _ATTRIBUTE_MISSING_RE.search(messages):
+                    self.errors[at] = messages.explain_failure(ran.code) if ran.code else str(error)
+        return self._names_by_location[at]
 
 
-class _Messages(bytearray):
+class _StderrTail(bytearray):
     """The end of what nix wrote to standard error."""
 
-    def keep(self, data: bytes) -> None:
+    def feed(self, data: bytes) -> None:
         self.extend(data)
-        del self[:-_TAIL]
+        del self[:-_STDERR_TAIL_BYTES]
 
-    def reason(self, code: int) -> str:
-        from plasmatui.nix.failures import explain  # its rules are loaded when something fails
+    def explain_failure(self, code: int) -> str:
+        from plasmatui.nix.failures import explain_failure  # its rules are loaded when something fails
 
-        return explain(code, bytes(self)).message
+        return explain_failure(code, bytes(self)).message

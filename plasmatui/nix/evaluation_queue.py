@@ -14,48 +14,48 @@ from pathlib import Path
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from plasmatui.nix.programs import KILLED, Ran
+from plasmatui.nix.programs import KILLED_EXIT_CODES, ProgramResult
 
-HEAP: Final = 1 << 30
+INITIAL_HEAP_BYTES: Final = 1 << 30
 """Initial size of nix's heap. With it, a plain system needs no garbage collection, which saves a quarter of the CPU."""
 
-BYTES_EACH: Final = 1 << 30
-BYTES_WITH_HEAP: Final = HEAP + (1 << 28)
+EVALUATION_BYTES: Final = 1 << 30
+EVALUATION_BYTES_WITH_HEAP: Final = INITIAL_HEAP_BYTES + (1 << 28)
 """Memory for one evaluation. That of a plain NixOS 26.11 system peaks at 0.8 GB with nix 2.26, and at 1.1 GB with
-`HEAP`."""
+`INITIAL_HEAP_BYTES`."""
 
-_MAX_SHOWN: Final = 32
+_MAX_PROGRESS_LISTENERS: Final = 32
 """Evaluations, from the head of the queue, that show each new count. All of a thousand would flood the clients."""
 
-REDUCED_FOR: Final = 6 * 3600.0
+REDUCED_CONCURRENCY_SECONDS: Final = 6 * 3600.0
 """Seconds for which fewer evaluations run after one was killed. That outlasts a plan and its operation."""
 
-Show = Callable[[str], None]
+ShowText = Callable[[str], None]
 
 
 def free_memory(root: Path = Path("/")) -> int:
     """Return the bytes that new programs can take: what the kernel calls available, or less if a cgroup limits it."""
-    found = [_number(root / "proc/meminfo", r"^MemAvailable: +(\d+)") * 1024]
-    own = re.search(r"^0::/(.*)", _text(root / "proc/self/cgroup"), re.MULTILINE)
+    found = [_read_number(root / "proc/meminfo", r"^MemAvailable: +(\d+)") * 1024]
+    own = re.search(r"^0::/(.*)", _read_text(root / "proc/self/cgroup"), re.MULTILINE)
     for group in (Path(own[1]), *Path(own[1]).parents) if own else ():
         directory = root / "sys/fs/cgroup" / group
-        if limit := _number(directory / "memory.max", r"^(\d+)"):
+        if limit := _read_number(directory / "memory.max", r"^(\d+)"):
             # Not `memory.current`, which counts caches that the kernel would drop.
-            found.append(limit - _number(directory / "memory.stat", r"^anon (\d+)"))
+            found.append(limit - _read_number(directory / "memory.stat", r"^anon (\d+)"))
     return min(found)
 
 
-def has_room_for_heap(memory: int) -> bool:
-    """Whether evaluations get `HEAP`, with this much free memory. A host on which two would not fit counts as short of
-    memory."""
-    return memory >= 2 * BYTES_WITH_HEAP
+def has_memory_for_heap(memory: int) -> bool:
+    """Whether evaluations get `INITIAL_HEAP_BYTES`, with this much free memory. A host on which two would not fit
+    counts as short of memory."""
+    return memory >= 2 * EVALUATION_BYTES_WITH_HEAP
 
 
-def _number(path: Path, pattern: str) -> int:
-    return int(found[1]) if (found := re.search(pattern, _text(path), re.MULTILINE)) else 0
+def _read_number(path: Path, pattern: str) -> int:
+    return int(found[1]) if (found := re.search(pattern, _read_text(path), re.MULTILINE)) else 0
 
 
-def _text(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         return path.read_text(errors="replace")
     except OSError:
@@ -63,55 +63,57 @@ def _text(path: Path) -> str:
 
 
 @dataclass(eq=False)
-class Turn:
-    """One evaluation's place in the queue. `most_at_once` counts those that ran at the same time, with itself."""
+class EvaluationSlot:
+    """One evaluation's place in the queue. `peak_concurrency` counts those that ran at the same time, with itself."""
 
-    begun: asyncio.Event = field(default_factory=asyncio.Event)
-    most_at_once: int = 1
+    admitted: asyncio.Event = field(default_factory=asyncio.Event)
+    peak_concurrency: int = 1
 
 
-class Turns:
+class EvaluationQueue:
     """The queue of evaluations. One always runs, however little memory there is."""
 
     def __init__(self, cores: int, memory: Callable[[], int] = free_memory) -> None:
         self._cores = cores
-        self._memory = memory
-        self._allowed = 1
-        self._reduced = cores
+        self._read_free_memory = memory
+        self._max_running = 1
+        self._reduced_concurrency = cores
         self._reduced_until = 0.0
-        self._done = 0
-        self._waiting: dict[Turn, Show] = {}
-        self._running: dict[Turn, Show] = {}
+        self._finished_count = 0
+        self._waiting: dict[EvaluationSlot, ShowText] = {}
+        self._running: dict[EvaluationSlot, ShowText] = {}
 
     @contextlib.asynccontextmanager
-    async def take(self, show: Show = lambda _: None) -> AsyncIterator[Turn]:
+    async def acquire(self, show: ShowText = lambda _: None) -> AsyncIterator[EvaluationSlot]:
         """Wait for a turn, and hold it. `show` gets texts such as "12 of 30 evaluated"."""
-        own = Turn()
+        own = EvaluationSlot()
         self._waiting[own] = show
         try:
-            self._admit()
-            show(self._progress())
-            await own.begun.wait()
+            self._admit_waiting()
+            show(self._format_progress())
+            await own.admitted.wait()
             yield own
-            self._done += 1
+            self._finished_count += 1
         finally:
             self._waiting.pop(own, None)
             self._running.pop(own, None)
-            self._admit()
-            first = itertools.islice(itertools.chain(self._running.values(), self._waiting.values()), _MAX_SHOWN)
+            self._admit_waiting()
+            first = itertools.islice(
+                itertools.chain(self._running.values(), self._waiting.values()), _MAX_PROGRESS_LISTENERS
+            )
             for each in dict.fromkeys(first):  # several may share one line of progress
-                each(self._progress())
+                each(self._format_progress())
             if not self._running:
-                self._done = 0
+                self._finished_count = 0
 
     async def run(
         self,
-        attempt: Callable[[], Awaitable[Ran]],
+        attempt: Callable[[], Awaitable[ProgramResult]],
         *,
-        show: Show = lambda _: None,
-        log: Show = lambda _: None,
+        show: ShowText = lambda _: None,
+        log: ShowText = lambda _: None,
         waiting: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext,
-    ) -> Ran:
+    ) -> ProgramResult:
         """Run an evaluation in its turn. If it is killed beside others, queue it again, and let half as many run.
 
         Args:
@@ -122,43 +124,51 @@ class Turns:
         while True:
             async with contextlib.AsyncExitStack() as held:
                 with waiting():
-                    own = await held.enter_async_context(self.take(show))
+                    own = await held.enter_async_context(self.acquire(show))
                 ran = await attempt()
-                if ran.code not in KILLED or own.most_at_once == 1:
+                if ran.code not in KILLED_EXIT_CODES or own.peak_concurrency == 1:
                     return ran
-                self._reduced = min(self._ceiling(), own.most_at_once // 2)
-                self._reduced_until = time.monotonic() + REDUCED_FOR
-                self._done -= 1  # it will be counted again
-            log(f"nix was killed, probably for memory; it is tried again, with evaluations {self._reduced} at a time")
+                self._reduced_concurrency = min(self._concurrency_limit(), own.peak_concurrency // 2)
+                self._reduced_until = time.monotonic() + REDUCED_CONCURRENCY_SECONDS
+                self._finished_count -= 1  # it will be counted again
+            log(
+                "nix was killed, probably for memory; it is tried again, with evaluations "
+                f"{self._reduced_concurrency} at a time"
+            )
 
-    def _admit(self) -> None:
+    def _admit_waiting(self) -> None:
         if self._waiting and not self._running:
             # Measured while none runs, since an evaluation takes its memory only little by little.
-            memory = self._memory()
-            self._allowed = min(self._cores, memory // (BYTES_WITH_HEAP if has_room_for_heap(memory) else BYTES_EACH))
-        while self._waiting and (not self._running or self._has_room()):
+            memory = self._read_free_memory()
+            self._max_running = min(
+                self._cores, memory // (EVALUATION_BYTES_WITH_HEAP if has_memory_for_heap(memory) else EVALUATION_BYTES)
+            )
+        while self._waiting and (not self._running or self._can_admit_another()):
             first = next(iter(self._waiting))
             self._running[first] = self._waiting.pop(first)
-            first.begun.set()
+            first.admitted.set()
         for each in self._running:
-            each.most_at_once = max(each.most_at_once, len(self._running))
+            each.peak_concurrency = max(each.peak_concurrency, len(self._running))
 
-    def _ceiling(self) -> int:
-        return self._reduced if time.monotonic() < self._reduced_until else self._cores
+    def _concurrency_limit(self) -> int:
+        return self._reduced_concurrency if time.monotonic() < self._reduced_until else self._cores
 
-    def _has_room(self) -> bool:
-        return len(self._running) < min(self._allowed, self._ceiling()) and self._memory() >= BYTES_EACH
+    def _can_admit_another(self) -> bool:
+        return (
+            len(self._running) < min(self._max_running, self._concurrency_limit())
+            and self._read_free_memory() >= EVALUATION_BYTES
+        )
 
-    def _progress(self) -> str:
-        return f"{self._done} of {self._done + len(self._running) + len(self._waiting)} evaluated"
+    def _format_progress(self) -> str:
+        return f"{self._finished_count} of {self._finished_count + len(self._running) + len(self._waiting)} evaluated"
 
 
-_of_loop: WeakKeyDictionary[asyncio.AbstractEventLoop, Turns] = WeakKeyDictionary()
+_queue_by_loop: WeakKeyDictionary[asyncio.AbstractEventLoop, EvaluationQueue] = WeakKeyDictionary()
 
 
-def evaluations() -> Turns:
+def evaluation_queue() -> EvaluationQueue:
     """Return this process's one queue."""
     loop = asyncio.get_running_loop()
-    if loop not in _of_loop:
-        _of_loop[loop] = Turns(len(os.sched_getaffinity(0)))
-    return _of_loop[loop]
+    if loop not in _queue_by_loop:
+        _queue_by_loop[loop] = EvaluationQueue(len(os.sched_getaffinity(0)))
+    return _queue_by_loop[loop]

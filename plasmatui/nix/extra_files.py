@@ -33,21 +33,21 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import create_key_store, lacks_its_secrets, node_secrets, private_folder
 from plasmatui.nix import key_placement
 from plasmatui.nix.job import remove_all
-from plasmatui.nix.key_paths import KeyPlaces
-from plasmatui.nix.key_placement import File, Files
-from plasmatui.nix.recipients import ssh_public
+from plasmatui.nix.key_paths import KeyLocations
+from plasmatui.nix.key_placement import FilesByPath, PlacedFile
+from plasmatui.nix.recipients import ssh_public_key_of
 from plasmatui.paths import make_directory
 from plasmatui.text import clean_line
 
-SECRETS_AT: Final = "etc/nixos/secrets"
-HOST_KEY: Final = "ssh_host_ed25519_key"
-MOST_FILES: Final = 1000
-LARGEST: Final = 64 << 20
+NODE_SECRETS_SUBDIR: Final = "etc/nixos/secrets"
+HOST_KEY_FILE: Final = "ssh_host_ed25519_key"
+MAX_FILES: Final = 1000
+MAX_TOTAL_BYTES: Final = 64 << 20
 """Limit in bytes for all files together."""
 
-_PLAIN_PATH: Final = re.compile(r"(?!.*/\.\./)/[A-Za-z0-9._+/-]+")
-_KEY_NAME: Final = re.compile(r"(?i)key(?!.*\.pub$)")
-_KEY_TEXT: Final = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----")
+_PLAIN_PATH_RE: Final = re.compile(r"(?!.*/\.\./)/[A-Za-z0-9._+/-]+")
+_KEY_FILE_NAME_RE: Final = re.compile(r"(?i)key(?!.*\.pub$)")
+_PRIVATE_KEY_HEADER_RE: Final = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----")
 
 
 class SecretsError(Exception):
@@ -59,7 +59,7 @@ class SecretsError(Exception):
         self.problems = problems
 
 
-class Entry(msgspec.Struct, frozen=True):
+class ManifestEntry(msgspec.Struct, frozen=True):
     """A file to copy: its path on the node, its mode and size."""
 
     path: str
@@ -70,7 +70,7 @@ class Entry(msgspec.Struct, frozen=True):
         return f"{self.mode:04o} {self.size:>8} /{self.path}"
 
 
-class Source(msgspec.Struct, frozen=True):
+class NodeSecrets(msgspec.Struct, frozen=True):
     """The checked secrets of a node.
 
     Attributes:
@@ -84,15 +84,15 @@ class Source(msgspec.Struct, frozen=True):
 
     node: str
     directory: str = ""
-    manifest: tuple[Entry, ...] = ()
+    manifest: tuple[ManifestEntry, ...] = ()
     host_key: str = ""
     keys: tuple[tuple[str, str], ...] = ()
-    secrets_at: str = SECRETS_AT
-    placed: Files = {}
+    secrets_at: str = NODE_SECRETS_SUBDIR
+    placed: FilesByPath = {}
     key_directory: str = ""
 
 
-class Tree(msgspec.Struct, frozen=True):
+class ExtraFilesTree(msgspec.Struct, frozen=True):
     """A private tree for `--extra-files`. The caller must remove it (`remove`), or let a job do so.
 
     Attributes:
@@ -100,23 +100,23 @@ class Tree(msgspec.Struct, frozen=True):
     """
 
     path: str
-    manifest: tuple[Entry, ...]
+    manifest: tuple[ManifestEntry, ...]
     host_key: str
 
     def remove(self) -> None:
         remove_all((self.path,))
 
 
-def inspect(
+def inspect_secrets(
     node: str,
     inventory: Inventory,
     keys: Sequence[str] = (),
     reads: Sequence[str] = (),
-    places: KeyPlaces | None = None,
-    extra: Mapping[str, File] = MappingProxyType({}),
+    places: KeyLocations | None = None,
+    extra: Mapping[str, PlacedFile] = MappingProxyType({}),
     *,
     create_key: bool = False,
-) -> Source:
+) -> NodeSecrets:
     """Check a node's secrets. Reads the beginning of each file: do not call it on the event loop.
 
     Args:
@@ -129,41 +129,43 @@ def inspect(
         SecretsError: a file is readable by others, is not a regular file, or is inside the flake; the directory or one
             of the files is missing; the system would lack a key, or could not decrypt its secrets.
     """
-    source, secrets = _secrets(values.host_name(node), inventory, keys, reads)
-    known = places or KeyPlaces()
+    source, secrets = _read_secrets_directory(values.host_name(node), inventory, keys, reads)
+    known = places or KeyLocations()
     stores, key_name = node_secrets(inventory), _host_key_path(known).rpartition("/")[2]
     for store in stores if key_name else ():
         with contextlib.suppress(OSError):
-            secrets.setdefault(key_name, _read(store / node / key_name))
+            secrets.setdefault(key_name, _read_file(store / node / key_name))
             if not secrets[key_name]:
                 empty = store / node / key_name
                 raise SecretsError(
-                    (f"{_name(empty)} is empty. Restore it, or get a new key with: rm {_quoted(empty)}",)
+                    (f"{_display_path(empty)} is empty. Restore it, or get a new key with: rm {_shell_quoted(empty)}",)
                 )
     source = msgspec.structs.replace(source, key_directory=str(stores[0] / node) if stores else "")
-    placed = key_placement.with_keys(extra, secrets, known)
-    problems = [*key_placement.unusable(placed, known), *_unusable_passphrase(source, known)]
+    placed = key_placement.place_keys(extra, secrets, known)
+    problems = [*key_placement.unusable_file_problems(placed, known), *_passphrase_problems(source, known)]
     if places is not None and inventory.install.check_keys:
         advice = f"put it into {source.directory} or `install.files`" if source.directory else "see `install.files`"
-        keyless = (each for each in places.decryptions if placed.keys().isdisjoint(map(places.stored, each.keys)))
-        if create_key and (tools := {each.tool for each in keyless if _host_key_path(places) in each.keys}):
+        keyless = (
+            each for each in places.decryptors if placed.keys().isdisjoint(map(places.storage_path_of, each.key_paths))
+        )
+        if create_key and (tools := {each.tool for each in keyless if _host_key_path(places) in each.key_paths}):
             advice = _offer_host_key(source, inventory, key_name, tools) or advice
-        found = [*key_placement.mismatches(placed, places, advice)]
-        if reads and places.is_lost(f"/{SECRETS_AT}"):
+        found = [*key_placement.key_problems(placed, places, advice)]
+        if reads and places.is_volatile(f"/{NODE_SECRETS_SUBDIR}"):
             found.append(
-                f"its services read /{SECRETS_AT}, which is in memory and is empty after each boot. Make that "
+                f"its services read /{NODE_SECRETS_SUBDIR}, which is in memory and is empty after each boot. Make that "
                 "directory persistent"
             )
-        problems += [*found, key_placement.ON_PURPOSE] if found else []
+        problems += [*found, key_placement.DISABLE_CHECK_HINT] if found else []
     if problems:
         raise SecretsError(tuple(problems))
-    secrets_at = known.stored(f"/{SECRETS_AT}")[1:]
+    secrets_at = known.storage_path_of(f"/{NODE_SECRETS_SUBDIR}")[1:]
     own = [msgspec.structs.replace(each, path=f"{secrets_at}/{each.path}") for each in source.manifest]
     source = msgspec.structs.replace(source, manifest=tuple(own), secrets_at=secrets_at)
-    return _with(source, placed, known)
+    return _with_files(source, placed, known)
 
 
-def _offer_host_key(source: Source, inventory: Inventory, name: str, tools: set[str]) -> str:
+def _offer_host_key(source: NodeSecrets, inventory: Inventory, name: str, tools: set[str]) -> str:
     """Create a node's host key, and return how to encrypt the secrets for it; "" if it has no safe place."""
     if not source.key_directory and inventory.flake_directory in (private_folder(inventory.path) / name).parents:
         return ""
@@ -171,42 +173,54 @@ def _offer_host_key(source: Source, inventory: Inventory, name: str, tools: set[
         path = Path(source.key_directory or create_key_store(inventory.path) / source.node, name)
     except OSError as error:
         raise SecretsError((f"{error.filename} cannot be written: {error.strerror}",)) from error
-    ways = ", and ".join(key_placement.adding_recipient(tool, _keep(path, _new_key())) for tool in sorted(tools))
-    return f"a new one is now in {_name(path)}. Put the node's own key there if it has one, or {ways}"
+    ways = ", and ".join(
+        key_placement.add_recipient_advice(tool, _store_key_if_missing(path, _generate_private_key()))
+        for tool in sorted(tools)
+    )
+    return f"a new one is now in {_display_path(path)}. Put the node's own key there if it has one, or {ways}"
 
 
-def _host_key_path(places: KeyPlaces) -> str:
+def _host_key_path(places: KeyLocations) -> str:
     """Return where the system reads a host key that plasmatui can create, or ""."""
-    return next((path for path, kind in places.host_keys.items() if kind == "ed25519" and not places.is_lost(path)), "")
+    return next(
+        (
+            path
+            for path, kind in places.host_key_type_by_path.items()
+            if kind == "ed25519" and not places.is_volatile(path)
+        ),
+        "",
+    )
 
 
-def _unusable_passphrase(source: Source, places: KeyPlaces) -> Iterator[str]:
+def _passphrase_problems(source: NodeSecrets, places: KeyLocations) -> Iterator[str]:
     """Yield why the disk that this installation encrypts could never be opened at the prompt of its initrd."""
     for path in (Path(here) for _, here in source.keys if initrd.HOST_KEY_PATH in places.initrd_host_keys):
-        if path.name == initrd.DISK_KEY and not initrd.passphrase_in(_read(path)):
+        if path.name == initrd.DISK_KEY and not initrd.passphrase_in(_read_file(path)):
             yield (
-                f"{_name(path)} is not one line of text, so it cannot be typed at a prompt. To create a new one, run: "
-                f"openssl rand -hex 32 > {_quoted(path)}"
+                f"{_display_path(path)} is not one line of text, so it cannot be typed at a prompt. To create a new "
+                f"one, run: openssl rand -hex 32 > {_shell_quoted(path)}"
             )
 
 
-def _with(source: Source, files: Files, places: KeyPlaces) -> Source:
+def _with_files(source: NodeSecrets, files: FilesByPath, places: KeyLocations) -> NodeSecrets:
     """Return the source with further files. They replace secrets at the same paths."""
     entries = {entry.path: entry for entry in source.manifest}
-    entries |= {path[1:]: Entry(path[1:], f.mode, len(f.content)) for path, f in files.items() if f.content is not None}
+    entries |= {
+        path[1:]: ManifestEntry(path[1:], f.mode, len(f.content)) for path, f in files.items() if f.content is not None
+    }
     placed = source.placed | files
-    host_key = key_placement.host_key_of(placed, places)
+    host_key = key_placement.public_host_key_of(placed, places)
     return msgspec.structs.replace(source, manifest=tuple(entries.values()), placed=placed, host_key=host_key)
 
 
-def _secrets(
+def _read_secrets_directory(
     node: str, inventory: Inventory, keys: Sequence[str], reads: Sequence[str]
-) -> tuple[Source, dict[str, bytes]]:
+) -> tuple[NodeSecrets, dict[str, bytes]]:
     """Return the checked files of `SECRETS/NODE`, listed by their names there, and their contents."""
     if not inventory.secrets:
         if keys:
             raise SecretsError((f"disko reads {keys[0]} in the installer, and the inventory names no `secrets`",))
-        return Source(node), {}
+        return NodeSecrets(node), {}
     directory = Path(inventory.secrets) / node
     flake = inventory.flake_directory
     if flake is not None and directory.resolve().is_relative_to(flake):
@@ -214,65 +228,71 @@ def _secrets(
     require_secrets(inventory)
     top = directory.parent
     if not top.is_dir() and top.resolve().parent != inventory.path.resolve().parent:  # perhaps it is not mounted
-        raise SecretsError((f"{_name(top)} is not there: mkdir -m 700 {_quoted(top)}",))
+        raise SecretsError((f"{_display_path(top)} is not there: mkdir -m 700 {_shell_quoted(top)}",))
     try:
-        problems = [problem for each in (top, directory) if each.exists() for problem in _open_to_others(each)]
-        files = list(_files(directory, problems)) if directory.exists() else []
+        problems = [problem for each in (top, directory) if each.exists() for problem in _directory_mode_problems(each)]
+        files = list(_walk_regular_files(directory, problems)) if directory.exists() else []
     except OSError as error:
         name = clean_line(str(error.filename or directory), 200)
         raise SecretsError((f"{name}: {error.strerror or error}; `secrets` of the inventory holds it",)) from error
-    if len(files) > MOST_FILES or sum(info.st_size for _, info in files) > LARGEST:
+    if len(files) > MAX_FILES or sum(info.st_size for _, info in files) > MAX_TOTAL_BYTES:
         problems.append(
-            f"{directory} holds more than {MOST_FILES} files or {LARGEST >> 20} MiB, too large for a secret"
+            f"{directory} holds more than {MAX_FILES} files or {MAX_TOTAL_BYTES >> 20} MiB, too large for a secret"
         )
     names = {str(path.relative_to(directory)): info for path, info in files}
-    wanted = {key: _name_here(key) for key in keys}
-    problems += [problem for key, name in wanted.items() for problem in _wrong_key(key, directory / name)]
+    wanted = {key: _name_in_secrets(key) for key in keys}
+    problems += [problem for key, name in wanted.items() for problem in _disk_key_problems(key, directory / name)]
     missing = [name for name in reads if name not in names]
     if missing:
         certificates = all(name.endswith(".pem") for name in missing)
         command = f"certs issue {node}" if certificates else "check --online --only secrets-present"
-        told = f"{_name(directory)} lacks {', '.join(missing[:5])}, which {node}'s configuration reads"
+        told = f"{_display_path(directory)} lacks {', '.join(missing[:5])}, which {node}'s configuration reads"
         problems.append(f"{told}: plasmatui {command}")
     if problems:
         raise SecretsError(tuple(problems))
-    apart = {name for key, name in wanted.items() if not key.startswith(f"/{SECRETS_AT}/")}
+    apart = {name for key, name in wanted.items() if not key.startswith(f"/{NODE_SECRETS_SUBDIR}/")}
     entries = [
-        Entry(name, stat.S_IMODE(info.st_mode), info.st_size) for name, info in names.items() if name not in apart
+        ManifestEntry(name, stat.S_IMODE(info.st_mode), info.st_size)
+        for name, info in names.items()
+        if name not in apart
     ]
     brought = tuple((key, str(directory / name)) for key, name in wanted.items())
     try:
-        contents = {entry.path: _read(directory / entry.path) for entry in entries}
+        contents = {entry.path: _read_file(directory / entry.path) for entry in entries}
     except OSError as error:
         raise SecretsError((f"{clean_line(str(error.filename), 200)}: {error.strerror or error}",)) from error
-    return Source(node, str(directory), tuple(entries), keys=brought), contents
+    return NodeSecrets(node, str(directory), tuple(entries), keys=brought), contents
 
 
 def require_secrets(inventory: Inventory) -> None:
     """Raise SecretsError on a host that lacks the site's secrets. New ones would differ from those of the others."""
     if lacks_its_secrets(inventory):
         top = Path(inventory.secrets)
-        way = f"Copy it from the host that has it. To continue with new keys, run: mkdir -m 700 {_quoted(top)}"
-        raise SecretsError((f"{_name(top)} is not there, although this site has installed nodes. {way}",))
+        way = f"Copy it from the host that has it. To continue with new keys, run: mkdir -m 700 {_shell_quoted(top)}"
+        raise SecretsError((f"{_display_path(top)} is not there, although this site has installed nodes. {way}",))
 
 
-def _name_here(key: str) -> str:
+def _name_in_secrets(key: str) -> str:
     """Return the name in the node's secrets of a file that disko reads in the installer."""
-    return key.removeprefix(f"/{SECRETS_AT}/") if key.startswith(f"/{SECRETS_AT}/") else key.rpartition("/")[2]
+    return (
+        key.removeprefix(f"/{NODE_SECRETS_SUBDIR}/")
+        if key.startswith(f"/{NODE_SECRETS_SUBDIR}/")
+        else key.rpartition("/")[2]
+    )
 
 
-def _wrong_key(key: str, path: Path) -> Iterator[str]:
-    if not _PLAIN_PATH.fullmatch(key):
+def _disk_key_problems(key: str, path: Path) -> Iterator[str]:
+    if not _PLAIN_PATH_RE.fullmatch(key):
         yield f"disko reads {key!r}, but nixos-anywhere writes only files with plain names (letters, digits, . _ + -)"
     elif not path.is_file():
-        yield f"disko reads {key} in the installer: put that key into {_name(path)}, with mode 0600"
+        yield f"disko reads {key} in the installer: put that key into {_display_path(path)}, with mode 0600"
     elif not path.read_bytes()[:65536].strip():
-        yield f"{_name(path)} is empty: disko reads the key of an encrypted disk from it"
+        yield f"{_display_path(path)} is empty: disko reads the key of an encrypted disk from it"
     elif path.stat().st_mode & 0o077 and not _is_private_key(path):  # private keys are reported anyway
-        yield f"{_name(path)} is a key that others can read: chmod 600 {_quoted(path)}"
+        yield f"{_display_path(path)} is a key that others can read: chmod 600 {_shell_quoted(path)}"
 
 
-def with_host_key(source: Source, places: KeyPlaces) -> Source:
+def with_host_key(source: NodeSecrets, places: KeyLocations) -> NodeSecrets:
     """Return the source with a new SSH host key if it has none, so that the system can be verified at its first boot.
     The key is kept in its `key_directory`, if it has one. An initrd that unlocks over SSH gets one of its own.
 
@@ -280,48 +300,50 @@ def with_host_key(source: Source, places: KeyPlaces) -> Source:
         SecretsError: they cannot be written.
     """
     if initrd.HOST_KEY_PATH in places.initrd_host_keys and source.directory:
-        key = File(0o600, initrd_host_key(Path(source.directory)))
-        source = _with(source, {places.stored(initrd.HOST_KEY_PATH): key}, places)
+        key = PlacedFile(0o600, ensure_initrd_host_key(Path(source.directory)))
+        source = _with_files(source, {places.storage_path_of(initrd.HOST_KEY_PATH): key}, places)
     path = _host_key_path(places)
     if source.host_key or not path:
         return source
-    private = _new_key()
+    private = _generate_private_key()
     name = path.rpartition("/")[2]
     if source.key_directory:
-        private = _keep(Path(source.key_directory) / name, private)
-    return _with(source, key_placement.with_keys({}, {name: private}, places), places)
+        private = _store_key_if_missing(Path(source.key_directory) / name, private)
+    return _with_files(source, key_placement.place_keys({}, {name: private}, places), places)
 
 
-def initrd_host_key(directory: Path) -> bytes:
+def ensure_initrd_host_key(directory: Path) -> bytes:
     """Return the private host key of a node's initrd from its secrets, where it is made if it is missing.
 
     Raises:
         SecretsError: it cannot be written or read, or sshd could not use it.
     """
-    private = _keep(directory / initrd.HOST_KEY, _new_key())
-    if not ssh_public(private):
-        raise SecretsError((f"{_name(directory / initrd.HOST_KEY)} is not an SSH private key without a passphrase",))
+    private = _store_key_if_missing(directory / initrd.HOST_KEY, _generate_private_key())
+    if not ssh_public_key_of(private):
+        raise SecretsError(
+            (f"{_display_path(directory / initrd.HOST_KEY)} is not an SSH private key without a passphrase",)
+        )
     return private
 
 
-def _new_key() -> bytes:
+def _generate_private_key() -> bytes:
     return Ed25519PrivateKey.generate().private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, serialization.NoEncryption()
     )
 
 
-def _keep(path: Path, private: bytes) -> bytes:
+def _store_key_if_missing(path: Path, private: bytes) -> bytes:
     """Write a new key, and return it. If another process was first, return its key."""
     try:
         make_directory(path.parent)
         if os.path.lexists(path):
-            return _read(path)
+            return _read_file(path)
         # The key gets its name only when it is whole. Unlike a rename, a link never replaces another process's key.
         with staged(path, private) as whole:
             try:
                 os.link(whole, path)
             except FileExistsError:
-                return _read(path)
+                return _read_file(path)
             except OSError:  # some encrypted and network file systems have no links
                 whole.rename(path)
         sync_directory(path.parent)
@@ -330,13 +352,13 @@ def _keep(path: Path, private: bytes) -> bytes:
     return private
 
 
-def build(
-    source: Source, parent: Path | None = None, *, instead: Mapping[str, bytes] = MappingProxyType({})
-) -> Tree | None:
+def build_extra_files_tree(
+    source: NodeSecrets, parent: Path | None = None, *, replacements: Mapping[str, bytes] = MappingProxyType({})
+) -> ExtraFilesTree | None:
     """Copy a node's secrets into a private tree. Return None if there are none.
 
     Args:
-        instead: replacement contents, by the file's name in the secrets.
+        replacements: replacement contents, by the file's name in the secrets.
         parent: directory for the tree; by default that of temporary files.
 
     Raises:
@@ -349,10 +371,10 @@ def build(
         for entry in source.manifest:
             name, placed = entry.path.removeprefix(f"{source.secrets_at}/"), source.placed.get(f"/{entry.path}")
             if placed is not None:
-                _write(root / entry.path, placed.content or b"", entry.mode)
+                _write_new_file(root / entry.path, placed.content or b"", entry.mode)
             else:
-                content = instead[name] if name in instead else _read(Path(source.directory) / name)
-                _write(root / entry.path, content, entry.mode)
+                content = replacements[name] if name in replacements else _read_file(Path(source.directory) / name)
+                _write_new_file(root / entry.path, content, entry.mode)
         _make_directories(root, source)
     except OSError as error:
         shutil.rmtree(root, ignore_errors=True)
@@ -361,67 +383,70 @@ def build(
     except BaseException:
         shutil.rmtree(root, ignore_errors=True)
         raise
-    return Tree(str(root), source.manifest, source.host_key)
+    return ExtraFilesTree(str(root), source.manifest, source.host_key)
 
 
-def _files(directory: Path, problems: list[str]) -> Iterator[tuple[Path, os.stat_result]]:
+def _walk_regular_files(directory: Path, problems: list[str]) -> Iterator[tuple[Path, os.stat_result]]:
     """Return the regular files below a directory, sorted. Reasons to refuse other files are added to `problems`."""
     for path in sorted(directory.iterdir()):
         info = path.lstat()
         if stat.S_ISDIR(info.st_mode):
-            problems.extend(_open_to_others(path))
-            yield from _files(path, problems)
+            problems.extend(_directory_mode_problems(path))
+            yield from _walk_regular_files(path, problems)
         elif not stat.S_ISREG(info.st_mode):
             kind = "a symbolic link" if stat.S_ISLNK(info.st_mode) else "no plain file"
-            problems.append(f"{_name(path)} is {kind}; put the file itself there")
+            problems.append(f"{_display_path(path)} is {kind}; put the file itself there")
         else:
-            problems.extend(_wrong_mode(path, info))
+            problems.extend(_file_mode_problems(path, info))
             yield path, info
 
 
-def _wrong_mode(path: Path, info: os.stat_result) -> Iterator[str]:
+def _file_mode_problems(path: Path, info: os.stat_result) -> Iterator[str]:
     mode = stat.S_IMODE(info.st_mode)
     if mode & 0o077 and _is_private_key(path):
-        yield f"{_name(path)} is a private key that others can use (mode {mode:04o}): chmod 600 {_quoted(path)}"
+        yield (
+            f"{_display_path(path)} is a private key that others can use (mode "
+            f"{mode:04o}): chmod 600 {_shell_quoted(path)}"
+        )
     elif mode & 0o7022:
-        yield f"{_name(path)} can be changed by others (mode {mode:04o}): chmod 644 {_quoted(path)}"
+        yield f"{_display_path(path)} can be changed by others (mode {mode:04o}): chmod 644 {_shell_quoted(path)}"
 
 
-def _open_to_others(directory: Path) -> Iterator[str]:
+def _directory_mode_problems(directory: Path) -> Iterator[str]:
     mode = stat.S_IMODE(directory.stat().st_mode)
     if mode & 0o077:
-        yield f"{_name(directory)} is open to others (mode {mode:04o}): chmod 700 {_quoted(directory)}"
+        yield f"{_display_path(directory)} is open to others (mode {mode:04o}): chmod 700 {_shell_quoted(directory)}"
 
 
 def _is_private_key(path: Path) -> bool:
-    if _KEY_NAME.search(path.name):
+    if _KEY_FILE_NAME_RE.search(path.name):
         return True
     with path.open("rb") as file:
-        return _KEY_TEXT.search(file.read(65536)) is not None
+        return _PRIVATE_KEY_HEADER_RE.search(file.read(65536)) is not None
 
 
-def _name(path: Path) -> str:
+def _display_path(path: Path) -> str:
     return clean_line(str(path), 300)
 
 
-def _quoted(path: Path) -> str:
+def _shell_quoted(path: Path) -> str:
     return clean_line(shlex.quote(str(path)), 300)
 
 
-def _read(path: Path) -> bytes:
+def _read_file(path: Path) -> bytes:
     # O_NOFOLLOW: it may have been replaced since it was checked.
     with os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW), "rb") as file:
-        return file.read(LARGEST)
+        return file.read(MAX_TOTAL_BYTES)
 
 
-def _write(target: Path, data: bytes, mode: int) -> None:
+def _write_new_file(target: Path, data: bytes, mode: int) -> None:
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with os.fdopen(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         file.write(data)
     target.chmod(mode)
 
 
-def _make_directories(root: Path, source: Source) -> None:
+def _make_directories(root: Path, source: NodeSecrets) -> None:
     """Create the empty directories, and set the modes of all. The tree becomes part of the node's root, so /etc must be
     readable and the secrets must not."""
     given = {root / path[1:]: file.mode for path, file in source.placed.items() if file.content is None}

@@ -15,7 +15,7 @@ from plasmatui import knowledge
 from plasmatui.decoding import prepare_decoding
 from plasmatui.nix.rules.rule import Rule
 
-_PATTERNS = ("match", "near", "follow", "roots")
+_PATTERN_FIELDS = ("match", "near", "follow", "roots")
 
 
 prepare_decoding(Rule)
@@ -25,7 +25,7 @@ prepare_decoding(Rule)
 def rules_by_file() -> dict[str, tuple[Rule, ...]]:
     """Return the rules of each file. They are read at the first failure."""
     return {
-        name: tuple(_rule(entry, document.get("parts", {})) for entry in document["rules"])
+        name: tuple(_parse_rule(entry, document.get("parts", {})) for entry in document["rules"])
         for name, document in knowledge.read("nix").items()
     }
 
@@ -35,6 +35,6 @@ def all_rules() -> tuple[Rule, ...]:
     return tuple(rule for rules in rules_by_file().values() for rule in rules)
 
 
-def _rule(entry: dict[str, Any], parts: dict[str, str]) -> Rule:
-    patterns = {key: knowledge.pattern(entry[key], parts) for key in _PATTERNS if key in entry}
+def _parse_rule(entry: dict[str, Any], parts: dict[str, str]) -> Rule:
+    patterns = {key: knowledge.pattern(entry[key], parts) for key in _PATTERN_FIELDS if key in entry}
     return msgspec.convert(entry | patterns, Rule)

@@ -19,49 +19,49 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Stage
 from plasmatui.nix import output_tail
 from plasmatui.nix.failure_rules import all_rules, rules_by_file
-from plasmatui.nix.output_tail import ERROR, SOFT_ERROR, WENT_ON, Ending
-from plasmatui.nix.plain_output import STAMP, printed_lines
-from plasmatui.nix.programs import KILLED
-from plasmatui.nix.rules.rule import Place, Rule, Source
+from plasmatui.nix.output_tail import ERROR_RE, NEXT_STEP_RE, SOFT_ERROR_RE, OutputTail
+from plasmatui.nix.plain_output import JOURNAL_STAMP_PATTERN, plain_text_lines
+from plasmatui.nix.programs import KILLED_EXIT_CODES
+from plasmatui.nix.rules.rule import FailurePlace, LineSource, Rule
 
-LAST_LINES: Final = 400
-EVIDENCE: Final = 8
+MAX_ANALYSED_LINES: Final = 400
+MAX_EVIDENCE_LINES: Final = 8
 """Maximum number of lines of evidence."""
-BEFORE: Final = 4
+MAX_EVIDENCE_LINES_BEFORE: Final = 4
 """Maximum number of lines of evidence before the main one: programs often print the reason before they stop."""
-SUSPECTS: Final = 3
+MAX_SUSPECT_LINES: Final = 3
 """Number of suspicious lines that are shown where no rule knows the cause."""
-_BUILDS: Final = (Place.HOST, Place.NODE_BUILD, Place.ROOT_BUILD)
-_NEAR: Final = 3
-_LOG: Final = 40
+_BUILD_PLACES: Final = (FailurePlace.HOST, FailurePlace.NODE_BUILD, FailurePlace.ROOT_BUILD)
+_NEAR_DISTANCE_LINES: Final = 3
+_MAX_BUILD_LOG_LINES: Final = 40
 """Number of lines after the main one that may contain a build log."""
-_FOLLOWED: Final = 16
+_MAX_FOLLOWING_LINES: Final = 16
 """Number of lines after the main one that are searched for more evidence."""
-_READ_ON: Final = "Correct what its lines report; `journalctl -b` on the node has more."
-_READ_AROUND: Final = "Read the lines shown here and those around them."
+_READ_JOURNAL_REMEDY: Final = "Correct what its lines report; `journalctl -b` on the node has more."
+_READ_CONTEXT_REMEDY: Final = "Read the lines shown here and those around them."
 
-_PLACES: Final = {
-    Place.HOST: ("build-failed", "the build"),
-    Place.LOGIN: ("install-failed", "looking at the node"),
-    Place.KEXEC: ("kexec-failed", "the switch to the installer"),
-    Place.NODE_BUILD: ("build-failed", "the build on the node"),
-    Place.ROOT_BUILD: ("build-failed", "the build on the node"),
-    Place.LOAD: ("install-copy-failed", "copying disko's script"),
-    Place.DISKS: ("install-failed", "formatting the disks"),
-    Place.COPY: ("install-copy-failed", "copying the system"),
-    Place.FILES: ("install-copy-failed", "copying the extra files"),
-    Place.INSTALL: ("install-failed", "nixos-install"),
-    Place.SWITCH: ("activation-failed", "the activation"),
-    Place.REBOOT: ("install-failed", "the reboot"),
+_DEFAULT_FINDING_BY_PLACE: Final = {
+    FailurePlace.HOST: ("build-failed", "the build"),
+    FailurePlace.LOGIN: ("install-failed", "looking at the node"),
+    FailurePlace.KEXEC: ("kexec-failed", "the switch to the installer"),
+    FailurePlace.NODE_BUILD: ("build-failed", "the build on the node"),
+    FailurePlace.ROOT_BUILD: ("build-failed", "the build on the node"),
+    FailurePlace.LOAD: ("install-copy-failed", "copying disko's script"),
+    FailurePlace.DISKS: ("install-failed", "formatting the disks"),
+    FailurePlace.COPY: ("install-copy-failed", "copying the system"),
+    FailurePlace.FILES: ("install-copy-failed", "copying the extra files"),
+    FailurePlace.INSTALL: ("install-failed", "nixos-install"),
+    FailurePlace.SWITCH: ("activation-failed", "the activation"),
+    FailurePlace.REBOOT: ("install-failed", "the reboot"),
 }
-_GAVE_UP: Final = re.compile(
+_BOOT_LOADER_FAILED_RE: Final = re.compile(
     r"grub-install: error|installation of GRUB .*failed|install-grub\.pl line|Failed to install bootloader"
     r"|^(?:subprocess\.)?\w*(?:Error|Exception): |do not know how to make this configuration bootable"
 )
 """Last messages of boot loaders' installers. Older systems then continue, and nixos-anywhere reports success."""
-_JOURNAL: Final = re.compile(rf"^{STAMP}(?!systemd\[)[\w@.-]+\[\d+\]: ")
+_JOURNAL_LINE_RE: Final = re.compile(rf"^{JOURNAL_STAMP_PATTERN}(?!systemd\[)[\w@.-]+\[\d+\]: ")
 """Journal lines of a unit, printed after its state."""
-_PARTS: Final = re.compile(r"^\s*(?:\d*\s*\||…|at /|\(stack)")
+_STACK_TRACE_LINE_RE: Final = re.compile(r"^\s*(?:\d*\s*\||…|at /|\(stack)")
 """Places in the code and steps of an evaluation. They are not the reason."""
 
 
@@ -83,7 +83,7 @@ class Failure(msgspec.Struct, frozen=True):
     places: tuple[int, ...] = ()
 
 
-def explain(code: int | None, output: bytes | str, stage: Stage | Place | None = None) -> Failure:
+def explain_failure(code: int | None, output: bytes | str, stage: Stage | FailurePlace | None = None) -> Failure:
     """Explain why a run failed.
 
     Args:
@@ -91,56 +91,63 @@ def explain(code: int | None, output: bytes | str, stage: Stage | Place | None =
         output: the end of stdout and stderr, merged; nix's internal-json is converted to text.
         stage: current stage of an installation; None for work on this host, or if only the output shows it.
     """
-    end = output_tail.read(lines_of(output), stage)
-    return _after_going_back(end, _explain(end, code, stage))
+    end = output_tail.analyse_tail(last_clean_lines(output), stage)
+    return _with_rollback_note(end, _explain_tail(end, code, stage))
 
 
-def _explain(end: Ending, code: int | None, stage: Stage | Place | None) -> Failure:
-    found = _by_rules(end)
+def _explain_tail(end: OutputTail, code: int | None, stage: Stage | FailurePlace | None) -> Failure:
+    found = _explain_by_rules(end)
     if found is not None:
         return found
-    finding, what = _part(end)
-    if code in KILLED:
-        return _by_rules(output_tail.read(("Killed",), stage)) or Failure(finding, f"{what} was ended by force")
+    finding, what = _default_finding_and_step(end)
+    if code in KILLED_EXIT_CODES:
+        return _explain_by_rules(output_tail.analyse_tail(("Killed",), stage)) or Failure(
+            finding, f"{what} was ended by force"
+        )
     ended = "did not end in time" if code is None else f"ended with code {code}"
-    at = _reason(end, end.telling)
+    at = _most_useful_line(end, end.relevant_lines)
     if at is None:
-        return Failure(finding, f"{what} {ended} and said nothing", (), _remedy(end, finding))
-    return _unknown(end, at, ended)
+        return Failure(finding, f"{what} {ended} and said nothing", (), _default_remedy(end, finding))
+    return _unexplained_failure(end, at, ended)
 
 
-def find(lines: Sequence[str], stage: Stage | None) -> Failure | None:
+def find_failure(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     """Explain why an output without a known exit code ended. Return None if it may still continue, or was
     successful."""
-    end = output_tail.read_foreign(lines, stage)
-    found = _by_rules(end)
+    end = output_tail.analyse_foreign_tail(lines, stage)
+    found = _explain_by_rules(end)
     if found is not None:
-        return _after_going_back(end, found)
-    at = _reason(end, end.telling if end.gave_up else [at for at in end.telling if ERROR.match(lines[at])])
-    if end.went_back:
-        return _after_going_back(end, _explain(end, 1, stage) if at is None else _unknown(end, at, "failed"))
-    if at is not None and not SOFT_ERROR.search(lines[at]) and at not in end.suspects():
+        return _with_rollback_note(end, found)
+    at = _most_useful_line(
+        end,
+        end.relevant_lines if end.ends_in_failure else [at for at in end.relevant_lines if ERROR_RE.match(lines[at])],
+    )
+    if end.was_rolled_back:
+        return _with_rollback_note(
+            end, _explain_tail(end, 1, stage) if at is None else _unexplained_failure(end, at, "failed")
+        )
+    if at is not None and not SOFT_ERROR_RE.search(lines[at]) and at not in end.suspect_lines():
         return None
-    if at is None or end.went_on(at):
+    if at is None or end.continued_after(at):
         return None
-    return _unknown(end, at, "failed")
+    return _unexplained_failure(end, at, "failed")
 
 
-def _after_going_back(end: Ending, failure: Failure) -> Failure:
+def _with_rollback_note(end: OutputTail, failure: Failure) -> Failure:
     """Add to a failure that the program has rolled back already."""
-    if failure.id != "activation-failed" or not end.went_back:
+    if failure.id != "activation-failed" or not end.was_rolled_back:
         return failure
-    remedy = failure.remedy or _READ_ON
+    remedy = failure.remedy or _READ_JOURNAL_REMEDY
     return msgspec.structs.replace(failure, remedy=f"{remedy} The node has already rolled back to its old system.")
 
 
-def find_unfinished(lines: Sequence[str], stage: Stage | None) -> Failure | None:
+def explain_unfinished_output(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     """Return the most suspicious lines of an output that just ends, or None if its last step has none."""
-    end = output_tail.read(lines, stage)
+    end = output_tail.analyse_tail(lines, stage)
     # Programs warn while they retry, which explains a hang, though no failure.
-    retries = [(at, lines[at]) for at in range(end.begin, len(lines)) if "retrying" in lines[at].lower()]
-    suspects = (*end.suspects(), *(at for at, _ in suspicious(retries)))
-    places = tuple(dict.fromkeys(at for at in suspects if not end.went_on(at)))[:SUSPECTS]
+    retries = [(at, lines[at]) for at in range(end.phase_start, len(lines)) if "retrying" in lines[at].lower()]
+    suspects = (*end.suspect_lines(), *(at for at, _ in suspicious(retries)))
+    places = tuple(dict.fromkeys(at for at in suspects if not end.continued_after(at)))[:MAX_SUSPECT_LINES]
     if not places:
         return None
     sentence, check = guess(lines[places[0]])
@@ -149,85 +156,94 @@ def find_unfinished(lines: Sequence[str], stage: Stage | None) -> Failure | None
         "cause-unknown",
         f"The output ends here, and no rule knows why. {sentence}",
         tuple(lines[at] for at in places),
-        f"{check} {OTHERWISE}" if check else _READ_AROUND,
+        f"{check} {OTHERWISE}" if check else _READ_CONTEXT_REMEDY,
         places,
     )
 
 
-def is_known(lines: Sequence[str]) -> bool:
+def is_explained_by_rule(lines: Sequence[str]) -> bool:
     """Whether a rule explains these lines, which may be a piece of an output without its beginning."""
-    end = output_tail.read(lines, None)
-    found = _by_rules(end, (rule for rule in all_rules() if not rule.retried and not rule.places))
-    return found is not None and not re.match(STAMP, found.evidence[0])  # a line of some other program's log
+    end = output_tail.analyse_tail(lines, None)
+    found = _explain_by_rules(end, (rule for rule in all_rules() if not rule.retried and not rule.places))
+    # A line of some other program's log.
+    return found is not None and not re.match(JOURNAL_STAMP_PATTERN, found.evidence[0])
 
 
-def find_ignored(lines: Sequence[str]) -> Failure | None:
+def find_ignored_boot_loader_failure(lines: Sequence[str]) -> Failure | None:
     """Explain why there is no boot loader although the program reported success. Return None if there is one."""
-    end = output_tail.boot_loader(lines)
-    gave_up = any(_GAVE_UP.search(line) for line in end.lines[end.begin :])
-    return _by_rules(end, rules_by_file()["bootloader"]) if gave_up else None
+    end = output_tail.boot_loader_section(lines)
+    gave_up = any(_BOOT_LOADER_FAILED_RE.search(line) for line in end.lines[end.phase_start :])
+    return _explain_by_rules(end, rules_by_file()["bootloader"]) if gave_up else None
 
 
-def lines_of(output: bytes | str) -> list[str]:
+def last_clean_lines(output: bytes | str) -> list[str]:
     """Return the last lines of an output, cleaned."""
     data = output.encode("utf-8", "surrogatepass") if isinstance(output, str) else output
-    return [line for _, line in printed_lines(data.split(b"\n"))][-LAST_LINES:]
+    return [line for _, line in plain_text_lines(data.split(b"\n"))][-MAX_ANALYSED_LINES:]
 
 
-def _part(end: Ending) -> tuple[str, str]:
+def _default_finding_and_step(end: OutputTail) -> tuple[str, str]:
     """Return the finding for a failure that no rule explains, and the step that failed."""
-    if end.in_boot_loader:
+    if end.failed_in_boot_loader:
         return "bootloader-failed", "installing the boot loader"
-    return ("cause-unknown", "the run") if end.assumed else _PLACES[end.place]
+    return ("cause-unknown", "the run") if end.is_place_assumed else _DEFAULT_FINDING_BY_PLACE[end.place]
 
 
-def _remedy(end: Ending, finding: str) -> str:
+def _default_remedy(end: OutputTail, finding: str) -> str:
     """Return what to do about a failure that no rule explains; "" for the catalogue's remedy."""
     if finding == "cause-unknown":
-        return _READ_AROUND
-    written = finding == "install-failed" and end.place in (Place.DISKS, Place.INSTALL)
+        return _READ_CONTEXT_REMEDY
+    written = finding == "install-failed" and end.place in (FailurePlace.DISKS, FailurePlace.INSTALL)
     return f"{FINDINGS[finding].remedy} The node's disk may be half written." if written else ""
 
 
-def _unknown(end: Ending, at: int, ended: str) -> Failure:
+def _unexplained_failure(end: OutputTail, at: int, ended: str) -> Failure:
     """Return a failure that no rule explains. `at`: its most useful line."""
-    finding, what = _part(end)
-    places = _evidence(end, at)
+    finding, what = _default_finding_and_step(end)
+    places = _select_evidence(end, at)
     lines = tuple(end.lines[each] for each in places)
-    return _guessed(end, Failure(finding, f"{what} {ended}: {_words(end, at)}", lines, _remedy(end, finding), places))
+    return _with_guessed_cause(
+        end,
+        Failure(
+            finding, f"{what} {ended}: {_text_without_prefix(end, at)}", lines, _default_remedy(end, finding), places
+        ),
+    )
 
 
-def _guessed(end: Ending, failure: Failure) -> Failure:
+def _with_guessed_cause(end: OutputTail, failure: Failure) -> Failure:
     """Add the most suspicious lines to a failure that says only what ended, and the kind of cause that the likeliest of
     them names."""
-    suspects = [at for at in end.suspects() if _is_context(end.lines[at])][:SUSPECTS]
-    places = tuple(dict.fromkeys((*failure.places[:1], *suspects[:1], *failure.places, *suspects)))[:EVIDENCE]
+    suspects = [at for at in end.suspect_lines() if _is_useful_context(end.lines[at])][:MAX_SUSPECT_LINES]
+    places = tuple(dict.fromkeys((*failure.places[:1], *suspects[:1], *failure.places, *suspects)))[:MAX_EVIDENCE_LINES]
     failure = msgspec.structs.replace(failure, evidence=tuple(end.lines[at] for at in places), places=places)
     kind = kind_of(end.lines[suspects[0]]) if suspects else None
     # Options and source code may be named after anything, so there only a reason counts.
-    if kind is None or (end.place in _BUILDS and not kind.reason):
+    if kind is None or (end.place in _BUILD_PLACES and not kind.reason):
         return failure
-    words = _words(end, suspects[0])
+    words = _text_without_prefix(end, suspects[0])
     quoted = "" if words[-40:] in failure.message else f": {words}"
     return msgspec.structs.replace(
         failure,
         message=f"{failure.message.rstrip('.')}. {kind.cause} (a guess){quoted}",
-        remedy=f"{kind.remedy} {failure.remedy or (_READ_ON if end.went_back else FINDINGS[failure.id].remedy)}",
+        remedy=(
+            f"{kind.remedy} "
+            f"{failure.remedy or (_READ_JOURNAL_REMEDY if end.was_rolled_back else FINDINGS[failure.id].remedy)}"
+        ),
     )
 
 
-def _by_rules(end: Ending, rules: Iterable[Rule] | None = None) -> Failure | None:
+def _explain_by_rules(end: OutputTail, rules: Iterable[Rule] | None = None) -> Failure | None:
     """Return the failure of the first rule that names a line. Good runs have warnings, too, so a warning counts only
     beside a failure that a rule knows, and only if nothing succeeded after it."""
     rules = tuple(all_rules() if rules is None else rules)
-    found = _first_match(end, rules, end.telling)
-    if found is not None and (warnings := [at for at in end.warnings if not end.went_on(at)]):
-        return _first_match(end, rules, sorted({*end.telling, *warnings}))
+    found = _first_match(end, rules, end.relevant_lines)
+    if found is not None and (warnings := [at for at in end.warnings if not end.continued_after(at)]):
+        return _first_match(end, rules, sorted({*end.relevant_lines, *warnings}))
     return found
 
 
-def _first_match(end: Ending, rules: Sequence[Rule], lines: Sequence[int]) -> Failure | None:
-    by_source = {source: [at for at in lines if end.source(at) is source] for source in Source}
+def _first_match(end: OutputTail, rules: Sequence[Rule], lines: Sequence[int]) -> Failure | None:
+    by_source = {source: [at for at in lines if end.source_of(at) is source] for source in LineSource}
     for rule in rules:
         if rule.places and end.place not in rule.places:
             continue
@@ -235,102 +251,124 @@ def _first_match(end: Ending, rules: Sequence[Rule], lines: Sequence[int]) -> Fa
             found = rule.pattern.search(end.lines[at])
             if found is None or (rule.near and not _is_near(end, at, rule.near)):
                 continue
-            if rule.retried and end.overcome(at):
+            if rule.retried and end.was_ssh_error_resolved(at):
                 continue
-            if end.assumed and rule.places and rule.id == "build-failed" and not end.lines[at].startswith("error:"):
+            if (
+                end.is_place_assumed
+                and rule.places
+                and rule.id == "build-failed"
+                and not end.lines[at].startswith("error:")
+            ):
                 continue  # a full disk, say, stops a build only if nix reports it
-            root = _root(end, at, rule)
-            return _failure(end, at, rule, found) if root is None else root
+            root = _find_root_cause(end, at, rule)
+            return _failure_from_rule(end, at, rule, found) if root is None else root
     return None
 
 
-def _is_near(end: Ending, at: int, pattern: str) -> bool:
-    around = range(max(end.begin, at - _NEAR), min(len(end.lines), at + _NEAR + 1))
+def _is_near(end: OutputTail, at: int, pattern: str) -> bool:
+    around = range(max(end.phase_start, at - _NEAR_DISTANCE_LINES), min(len(end.lines), at + _NEAR_DISTANCE_LINES + 1))
     return any(compiled(pattern).search(end.lines[each]) for each in around)
 
 
-def _root(end: Ending, at: int, rule: Rule) -> Failure | None:
+def _find_root_cause(end: OutputTail, at: int, rule: Rule) -> Failure | None:
     """Return the failure that an earlier line reports, if that line is the cause."""
     if not rule.roots:
         return None
-    before = tuple(each for each in range(end.begin, at) if compiled(rule.roots).search(end.lines[each]))
+    before = tuple(each for each in range(end.phase_start, at) if compiled(rule.roots).search(end.lines[each]))
     others = [other for other in all_rules() if other is not rule]
-    return _first_match(replace(end, telling=before, command=None), others, before) if before else None
+    return _first_match(replace(end, relevant_lines=before, last_command_line=None), others, before) if before else None
 
 
-def _failure(end: Ending, at: int, rule: Rule, found: re.Match[str]) -> Failure:
+def _failure_from_rule(end: OutputTail, at: int, rule: Rule, found: re.Match[str]) -> Failure:
     groups = {name: value or "" for name, value in found.groupdict().items()}
-    groups["what"] = _part(end)[1]
-    here = "this host" if end.place in (Place.HOST, Place.LOGIN, Place.COPY) else "the node"
-    fetcher = "the node" if end.place is Place.COPY else here  # the node itself fetches paths from binary caches
+    groups["what"] = _default_finding_and_step(end)[1]
+    here = "this host" if end.place in (FailurePlace.HOST, FailurePlace.LOGIN, FailurePlace.COPY) else "the node"
+    fetcher = "the node" if end.place is FailurePlace.COPY else here  # the node itself fetches paths from binary caches
     message, remedy = (
         text.replace("HERE", here).replace("FETCHER", fetcher).format_map(groups)
         for text in (rule.message, rule.remedy)
     )
-    dumped = [each for each in reversed(end.telling) if end.source(each) is Source.KERNEL]
-    after = dict.fromkeys((*dumped, *range(at + 1, min(len(end.lines), at + _FOLLOWED))))
+    dumped = [each for each in reversed(end.relevant_lines) if end.source_of(each) is LineSource.KERNEL]
+    after = dict.fromkeys((*dumped, *range(at + 1, min(len(end.lines), at + _MAX_FOLLOWING_LINES))))
     more = [each for each in after if rule.follow and compiled(rule.follow).search(end.lines[each])]
     if rule.say_next and more:
         message += f": {without_stamp(end.lines[more[0]]).removeprefix('- ')}"
     if rule.vague or rule.log:
-        why = _why(end, at) if rule.vague else _logged(end, at)
-        reason = end.lines[at][found.end() :].partition(": ")[2] or ("" if why is None else _words(end, why))
+        why = _find_reason_line(end, at) if rule.vague else _find_error_in_log(end, at)
+        reason = end.lines[at][found.end() :].partition(": ")[2] or (
+            "" if why is None else _text_without_prefix(end, why)
+        )
         message += f": {reason}" if reason else ""
-    places = _evidence(end, at, more)
+    places = _select_evidence(end, at, more)
     failure = Failure(rule.id, message, tuple(end.lines[each] for each in places), remedy, places)
-    return _guessed(end, failure) if rule.vague or rule.log else failure
+    return _with_guessed_cause(end, failure) if rule.vague or rule.log else failure
 
 
-def _evidence(end: Ending, at: int, more: Sequence[int] = ()) -> tuple[int, ...]:
+def _select_evidence(end: OutputTail, at: int, more: Sequence[int] = ()) -> tuple[int, ...]:
     """Return the main line, the command that wrote it, and lines before and after it. Each text appears once, and lines
     about successful steps are omitted."""
-    before = [each for each in end.telling if at - 2 * BEFORE <= each < at and _is_context(end.lines[each])]
-    errors = [each for each in before if SOFT_ERROR.search(end.lines[each])]
-    after = more or [each for each in end.telling if at < each <= at + 2 and _is_context(end.lines[each])]
-    command = () if end.command is None else (end.command,)
-    chosen = (at, *command, *(errors or before[-2:])[-BEFORE:], *after)
+    before = [
+        each
+        for each in end.relevant_lines
+        if at - 2 * MAX_EVIDENCE_LINES_BEFORE <= each < at and _is_useful_context(end.lines[each])
+    ]
+    errors = [each for each in before if SOFT_ERROR_RE.search(end.lines[each])]
+    after = more or [each for each in end.relevant_lines if at < each <= at + 2 and _is_useful_context(end.lines[each])]
+    command = () if end.last_command_line is None else (end.last_command_line,)
+    chosen = (at, *command, *(errors or before[-2:])[-MAX_EVIDENCE_LINES_BEFORE:], *after)
     texts = {end.lines[each]: each for each in reversed(chosen)}
-    return tuple(each for each in chosen if texts[end.lines[each]] == each)[:EVIDENCE]
+    return tuple(each for each in chosen if texts[end.lines[each]] == each)[:MAX_EVIDENCE_LINES]
 
 
-def _is_context(line: str) -> bool:
-    return not _PARTS.match(line) and not WENT_ON.match(line)
+def _is_useful_context(line: str) -> bool:
+    return not _STACK_TRACE_LINE_RE.match(line) and not NEXT_STEP_RE.match(line)
 
 
-def _why(end: Ending, at: int) -> int | None:
+def _find_reason_line(end: OutputTail, at: int) -> int | None:
     """Return the line with the reason for this one: in the log of a build or unit, before it, or else after it."""
-    before = [each for each in end.telling if at - 2 * BEFORE <= each < at]
-    after = [each for each in end.telling if at < each <= at + BEFORE]
-    earlier = next((each for each in end.suspects() if each < at and end.place is Place.KEXEC), None)
-    found = (_logged(end, at), earlier, _soft(end, before), _soft(end, after))
+    before = [each for each in end.relevant_lines if at - 2 * MAX_EVIDENCE_LINES_BEFORE <= each < at]
+    after = [each for each in end.relevant_lines if at < each <= at + MAX_EVIDENCE_LINES_BEFORE]
+    earlier = next((each for each in end.suspect_lines() if each < at and end.place is FailurePlace.KEXEC), None)
+    found = (_find_error_in_log(end, at), earlier, _first_soft_error(end, before), _first_soft_error(end, after))
     return next((each for each in found if each is not None), None)
 
 
-def _logged(end: Ending, at: int) -> int | None:
+def _find_error_in_log(end: OutputTail, at: int) -> int | None:
     """Return the first error in the log of a build or unit that follows this line, or else the unit's last message."""
-    after = [each for each in end.telling if at < each < at + _LOG and "--- Error ---" not in end.lines[each]]
-    unit = [each for each in after if _JOURNAL.match(end.lines[each])]
+    after = [
+        each
+        for each in end.relevant_lines
+        if at < each < at + _MAX_BUILD_LOG_LINES and "--- Error ---" not in end.lines[each]
+    ]
+    unit = [each for each in after if _JOURNAL_LINE_RE.match(end.lines[each])]
     old = "log lines:" in end.lines[at]  # nix up to 2.3 prints log lines without a prefix
-    log = [each for each in after if end.source(each) is Source.BUILDER or (old and end.lines[each].startswith("  "))]
-    found = _soft(end, log or unit or [each for each in after if ERROR.match(end.lines[each])])
+    log = [
+        each
+        for each in after
+        if end.source_of(each) is LineSource.BUILDER or (old and end.lines[each].startswith("  "))
+    ]
+    found = _first_soft_error(end, log or unit or [each for each in after if ERROR_RE.match(end.lines[each])])
     return found if found is not None or not unit else unit[-1]
 
 
-def _soft(end: Ending, places: Sequence[int]) -> int | None:
-    found = [at for at in places if SOFT_ERROR.search(end.lines[at]) and _is_context(end.lines[at])]
+def _first_soft_error(end: OutputTail, places: Sequence[int]) -> int | None:
+    found = [at for at in places if SOFT_ERROR_RE.search(end.lines[at]) and _is_useful_context(end.lines[at])]
     return found[0] if found else None
 
 
-def _reason(end: Ending, places: Sequence[int]) -> int | None:
+def _most_useful_line(end: OutputTail, places: Sequence[int]) -> int | None:
     """Return the most useful line: the innermost one of a nix error, or else the first that reports a failure."""
-    errors = [at for at in places if ERROR.match(end.lines[at])]
+    errors = [at for at in places if ERROR_RE.match(end.lines[at])]
     if errors:
         inner = [at for at in errors if end.lines[at].startswith(" ") and not end.lines[at].lstrip().startswith(">")]
         return inner[-1] if inner else errors[0]
-    found = next((at for at in end.suspects() if at in places and _is_context(end.lines[at])), _soft(end, places))
+    found = next(
+        (at for at in end.suspect_lines() if at in places and _is_useful_context(end.lines[at])),
+        _first_soft_error(end, places),
+    )
     return found if found is not None else places[-1] if places else None
 
 
-def _words(end: Ending, at: int) -> str:
+def _text_without_prefix(end: OutputTail, at: int) -> str:
     """Return the text of a line without the prefix that all errors have."""
-    return re.sub(r"^(?:(?:[\w.+-]*>|error:|fatal:|aborted:) +)+", "", _JOURNAL.sub("", end.lines[at]).strip())
+    return re.sub(r"^(?:(?:[\w.+-]*>|error:|fatal:|aborted:) +)+", "", _JOURNAL_LINE_RE.sub("", end.lines[at]).strip())

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from plasmatui.model.system import Mark
 from plasmatui.nix.boot_entries import BootEntry
-from plasmatui.nix.boot_loader import Loader
+from plasmatui.nix.boot_loader import BootLoader
 
 
 def system_of_entry(entry: BootEntry) -> str:
@@ -14,7 +14,7 @@ def system_of_entry(entry: BootEntry) -> str:
     return entry.init.removesuffix("/init") or entry.id
 
 
-def fallback_entries(loader: Loader, marks: Mapping[str, Mark], booted: Sequence[str]) -> list[BootEntry]:
+def fallback_entries(loader: BootLoader, marks: Mapping[str, Mark], booted: Sequence[str]) -> list[BootEntry]:
     """Return the entries that are worth a boot, the most promising one first. Each starts a different system.
 
     Systems that have `booted` come first, and the last of these before the others: the fault may be many updates old.
@@ -22,9 +22,9 @@ def fallback_entries(loader: Loader, marks: Mapping[str, Mark], booted: Sequence
     good, since another tool has deployed it. A generation after the default was left on purpose, so it comes last,
     and only if it is known to have run healthy.
     """
-    if loader.default is None:
+    if loader.default_entry is None:
         return []
-    broken = system_of_entry(loader.default)
+    broken = system_of_entry(loader.default_entry)
     # GRUB's default has no number, but its system is in the list of all generations, too.
     own_entries = [entry for entry in loader.entries if system_of_entry(entry) == broken]
     default = max(own_entries, key=lambda entry: entry.number)
@@ -38,7 +38,7 @@ def fallback_entries(loader: Loader, marks: Mapping[str, Mark], booted: Sequence
         return not is_later(entry), last_boot, entry.profile == default.profile, entry.number
 
     found: dict[str, BootEntry] = {}
-    for entry in sorted(_generations(loader, marks, booted), key=promise, reverse=True):
+    for entry in sorted(_one_entry_per_generation(loader, marks, booted), key=promise, reverse=True):
         system = system_of_entry(entry)
         mark = marks.get(system, Mark.NONE)
         has_failed = system == broken or mark in (Mark.REJECTED, Mark.UNTRIED)
@@ -47,7 +47,9 @@ def fallback_entries(loader: Loader, marks: Mapping[str, Mark], booted: Sequence
     return list(found.values())
 
 
-def _generations(loader: Loader, marks: Mapping[str, Mark], booted: Collection[str]) -> list[BootEntry]:
+def _one_entry_per_generation(
+    loader: BootLoader, marks: Mapping[str, Mark], booted: Collection[str]
+) -> list[BootEntry]:
     """Return one entry for each generation. Its specialisations have the same number, and one of them is taken only if
     the node has booted it. GRUB lists them after the generation's own entry."""
 

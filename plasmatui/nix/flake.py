@@ -26,17 +26,17 @@ from plasmatui.trace import private
 
 T = TypeVar("T")
 
-FEATURES: Final = ("--extra-experimental-features", "nix-command flakes")
-JSON_LOG: Final = ("--log-format", "internal-json")
-TOPLEVEL: Final = "config.system.build.toplevel"
-HOLDERS: Final = (("nixosConfigurations",), ("colmenaHive", "nodes"))
+FEATURE_ARGUMENTS: Final = ("--extra-experimental-features", "nix-command flakes")
+JSON_LOG_ARGUMENTS: Final = ("--log-format", "internal-json")
+TOPLEVEL_ATTRIBUTE: Final = "config.system.build.toplevel"
+CONFIGURATION_SETS: Final = (("nixosConfigurations",), ("colmenaHive", "nodes"))
 """The attribute sets in which flakes keep their configurations. colmena: `lib.makeHive`, src/nix/hive/eval.nix."""
-_SWITCHES: Final = ("submodules", "lfs", "shallow", "allRefs", "exportIgnore")
+_GIT_FETCH_FLAGS: Final = ("submodules", "lfs", "shallow", "allRefs", "exportIgnore")
 """Attributes of a git input that decide what is fetched (nix manual, `builtins.fetchTree`)."""
-_STORE_PATH: Final = re.compile(r"/nix/store/[0-9a-z]{32}-[0-9A-Za-z+\-._?=]+")
+_STORE_PATH_RE: Final = re.compile(r"/nix/store/[0-9a-z]{32}-[0-9A-Za-z+\-._?=]+")
 
 
-def reference(inventory: Inventory) -> str:
+def flake_reference(inventory: Inventory) -> str:
     """Return the inventory's flake reference for nix. A path is made absolute, since nix may run in another
     directory.
 
@@ -53,35 +53,36 @@ def reference(inventory: Inventory) -> str:
 
 
 @dataclass(frozen=True)
-class Location:
+class ConfigurationLocation:
     """Where a NixOS configuration is. Every evaluation and build of a node names it by this value.
 
     Attributes:
-        source: a flake reference; with `file`, the path of a Nix file, which cannot be locked.
+        source: a flake reference; with `is_file`, the path of a Nix file, which cannot be locked.
         attribute: the names that lead to the configuration; none if a file is the configuration itself.
-        others: the other usual attributes, if the inventory names none; see `evaluation.run_at`.
-        options: further arguments of nix, such as `--impure`.
+        fallback_attributes: the other usual attributes, if the inventory names none; see
+            `evaluation.run_with_location_fallback`.
+        nix_options: further arguments of nix, such as `--impure`.
     """
 
     source: str
     attribute: tuple[str, ...]
-    file: bool = False
-    others: tuple[tuple[str, ...], ...] = ()
-    options: tuple[str, ...] = ()
+    is_file: bool = False
+    fallback_attributes: tuple[tuple[str, ...], ...] = ()
+    nix_options: tuple[str, ...] = ()
 
-    def arguments(self, *paths: str) -> tuple[str, ...]:
+    def nix_arguments(self, *paths: str) -> tuple[str, ...]:
         """Return the arguments of nix for attributes of the configuration, such as `config.system.build.toplevel`."""
         own = [f'"{name}"' if index or "." in name else name for index, name in enumerate(self.attribute)]
         attributes = [".".join([*own, path] if path else own) for path in paths or ("",)]
-        if self.file:
-            return (*self.options, "--file", self.source, *attributes)
-        return (*self.options, *(f"{self.source}#{each}" for each in attributes))
+        if self.is_file:
+            return (*self.nix_options, "--file", self.source, *attributes)
+        return (*self.nix_options, *(f"{self.source}#{each}" for each in attributes))
 
     def __str__(self) -> str:
-        return " ".join(self.arguments()).strip()
+        return " ".join(self.nix_arguments()).strip()
 
 
-def location(inventory: Inventory, node: str) -> Location:
+def configuration_location(inventory: Inventory, node: str) -> ConfigurationLocation:
     """Return where a node's configuration is.
 
     Raises:
@@ -90,17 +91,17 @@ def location(inventory: Inventory, node: str) -> Location:
     own = inventory.configurations.get(values.host_name(node), ConfigurationEntry())
     options = private.nix_options(inventory.policy.nix_options)
     if own.file:
-        return Location(own.file, own.attribute, file=True, options=options)
-    file = default_file(inventory)
-    source = file or inventory.locked_flake or reference(inventory)
+        return ConfigurationLocation(own.file, own.attribute, is_file=True, nix_options=options)
+    file = default_nix_file(inventory)
+    source = file or inventory.locked_flake or flake_reference(inventory)
     if own.attribute:
-        return Location(source, own.attribute, bool(file), options=options)
+        return ConfigurationLocation(source, own.attribute, bool(file), nix_options=options)
     names = (node, f"{node}.{inventory.domain}") if inventory.domain else (node,)
-    first, *others = ((*holder, name) for holder in HOLDERS for name in names)
-    return Location(source, first, bool(file), tuple(others), options)
+    first, *others = ((*holder, name) for holder in CONFIGURATION_SETS for name in names)
+    return ConfigurationLocation(source, first, bool(file), tuple(others), options)
 
 
-def default_file(inventory: Inventory) -> str:
+def default_nix_file(inventory: Inventory) -> str:
     """Return the `default.nix` of an inventory whose `flake` is a directory without flakes, else ""."""
     directory = inventory.flake_directory
     if directory is None or os.path.exists(directory / "flake.nix") or not os.path.exists(directory / "default.nix"):
@@ -108,66 +109,78 @@ def default_file(inventory: Inventory) -> str:
     return str(directory / "default.nix")
 
 
-def attribute(flake: str, name: str, *path: str) -> str:
+def installable_of(flake: str, name: str, *path: str) -> str:
     """Return an installable: an attribute of one of `nixosConfigurations`. Raises ValueError if the name is not a host
     name."""
-    return Location(flake, (*HOLDERS[0], values.host_name(name))).arguments(".".join(path))[0]
+    return ConfigurationLocation(flake, (*CONFIGURATION_SETS[0], values.host_name(name))).nix_arguments(".".join(path))[
+        0
+    ]
 
 
 def version_argv(nix: str) -> tuple[str, ...]:
     return (nix, "--version")
 
 
-def names_argv(nix: str, flake: str) -> tuple[str, ...]:
+def list_configurations_argv(nix: str, flake: str) -> tuple[str, ...]:
     """List the flake's `nixosConfigurations`."""
-    return listing_argv(nix, Location(flake, HOLDERS[0]))
+    return list_attributes_argv(nix, ConfigurationLocation(flake, CONFIGURATION_SETS[0]))
 
 
-def listing_argv(nix: str, at: Location) -> tuple[str, ...]:
+def list_attributes_argv(nix: str, at: ConfigurationLocation) -> tuple[str, ...]:
     """List the names in an attribute set."""
-    return (nix, *FEATURES, "eval", "--json", *at.arguments(), "--apply", "builtins.attrNames")
+    return (nix, *FEATURE_ARGUMENTS, "eval", "--json", *at.nix_arguments(), "--apply", "builtins.attrNames")
 
 
-def apply_argv(nix: str, at: Location, function: str, below: str = "config") -> tuple[str, ...]:
+def eval_apply_argv(nix: str, at: ConfigurationLocation, function: str, below: str = "config") -> tuple[str, ...]:
     """Print as JSON what a Nix function returns for an attribute of a location."""
-    return (nix, *FEATURES, "eval", "--json", *at.arguments(below), "--apply", function)
+    return (nix, *FEATURE_ARGUMENTS, "eval", "--json", *at.nix_arguments(below), "--apply", function)
 
 
 def parse_names(output: bytes) -> tuple[str, ...]:
     """Return the node names, in the flake's order. Raises OutputError."""
-    return decode(output, tuple[str, ...], "a list of names")
+    return decode_json(output, tuple[str, ...], "a list of names")
 
 
-def installed_parts(*, wipe: bool) -> tuple[str, ...]:
+def install_build_attributes(*, wipe: bool) -> tuple[str, ...]:
     """Return the attributes of `system.build` that an installation needs."""
     return ("toplevel", "diskoScript" if wipe else "mountScript")
 
 
-def link_arguments(link: Path | None) -> tuple[str, ...]:
+def out_link_arguments(link: Path | None) -> tuple[str, ...]:
     """Return the options of `nix build` that make `link` a garbage collector root for its result, or make none."""
     return ("--no-link",) if link is None else ("--out-link", str(link))
 
 
-def parts_argv(nix: str, at: Location, parts: Sequence[str], link: Path | None = None) -> tuple[str, ...]:
+def build_attributes_argv(
+    nix: str, at: ConfigurationLocation, parts: Sequence[str], link: Path | None = None
+) -> tuple[str, ...]:
     """Evaluate and build attributes of a configuration's `system.build`."""
     paths = (f"config.system.build.{part}" for part in parts)
-    return (nix, *FEATURES, "build", "--json", *link_arguments(link), *JSON_LOG, *at.arguments(*paths))
+    return (
+        nix,
+        *FEATURE_ARGUMENTS,
+        "build",
+        "--json",
+        *out_link_arguments(link),
+        *JSON_LOG_ARGUMENTS,
+        *at.nix_arguments(*paths),
+    )
 
 
-def toplevel_argv(nix: str, at: Location) -> tuple[str, ...]:
+def eval_toplevel_argv(nix: str, at: ConfigurationLocation) -> tuple[str, ...]:
     """Print the store path of a node's system without building it."""
-    return (nix, *FEATURES, "eval", "--raw", *at.arguments(TOPLEVEL))
+    return (nix, *FEATURE_ARGUMENTS, "eval", "--raw", *at.nix_arguments(TOPLEVEL_ATTRIBUTE))
 
 
 def parse_toplevel(output: bytes) -> str:
-    """Parse the output of `toplevel_argv`. Raises OutputError."""
+    """Parse the output of `eval_toplevel_argv`. Raises OutputError."""
     path = output.decode("ascii", "replace").strip()
-    if not _STORE_PATH.fullmatch(path):
+    if not _STORE_PATH_RE.fullmatch(path):
         raise OutputError("a store path", output)
     return path
 
 
-class Built(msgspec.Struct, frozen=True):
+class BuildResult(msgspec.Struct, frozen=True):
     """Store paths of a build. `script` is empty if only the system was built.
 
     Attributes:
@@ -179,7 +192,7 @@ class Built(msgspec.Struct, frozen=True):
     from_flake: tuple[str, ...] = ()
 
 
-class _Result(msgspec.Struct):
+class _BuildJsonEntry(msgspec.Struct):
     outputs: dict[str, str | None]
     drv: str = msgspec.field(name="drvPath", default="")
 
@@ -189,16 +202,18 @@ class _Result(msgspec.Struct):
         return (path,) if (path := self.outputs.get("out")) else ()
 
 
-def parse_outputs(output: bytes) -> tuple[str, ...]:
+def parse_output_paths(output: bytes) -> tuple[str, ...]:
     """Return the store paths that `nix build --json` printed. Raises OutputError."""
-    paths = tuple(path for result in decode(output, list[_Result], "what nix has built") for path in result.paths)
-    if not all(_STORE_PATH.fullmatch(path) for path in paths):
+    paths = tuple(
+        path for result in decode_json(output, list[_BuildJsonEntry], "what nix has built") for path in result.paths
+    )
+    if not all(_STORE_PATH_RE.fullmatch(path) for path in paths):
         raise OutputError("store paths", output)
     return paths
 
 
-def parse_built(output: bytes) -> Built:
-    """Parse the output of `parts_argv`.
+def parse_build_result(output: bytes) -> BuildResult:
+    """Parse the output of `build_attributes_argv`.
 
     The results are identified by name, since nix may change their order: NixOS names a system
     `nixos-system-NAME-VERSION`.
@@ -206,21 +221,21 @@ def parse_built(output: bytes) -> Built:
     Raises:
         OutputError: there is no system, or more than these two results.
     """
-    paths = parse_outputs(output)
+    paths = parse_output_paths(output)
     systems = [path for path in paths if "-nixos-system-" in path]
     scripts = [path for path in paths if "-nixos-system-" not in path]
     if len(systems) != 1 or len(scripts) > 1:
         raise OutputError("one nixos-system and at most one disko script", output)
-    return Built(systems[0], scripts[0] if scripts else "")
+    return BuildResult(systems[0], scripts[0] if scripts else "")
 
 
 def metadata_argv(nix: str, flake: str) -> tuple[str, ...]:
     """Print a flake's metadata, with lazy trees switched off. With lazy trees, Determinate Nix's default, a flake has
     no copy in the store. Other implementations ignore that setting."""
-    return (nix, *FEATURES, "flake", "metadata", "--json", flake, "--option", "lazy-trees", "false")
+    return (nix, *FEATURE_ARGUMENTS, "flake", "metadata", "--json", flake, "--option", "lazy-trees", "false")
 
 
-class Metadata(msgspec.Struct, frozen=True):
+class FlakeMetadata(msgspec.Struct, frozen=True):
     """Revision and state of the flake.
 
     Attributes:
@@ -236,13 +251,13 @@ class Metadata(msgspec.Struct, frozen=True):
     path: str = ""
 
 
-def parse_metadata(output: bytes) -> Metadata:
+def parse_metadata(output: bytes) -> FlakeMetadata:
     """Parse the output of `metadata_argv`. Raises OutputError."""
-    found = decode(output, dict[str, Any], "the metadata of a flake")
+    found = decode_json(output, dict[str, Any], "the metadata of a flake")
     revision, dirty = found.get("revision"), found.get("dirtyRevision")
     modified, path = found.get("lastModified"), found.get("path")
     named = revision if isinstance(revision, str) else dirty if isinstance(dirty, str) else ""
-    return Metadata(
+    return FlakeMetadata(
         revision=clean_line(named.removesuffix("-dirty"), 80),
         dirty=isinstance(dirty, str) and not isinstance(revision, str),
         modified=modified if isinstance(modified, int) and not isinstance(modified, bool) else 0,
@@ -250,17 +265,17 @@ def parse_metadata(output: bytes) -> Metadata:
     )
 
 
-def parse_locked(output: bytes) -> LockedFlake:
+def parse_locked_flake(output: bytes) -> LockedFlake:
     """Return the flake that `metadata_argv` describes as a reference that cannot change: its commit, so that systems
     still know their revision, or else its copy in the store. Raises OutputError."""
-    found, state = decode(output, _Described, "the metadata of a flake"), parse_metadata(output)
+    found, state = decode_json(output, _MetadataJson, "the metadata of a flake"), parse_metadata(output)
     if not state.path.startswith("/"):
         raise OutputError("the path of the flake's copy in the store", output)
     locked = found.locked
     directory = str(locked.get("dir") or "")
     if locked.get("rev") and not state.dirty and found.url:
         # nix 2.8 leaves switches such as `submodules` out of the URL, which then names other files.
-        lost = "".join(f"&{name}=1" for name in _SWITCHES if locked.get(name) and f"{name}=" not in found.url)
+        lost = "".join(f"&{name}=1" for name in _GIT_FETCH_FLAGS if locked.get(name) and f"{name}=" not in found.url)
         url = found.url + (lost if "?" in found.url else lost.replace("&", "?", 1))
         return LockedFlake(url, state.revision, False, state.path, directory)
     query = {name: locked[name] for name in ("dir", "lastModified", "narHash") if locked.get(name)}
@@ -269,28 +284,28 @@ def parse_locked(output: bytes) -> LockedFlake:
     return LockedFlake(reference, state.revision, dirty, state.path, directory)
 
 
-class _Described(msgspec.Struct):
+class _MetadataJson(msgspec.Struct):
     url: str = ""
     locked: dict[str, Any] = {}
 
 
 def copy_argv(nix: str, paths: Sequence[str], host: str, *, substitute: bool = True) -> tuple[str, ...]:
     """Copy store paths with their dependencies to `user@address`; see `copy_environment`."""
-    if not paths or not all(_STORE_PATH.match(path) for path in paths):
+    if not paths or not all(_STORE_PATH_RE.match(path) for path in paths):
         raise ValueError(f"found {list(paths)}, expected store paths")
     if not host or host.startswith("-") or host.split() != [host]:
         raise ValueError(f"found the host {host!r}, expected user@address")
     help_itself = ("--substitute-on-destination",) if substitute else ()
-    return (nix, *FEATURES, "copy", *JSON_LOG, *help_itself, "--to", f"ssh://{host}", *paths)
+    return (nix, *FEATURE_ARGUMENTS, "copy", *JSON_LOG_ARGUMENTS, *help_itself, "--to", f"ssh://{host}", *paths)
 
 
-def copy_environment(environ: Mapping[str, str], *, front: str, path: str) -> dict[str, str]:
-    """Return the environment for programs that start ssh. `front` is the directory of the wrapper that knows the route
-    to the node (`remote.ssh_wrapper`), `path` the rest of PATH."""
-    return {**environ, "PATH": f"{front}{os.pathsep}{path}", "NIX_SSHOPTS": ""}
+def copy_environment(environ: Mapping[str, str], *, wrapper_dir: str, path: str) -> dict[str, str]:
+    """Return the environment for programs that start ssh. `wrapper_dir` is the directory of the wrapper that knows the
+    route to the node (`remote.ssh_wrapper`), `path` the rest of PATH."""
+    return {**environ, "PATH": f"{wrapper_dir}{os.pathsep}{path}", "NIX_SSHOPTS": ""}
 
 
-def decode(output: bytes, kind: type[T], expected: str) -> T:
+def decode_json(output: bytes, kind: type[T], expected: str) -> T:
     """Parse JSON that nix printed. Raises OutputError."""
     try:
         return msgspec.json.decode(output, type=kind)

@@ -10,25 +10,26 @@ import re
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from plasmatui.nix.plain_output import STAMP, plain
+from plasmatui.nix.plain_output import JOURNAL_STAMP_PATTERN, strip_tool_prefix
 
-FLEETS: Final = ("colmena", "deploy-rs")
-_LABEL: Final = re.compile(r"^ *((?=[\w.-]*[A-Za-z])[\w.-]+) (?:\||[✅❌] \d+[smh]) ")
-_REPEATED: Final = re.compile(r"^\[?ERROR\]? (?P<names>.+) - Last \d+ lines of logs:$")
-_TOTAL: Final = re.compile(r"^\[?ERROR\]? Failed to complete requested operation")
-_NAMED: Final = re.compile(r"for node `(?P<names>[^`]+)`|[Nn]ode (?P<failed>[\w.-]+) failed, rolled back")
-_KINDS: Final = (
+MULTI_NODE_TOOLS: Final = ("colmena", "deploy-rs")
+_NODE_LABEL_RE: Final = re.compile(r"^ *((?=[\w.-]*[A-Za-z])[\w.-]+) (?:\||[✅❌] \d+[smh]) ")
+_REPEATED_LOG_HEADER_RE: Final = re.compile(r"^\[?ERROR\]? (?P<names>.+) - Last \d+ lines of logs:$")
+_FINAL_SUMMARY_RE: Final = re.compile(r"^\[?ERROR\]? Failed to complete requested operation")
+_NODE_MENTION_RE: Final = re.compile(r"for node `(?P<names>[^`]+)`|[Nn]ode (?P<failed>[\w.-]+) failed, rolled back")
+_TOOL_SIGNATURES: Final = (
     ("nixos-anywhere", re.compile(r"^### .+ ###$")),
     ("deploy-rs", re.compile(r"\[(?:deploy|activate)\] \[(?:INFO|WARN|ERROR)\] ")),
     (
         "colmena",
         re.compile(
-            rf"^(?:\[INFO \]| ?INFO) (?:Enumerating nodes|Using \w+:|Selected \d+ out of)|{_REPEATED.pattern}"
+            r"^(?:\[INFO \]| ?INFO) (?:Enumerating nodes|Using \w+:|Selected \d+ out "
+            rf"of)|{_REPEATED_LOG_HEADER_RE.pattern}"
             r"|^ *[\w.-]+ \| (?:Activat|Pushing system|copying path|error: )"
         ),
     ),
 )
-_NIXOS: Final = re.compile(
+_NIXOS_OUTPUT_RE: Final = re.compile(
     "|".join(
         (
             r"/nix/(?:store|var)/|\.narinfo\b|nixos-(?:install|rebuild|anywhere|enter)|^(?:error: )?nix(?:-\w+)*: ",
@@ -43,15 +44,15 @@ _NIXOS: Final = re.compile(
     )
 )
 """Any part of an output of nix, disko, nixos-install or nixos-rebuild, even if the beginning is missing."""
-_LOGGED: Final = re.compile(rf"^(?:{STAMP}|\d{{4}}-\d\d-\d\d[T ][\d:.,+Z-]+ \S+ )\S+: ")
+_NODE_LOG_LINE_RE: Final = re.compile(rf"^(?:{JOURNAL_STAMP_PATTERN}|\d{{4}}-\d\d-\d\d[T ][\d:.,+Z-]+ \S+ )\S+: ")
 """Log lines of a node, which may also contain /nix/store."""
-_SEARCHED: Final = 10_000
+_MAX_SEARCHED_LINES: Final = 10_000
 """Number of lines that are searched for NixOS output, since the search is slow."""
-_LOG: Final = 50
+_MIN_LINES_FOR_LOG: Final = 50
 """Number of log lines of other programs that make the text a log. Outputs contain a few, of failed units."""
 
 
-def kind_of(lines: Iterable[str]) -> str:
+def detect_tool(lines: Iterable[str]) -> str:
     """Return the program that wrote the output, as a format name of bundles; "" for none of them."""
     seen: set[str] = set()
     nixos = False
@@ -59,50 +60,52 @@ def kind_of(lines: Iterable[str]) -> str:
     for number, line in enumerate(lines):
         if number == 0 and line.startswith("#!"):
             return ""  # a script, not an output
-        seen.update(name for name, pattern in _KINDS if name not in seen and pattern.search(line))
-        if _KINDS[0][0] in seen:
+        seen.update(name for name, pattern in _TOOL_SIGNATURES if name not in seen and pattern.search(line))
+        if _TOOL_SIGNATURES[0][0] in seen:
             break
-        if number >= _SEARCHED:
+        if number >= _MAX_SEARCHED_LINES:
             continue
-        if _LOGGED.match(text := plain(line)):
+        if _NODE_LOG_LINE_RE.match(text := strip_tool_prefix(line)):
             logged += 1
         elif not nixos:
-            nixos = _NIXOS.search(text) is not None
-    nixos = nixos and (logged < _LOG or logged < min(number, _SEARCHED) / 2)
-    return next((name for name, _ in _KINDS if name in seen), "nixos-rebuild" if nixos else "")
+            nixos = _NIXOS_OUTPUT_RE.search(text) is not None
+    nixos = nixos and (logged < _MIN_LINES_FOR_LOG or logged < min(number, _MAX_SEARCHED_LINES) / 2)
+    return next((name for name, _ in _TOOL_SIGNATURES if name in seen), "nixos-rebuild" if nixos else "")
 
 
 def nodes_in(lines: Iterable[str]) -> tuple[str, ...]:
     """Return the nodes that an output about several nodes names."""
-    labels = [label[1] for line in lines if (label := _LABEL.match(line) or re.search(r"for node `([^`]+)`", line))]
+    labels = [
+        label[1] for line in lines if (label := _NODE_LABEL_RE.match(line) or re.search(r"for node `([^`]+)`", line))
+    ]
     return tuple(dict.fromkeys(labels))
 
 
-class Fleet:
+class LineAttributor:
     """Assigns the lines of an output to nodes, in order. `nodes` are the nodes that it may be about."""
 
     def __init__(self, nodes: Collection[str]) -> None:
         self._nodes = tuple(nodes)
-        self._about: tuple[str, ...] | None = ()  # of the latest lines: nodes, () for all, None for no node
-        self.seen: set[str] = set()
+        self._current_nodes: tuple[str, ...] | None = ()  # of the latest lines: nodes, () for all, None for no node
+        self.named_nodes: set[str] = set()
         """Nodes that the output names."""
 
-    def about(self, line: str) -> tuple[str, ...]:
+    def nodes_for_line(self, line: str) -> tuple[str, ...]:
         """Return the nodes that a line is about: all if it names none."""
-        label = _LABEL.match(line)
+        label = _NODE_LABEL_RE.match(line)
         if label is not None:
-            return self._named(label[1])
-        if _TOTAL.match(line):
-            self._about = None  # the nodes that failed are named apart
+            return self._find_named_nodes(label[1])
+        if _FINAL_SUMMARY_RE.match(line):
+            self._current_nodes = None  # the nodes that failed are named apart
             return ()
-        named = _REPEATED.match(line) or _NAMED.search(line)
+        named = _REPEATED_LOG_HEADER_RE.match(line) or _NODE_MENTION_RE.search(line)
         if named is not None:
-            self._about = self._named(" ".join(text for text in named.groups() if text))
-            return self._about
-        return () if self._about is None else self._about or self._nodes
+            self._current_nodes = self._find_named_nodes(" ".join(text for text in named.groups() if text))
+            return self._current_nodes
+        return () if self._current_nodes is None else self._current_nodes or self._nodes
 
-    def _named(self, text: str) -> tuple[str, ...]:
+    def _find_named_nodes(self, text: str) -> tuple[str, ...]:
         words = set(re.findall(r"[\w.-]+", text))
         found = tuple(node for node in self._nodes if node in words)
-        self.seen.update(found)
+        self.named_nodes.update(found)
         return found

@@ -16,9 +16,9 @@ import msgspec
 from plasmatui.nix.tools import OutputError
 from plasmatui.text import clean_line
 
-PROFILE: Final = "/nix/var/nix/profiles/system"
-LIST_ARGV: Final = ("nixos-rebuild", "list-generations", "--json")
-LINKS_ARGV: Final = (
+SYSTEM_PROFILE: Final = "/nix/var/nix/profiles/system"
+LIST_GENERATIONS_ARGV: Final = ("nixos-rebuild", "list-generations", "--json")
+PROFILE_LINKS_ARGV: Final = (
     *("find", "/nix/var/nix/profiles", "-maxdepth", "1", "-name", "system*", "-type", "l"),
     *("-printf", r"%f\t%T@\t%l\n"),
 )
@@ -44,7 +44,7 @@ class Generation(msgspec.Struct, frozen=True):
     path: str = ""
 
 
-class _Listed(msgspec.Struct):
+class _GenerationJson(msgspec.Struct):
     generation: int
     date: str = ""
     nixos: str | None = msgspec.field(name="nixosVersion", default="")
@@ -54,8 +54,9 @@ class _Listed(msgspec.Struct):
     current: bool = False
 
 
-def parse_list(output: bytes) -> tuple[Generation, ...]:
-    """Parse the output of `LIST_ARGV`, newest first: JSON of either program, or the table of one without `--json`.
+def parse_generation_list(output: bytes) -> tuple[Generation, ...]:
+    """Parse the output of `LIST_GENERATIONS_ARGV`, newest first: JSON of either program, or the table of one without
+    `--json`.
 
     Raises:
         OutputError: it is neither.
@@ -63,17 +64,17 @@ def parse_list(output: bytes) -> tuple[Generation, ...]:
     if output.lstrip()[:1] not in (b"[", b"{"):
         return _parse_table(output.decode("utf-8", "replace"))
     try:
-        listed = msgspec.json.decode(output, type=list[_Listed])
+        listed = msgspec.json.decode(output, type=list[_GenerationJson])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise OutputError("a list of generations as JSON", output) from error
     return _newest_first(
         Generation(
             number=entry.generation,
             current=entry.current,
-            date=_date(entry.date),
+            date=_parse_date(entry.date),
             version=clean_line(entry.nixos or "", 80),
             kernel=clean_line(entry.kernel or "", 80),
-            revision=_revision(entry.revision or ""),
+            revision=_clean_revision(entry.revision or ""),
             # The bash program prints "*" if there are any.
             specialisations=tuple(clean_line(name, 80) for name in entry.specialisations if name != "*"),
         )
@@ -81,7 +82,7 @@ def parse_list(output: bytes) -> tuple[Generation, ...]:
     )
 
 
-_ROW: Final = re.compile(
+_TABLE_ROW_RE: Final = re.compile(
     r"^\s*(\d+)(\s+current)?\s+(\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\dZ?)(?:\s+(\S+)\s+(\S+)\s*(.*?))?\s*$"
 )
 
@@ -89,7 +90,7 @@ _ROW: Final = re.compile(
 def _parse_table(text: str) -> tuple[Generation, ...]:
     found = []
     for line in text.splitlines():
-        row = _ROW.match(line)
+        row = _TABLE_ROW_RE.match(line)
         if row is None:
             continue
         rest = row[6] or ""
@@ -100,10 +101,10 @@ def _parse_table(text: str) -> tuple[Generation, ...]:
             Generation(
                 number=int(row[1]),
                 current=current,
-                date=_date(row[3]),
+                date=_parse_date(row[3]),
                 version=clean_line(row[4] or "", 80),
                 kernel=clean_line(row[5] or "", 80),
-                revision=_revision(revision),
+                revision=_clean_revision(revision),
             )
         )
     if not found and not text.lstrip().startswith("Generation"):
@@ -111,12 +112,12 @@ def _parse_table(text: str) -> tuple[Generation, ...]:
     return _newest_first(found)
 
 
-_LINK: Final = re.compile(r"system-(\d+)-link")
+_GENERATION_LINK_RE: Final = re.compile(r"system-(\d+)-link")
 
 
-def parse_links(output: str) -> tuple[Generation, ...]:
-    """Parse the output of `LINKS_ARGV`, newest first: numbers, times and paths. Versions are taken from the store
-    paths.
+def parse_profile_links(output: str) -> tuple[Generation, ...]:
+    """Parse the output of `PROFILE_LINKS_ARGV`, newest first: numbers, times and paths. Versions are taken from the
+    store paths.
 
     Raises:
         OutputError: it contains no generation.
@@ -126,12 +127,12 @@ def parse_links(output: str) -> tuple[Generation, ...]:
     for line in output.splitlines():
         name, _, rest = line.partition("\t")
         time, _, target = rest.partition("\t")
-        link = _LINK.fullmatch(name)
+        link = _GENERATION_LINK_RE.fullmatch(name)
         if name == "system":
-            pointed = _LINK.fullmatch(target.rpartition("/")[2])
+            pointed = _GENERATION_LINK_RE.fullmatch(target.rpartition("/")[2])
             current = int(pointed[1]) if pointed else -1
         elif link is not None and target:
-            found.append((int(link[1]), _seconds(time), target, version_in(target)))
+            found.append((int(link[1]), _parse_seconds(time), target, nixos_version_in(target)))
     if not found:
         raise OutputError("links of the system profile", output)
     return _newest_first(
@@ -143,7 +144,7 @@ def parse_links(output: str) -> tuple[Generation, ...]:
     )  # fmt: skip
 
 
-def version_in(toplevel: str) -> str:
+def nixos_version_in(toplevel: str) -> str:
     """Return the version of NixOS that a system's store path names, or ""."""
     named = re.search(r"-nixos-system-.+?-(\d+\.\d+\S*)$", toplevel)
     return clean_line(named[1], 80) if named else ""
@@ -153,52 +154,60 @@ def set_profile_argv(toplevel: str) -> tuple[str, ...]:
     """Make a system the newest generation without activating it."""
     if not toplevel.startswith("/nix/store/"):
         raise ValueError(f"found {toplevel!r}, expected a store path")
-    return ("nix-env", "-p", PROFILE, "--set", toplevel)
+    return ("nix-env", "-p", SYSTEM_PROFILE, "--set", toplevel)
 
 
-def choose_argv(number: int) -> tuple[str, ...]:
+def switch_generation_argv(number: int) -> tuple[str, ...]:
     """Point the profile to generation `number`. This has no effect until it is activated."""
-    return ("nix-env", "-p", PROFILE, "--switch-generation", str(number))
+    return ("nix-env", "-p", SYSTEM_PROFILE, "--switch-generation", str(number))
 
 
-def delete_argv(numbers: Sequence[int]) -> tuple[str, ...]:
+def delete_generations_argv(numbers: Sequence[int]) -> tuple[str, ...]:
     """Delete generations. Their boot entries are removed when the boot loader is next written."""
-    return ("nix-env", "-p", PROFILE, "--delete-generations", *map(str, numbers))
+    return ("nix-env", "-p", SYSTEM_PROFILE, "--delete-generations", *map(str, numbers))
 
 
-def unit_argv(unit: str) -> tuple[str, ...]:
-    """Print the state of an activation; see `parse_unit`."""
+def unit_state_argv(unit: str) -> tuple[str, ...]:
+    """Print the state of an activation; see `parse_unit_state`."""
     return (
-        *("systemctl", "show", _unit(unit)),
+        *("systemctl", "show", _checked_unit_name(unit)),
         "--property=LoadState,ActiveState,Result,ExecMainCode,ExecMainStatus,Job",
     )
 
 
-_MAY_RUN: Final = (
+_UNIT_MAY_RUN_SCRIPT: Final = (
     'state=$(systemctl show "$1" --property=ActiveState,Job); '
     """test -z "$state" || echo "$state" | grep -qE '^(ActiveState=activating|Job=[1-9])'"""
 )
 """Fails only if systemd says that the unit has ended. It says nothing while an activation restarts it."""
 
 
-def wait_argv(unit: str, seconds: int) -> tuple[str, ...]:
+def wait_for_unit_argv(unit: str, seconds: int) -> tuple[str, ...]:
     """Wait on the node until an activation has ended, for at most `seconds`."""
-    return ("timeout", str(seconds), "sh", "-c", f"while {_MAY_RUN}; do sleep 1; done", "sh", _unit(unit))
+    return (
+        "timeout",
+        str(seconds),
+        "sh",
+        "-c",
+        f"while {_UNIT_MAY_RUN_SCRIPT}; do sleep 1; done",
+        "sh",
+        _checked_unit_name(unit),
+    )
 
 
 def unit_log_argv(unit: str) -> tuple[str, ...]:
     """Print what an activation has printed, including the lines that the journal has not stored yet."""
     script = 'journalctl --sync; journalctl --unit="$1" --output=cat --no-pager --lines=5000'
-    return ("sh", "-c", script, "sh", _unit(unit))
+    return ("sh", "-c", script, "sh", _checked_unit_name(unit))
 
 
-def release_argv(unit: str) -> tuple[str, ...]:
+def remove_unit_argv(unit: str) -> tuple[str, ...]:
     """Remove the unit of an activation, unless that still runs. It fails if systemd does not answer."""
-    script = f'{_MAY_RUN} || systemctl stop "$1" && systemctl reset-failed "$1" && test -n "$state"'
-    return ("sh", "-c", script, "sh", _unit(unit))
+    script = f'{_UNIT_MAY_RUN_SCRIPT} || systemctl stop "$1" && systemctl reset-failed "$1" && test -n "$state"'
+    return ("sh", "-c", script, "sh", _checked_unit_name(unit))
 
 
-class UnitState(msgspec.Struct, frozen=True):
+class ActivationUnitState(msgspec.Struct, frozen=True):
     """State of an activation.
 
     Attributes:
@@ -211,15 +220,15 @@ class UnitState(msgspec.Struct, frozen=True):
     code: int | None = None
 
 
-def parse_unit(output: str) -> UnitState:
-    """Parse the output of `unit_argv`. Raises OutputError."""
+def parse_unit_state(output: str) -> ActivationUnitState:
+    """Parse the output of `unit_state_argv`. Raises OutputError."""
     entries = dict(line.partition("=")[::2] for line in output.splitlines() if "=" in line)
     if "ActiveState" not in entries:
         raise OutputError("properties of a unit", output)
     if entries.get("LoadState") == "not-found":
-        return UnitState(known=False, running=False)
+        return ActivationUnitState(known=False, running=False)
     if entries["ActiveState"] in ("activating", "reloading", "deactivating") or entries.get("Job", "").strip("0"):
-        return UnitState(known=True, running=True)
+        return ActivationUnitState(known=True, running=True)
     try:
         status = int(entries.get("ExecMainStatus", "0"))
     except ValueError as error:
@@ -228,10 +237,10 @@ def parse_unit(output: str) -> UnitState:
     code = 128 + status if killed else status
     if code == 0 and entries.get("Result", "success") != "success":
         code = 1
-    return UnitState(known=True, running=False, code=code)
+    return ActivationUnitState(known=True, running=False, code=code)
 
 
-def _unit(unit: str) -> str:
+def _checked_unit_name(unit: str) -> str:
     if not re.fullmatch(r"[A-Za-z0-9:_.-]{1,200}\.service", unit):
         raise ValueError(f"found the unit {unit!r}, expected NAME.service")
     return unit
@@ -241,11 +250,11 @@ def _newest_first(found: Any) -> tuple[Generation, ...]:
     return tuple(sorted(found, key=lambda generation: -generation.number))
 
 
-def _revision(text: str) -> str:
+def _clean_revision(text: str) -> str:
     return "" if text in ("Unknown", "unknown") else clean_line(text, 80)
 
 
-def _date(text: str) -> float | None:
+def _parse_date(text: str) -> float | None:
     try:
         found = datetime.fromisoformat(text.strip())
     except ValueError:
@@ -253,7 +262,7 @@ def _date(text: str) -> float | None:
     return (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
 
 
-def _seconds(text: str) -> float | None:
+def _parse_seconds(text: str) -> float | None:
     try:
         return float(text)
     except ValueError:

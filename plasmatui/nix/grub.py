@@ -14,52 +14,52 @@ from typing import Final
 
 from plasmatui.nix.boot_entries import BootEntry
 
-MENU: Final = "/boot/grub/grub.cfg"
-ENVIRONMENT: Final = "/boot/grub/grubenv"
-NEXT_ENTRY: Final = "next_entry"
+MENU_PATH: Final = "/boot/grub/grub.cfg"
+ENVIRONMENT_PATH: Final = "/boot/grub/grubenv"
+NEXT_ENTRY_VARIABLE: Final = "next_entry"
 
-_MIRRORS: Final = "/boot-*/grub/grubenv /boot[0-9]/grub/grubenv"
-ENVIRONMENTS_ARGV: Final = ("sh", "-c", f"cat {ENVIRONMENT} {_MIRRORS}")
-"""Print the environment of each disk of `mirroredBoots`; see `next_entries`. A GRUB reads and clears only its
+_MIRROR_ENVIRONMENT_GLOBS: Final = "/boot-*/grub/grubenv /boot[0-9]/grub/grubenv"
+READ_ENVIRONMENTS_ARGV: Final = ("sh", "-c", f"cat {ENVIRONMENT_PATH} {_MIRROR_ENVIRONMENT_GLOBS}")
+"""Print the environment of each disk of `mirroredBoots`; see `parse_next_entries`. A GRUB reads and clears only its
 own, and the firmware may start any of them."""
 
-MENUS_ARGV: Final = ("sh", "-c", f"ls {MENU} {_MIRRORS.replace('grubenv', 'grub.cfg')}")
+LIST_MENUS_ARGV: Final = ("sh", "-c", f"ls {MENU_PATH} {_MIRROR_ENVIRONMENT_GLOBS.replace('grubenv', 'grub.cfg')}")
 """Print the path of each disk's menu. It fails without mirrors, but prints the rest."""
 
-STORAGE_ARGV: Final = (
+PROBE_STORAGE_ARGV: Final = (
     "sh",
     "-c",
-    f"grub-probe --target=abstraction {MENU}; findmnt -no FSTYPE -T {MENU}; "
-    f'lsblk -nsro TYPE "$(findmnt -nvo SOURCE -T {MENU} | tail -n 1)"',
+    f"grub-probe --target=abstraction {MENU_PATH}; findmnt -no FSTYPE -T {MENU_PATH}; "
+    f'lsblk -nsro TYPE "$(findmnt -nvo SOURCE -T {MENU_PATH} | tail -n 1)"',
 )
-"""Print the kind of storage that holds the menu; see `unwritable`."""
+"""Print the kind of storage that holds the menu; see `unwritable_storage_name`."""
 
-_HEADER: Final = "# GRUB Environment Block\n"
-_BLOCK_BYTES: Final = 1024
-_MAX_DEPTH: Final = 16
-_UNWRITABLE: Final = {r"diskfilter|\w*raid\w*": "RAID", "lvm": "LVM", "btrfs": "Btrfs", "zfs": "ZFS"}
-_TOKEN: Final = re.compile(
+_ENVIRONMENT_HEADER: Final = "# GRUB Environment Block\n"
+_ENVIRONMENT_BLOCK_BYTES: Final = 1024
+_MAX_MENU_DEPTH: Final = 16
+_UNWRITABLE_STORAGE_NAMES: Final = {r"diskfilter|\w*raid\w*": "RAID", "lvm": "LVM", "btrfs": "Btrfs", "zfs": "ZFS"}
+_TOKEN_RE: Final = re.compile(
     r"""#.*|"(?P<double>(?:\\.|[^"\\\n]){0,999})"|'(?P<single>[^'\n]{0,999})'|"""
     r"""default="[^"\n]{0,999}"|(?:\$\{\w+\}|[^\s{};])+|[{};\n]"""
 )
-_GENERATION: Final = re.compile(r" - Configuration (\d{1,9})\b")
-_PROFILE: Final = re.compile(r" - Profile '([\w.-]{1,200})'>")
-_DEFAULT: Final = re.compile(r"""^[ \t]*set default=(?!.*next_entry).*$""", re.MULTILINE)
-_SPARE: Final = re.compile(
+_GENERATION_RE: Final = re.compile(r" - Configuration (\d{1,9})\b")
+_PROFILE_RE: Final = re.compile(r" - Profile '([\w.-]{1,200})'>")
+_SET_DEFAULT_RE: Final = re.compile(r"""^[ \t]*set default=(?!.*next_entry).*$""", re.MULTILINE)
+_REMOVABLE_TEXT_RE: Final = re.compile(
     r"^[ \t]+(?:#.*\n|(?=(?:set|if|else|fi|insmod|linux|initrd|search|load_env|save_env)\b))", re.MULTILINE
 )
 """Indented comments, and the indentation of commands."""
 
 
 @dataclass
-class _Item:
+class _MenuItem:
     """A menu entry, or a submenu if it has `items`. `path`: its titles as GRUB's `default` takes them."""
 
     title: str = ""
     path: str = ""
-    open_to_all: bool = True
-    init: str = ""
-    items: list[_Item] = field(default_factory=list)
+    is_unrestricted: bool = True
+    init_path: str = ""
+    items: list[_MenuItem] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -68,59 +68,61 @@ class Menu:
 
     Attributes:
         entries: those that start a NixOS system. The id is the path of titles.
-        locked: the ids of those that ask for a password.
+        password_protected: the ids of those that ask for a password.
     """
 
     entries: tuple[BootEntry, ...]
-    locked: frozenset[str]
+    password_protected: frozenset[str]
 
 
 def parse_menu(text: str, environment: Mapping[str, str]) -> Menu:
     """Parse `grub.cfg`. The default entry is the one that boots if no `next_entry` is set."""
-    top = _Item()
-    blocks, items, words = [top], list[_Item](), list[str]()
+    top = _MenuItem()
+    blocks, items, words = [top], list[_MenuItem](), list[str]()
     default, has_password = "0", False
-    for token in _TOKEN.finditer(text):
+    for token in _TOKEN_RE.finditer(text):
         if token[0] not in ("{", "}", ";", "\n"):
             if not token[0].startswith("#"):
                 words.append(token["double"] or token["single"] or token[0])
             continue
         command, argument = [*words, "", ""][:2]
         if token[0] == "{":
-            is_item = command in ("menuentry", "submenu") and len(blocks) < _MAX_DEPTH
-            blocks.append(_add(blocks[-1], argument, "--unrestricted" in words, items) if is_item else blocks[-1])
-        elif command == "set" and argument.startswith("default=") and NEXT_ENTRY not in argument:
+            is_item = command in ("menuentry", "submenu") and len(blocks) < _MAX_MENU_DEPTH
+            blocks.append(_add_item(blocks[-1], argument, "--unrestricted" in words, items) if is_item else blocks[-1])
+        elif command == "set" and argument.startswith("default=") and NEXT_ENTRY_VARIABLE not in argument:
             default = " ".join(words[1:]).removeprefix("default=").strip("\"'")
         elif command == "set" and argument.startswith("superusers="):
             has_password = True
         elif init := next((word for word in words if word.startswith("init=")), ""):
-            blocks[-1].init = init.removeprefix("init=")
+            blocks[-1].init_path = init.removeprefix("init=")
         if token[0] == "}" and len(blocks) > 1:
             blocks.pop()
         words = []
-    boots = _resolve(top, environment.get("saved_entry", "") if "saved_entry" in default else default)
-    systems = [item for item in items if item.init]
+    boots = _resolve_entry(top, environment.get("saved_entry", "") if "saved_entry" in default else default)
+    systems = [item for item in items if item.init_path]
     return Menu(
-        tuple(_boot_entry(item, is_default=item is boots) for item in systems),
-        frozenset(item.path for item in systems if has_password and not item.open_to_all),
+        tuple(_to_boot_entry(item, is_default=item is boots) for item in systems),
+        frozenset(item.path for item in systems if has_password and not item.is_unrestricted),
     )
 
 
-def _add(parent: _Item, title: str, unrestricted: bool, items: list[_Item]) -> _Item:
+def _add_item(parent: _MenuItem, title: str, unrestricted: bool, items: list[_MenuItem]) -> _MenuItem:
     name = title.replace(">", ">>")
-    item = _Item(title, f"{parent.path}>{name}" if parent.path else name, parent.open_to_all and unrestricted)
+    item = _MenuItem(title, f"{parent.path}>{name}" if parent.path else name, parent.is_unrestricted and unrestricted)
     parent.items.append(item)
     items.append(item)
     return item
 
 
-def _boot_entry(item: _Item, *, is_default: bool) -> BootEntry:
-    number = _GENERATION.search(item.title)
-    profile = _PROFILE.search(item.path)
-    return BootEntry(item.path, int(number[1]) if number else 0, item.init, is_default, profile[1] if profile else "")
+def _to_boot_entry(item: _MenuItem, *, is_default: bool) -> BootEntry:
+    number = _GENERATION_RE.search(item.title)
+    profile = _PROFILE_RE.search(item.path)
+    return BootEntry(
+        item.path, int(number[1]) if number else 0, item.init_path, is_default, profile[1] if profile else ""
+    )
 
 
-def _resolve(menu: _Item, path: str) -> _Item:
+def _resolve_entry(menu: _MenuItem, path: str) -> _MenuItem:
     """Return the entry for titles or positions. Where one is missing, GRUB takes the first entry."""
     names = [name.replace("\0", ">") for name in path.replace(">>", "\0").split(">")]
     while menu.items:
@@ -132,52 +134,59 @@ def _resolve(menu: _Item, path: str) -> _Item:
 
 def parse_environment(block: str) -> dict[str, str]:
     """Return the variables of `grubenv`."""
-    found = re.findall(r"^([^#=\n][^=\n]*)=((?:\\[\s\S]|[^\\\n])*)", block[: 4 * _BLOCK_BYTES], re.MULTILINE)
+    found = re.findall(
+        r"^([^#=\n][^=\n]*)=((?:\\[\s\S]|[^\\\n])*)", block[: 4 * _ENVIRONMENT_BLOCK_BYTES], re.MULTILINE
+    )
     return {name: re.sub(r"\\([\s\S])", r"\1", value) for name, value in found}
 
 
-def next_entries(blocks: str) -> tuple[str, ...]:
-    """Return the choice for one boot on each disk, from the output of `ENVIRONMENTS_ARGV`."""
-    return tuple(parse_environment(block).get(NEXT_ENTRY, "") for block in blocks.split(_HEADER) if block)
+def parse_next_entries(blocks: str) -> tuple[str, ...]:
+    """Return the choice for one boot on each disk, from the output of `READ_ENVIRONMENTS_ARGV`."""
+    return tuple(
+        parse_environment(block).get(NEXT_ENTRY_VARIABLE, "") for block in blocks.split(_ENVIRONMENT_HEADER) if block
+    )
 
 
-def choose_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool = False) -> tuple[str, ...]:
+def boot_once_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool = False) -> tuple[str, ...]:
     """Boot an entry once; "" cancels that. The other variables stay. `mirrored`: write it to every disk.
 
     Raises:
         ValueError: they do not fit into the block.
     """
-    variables = {name: value for name, value in {**environment, NEXT_ENTRY: entry}.items() if value}
+    variables = {name: value for name, value in {**environment, NEXT_ENTRY_VARIABLE: entry}.items() if value}
     escaped = {name: re.sub(r"([\\\n])", r"\\\1", value) for name, value in variables.items()}
-    text = _HEADER + "".join(f"{name}={value}\n" for name, value in escaped.items())
-    if (free := _BLOCK_BYTES - len(text.encode())) < 0:
-        raise ValueError(f"{ENVIRONMENT} has no room for {NEXT_ENTRY}")
+    text = _ENVIRONMENT_HEADER + "".join(f"{name}={value}\n" for name, value in escaped.items())
+    if (free := _ENVIRONMENT_BLOCK_BYTES - len(text.encode())) < 0:
+        raise ValueError(f"{ENVIRONMENT_PATH} has no room for {NEXT_ENTRY_VARIABLE}")
     # In place, as GRUB itself does it: a full file system has no room for a second file.
     write = 'printf %s "$1" | dd of={0} conv=notrunc status=none && sync -f {0}'
-    script = write.format(ENVIRONMENT)
+    script = write.format(ENVIRONMENT_PATH)
     if mirrored:
         each = write.format('"$file"')
-        script = f'for file in {ENVIRONMENT} {_MIRRORS}; do [ ! -e "$file" ] || {{ {each}; }} || exit; done'
+        script = (
+            f"for file in {ENVIRONMENT_PATH} {_MIRROR_ENVIRONMENT_GLOBS}; do [ ! -e "
+            f'"$file" ] || {{ {each}; }} || exit; done'
+        )
     return ("sh", "-c", script, "sh", text + "#" * free)
 
 
-def with_default(menu: str, entry: str) -> str:
+def menu_with_default(menu: str, entry: str) -> str:
     """Return `grub.cfg` with another default and the same size, so that it can be written to a full file system. The
     room comes from its indentation and comments.
 
     Raises:
         ValueError: it sets no default, or has no such room.
     """
-    settings = list(_DEFAULT.finditer(menu))
+    settings = list(_SET_DEFAULT_RE.finditer(menu))
     if not settings or re.search(r'["$\\\n]', entry):
-        raise ValueError(f"the default in {MENU} cannot be replaced")
+        raise ValueError(f"the default in {MENU_PATH} cannot be replaced")
     begin, end = settings[-1].span()
     changed = f'{menu[:begin]}set default="{entry}"{menu[end:]}'
     size = len(menu.encode())
     if len(changed.encode()) > size:
-        changed = _SPARE.sub("", changed)
+        changed = _REMOVABLE_TEXT_RE.sub("", changed)
     if (free := size - len(changed.encode())) < 0:
-        raise ValueError(f"{MENU} has no room for another default")
+        raise ValueError(f"{MENU_PATH} has no room for another default")
     return changed + "\n" * free
 
 
@@ -191,8 +200,11 @@ def overwrite_argv(path: str, buffer: str = "/run/plasmatui-grub.cfg") -> tuple[
     return ("sh", "-c", f'{collect} && {write} && rm "$2"', "sh", path, buffer)
 
 
-def unwritable(storage: str) -> str:
-    """Return the name of a storage on which GRUB cannot clear `next_entry`, from the output of `STORAGE_ARGV`; or "".
-    There the chosen entry would boot every time."""
+def unwritable_storage_name(storage: str) -> str:
+    """Return the name of a storage on which GRUB cannot clear `next_entry`, from the output of `PROBE_STORAGE_ARGV`; or
+    "". There the chosen entry would boot every time."""
     words = storage.split()
-    return next((name for kind, name in _UNWRITABLE.items() if any(re.fullmatch(kind, word) for word in words)), "")
+    return next(
+        (name for kind, name in _UNWRITABLE_STORAGE_NAMES.items() if any(re.fullmatch(kind, word) for word in words)),
+        "",
+    )

@@ -17,8 +17,8 @@ from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.pools import pool_obstacles
 from plasmatui.text import clean_line
 
-GENERATED_ARGV: Final = ("nixos-generate-config", "--no-filesystems", "--show-hardware-config")
-HARDWARE_ARGV: Final = (
+GENERATE_CONFIG_ARGV: Final = ("nixos-generate-config", "--no-filesystems", "--show-hardware-config")
+READ_HARDWARE_ARGV: Final = (
     "sh",
     "-c",
     """
@@ -50,8 +50,8 @@ done
 """Print the driver modules of each device and of the buses above it. Built-in drivers need no initrd. NVMe disks
 with several controllers belong to a device without a driver, which links to the controllers."""
 
-MARK: Final = "# Written by plasmatui"
-_MODULE: Final = """\
+GENERATED_FILE_MARKER: Final = "# Written by plasmatui"
+_MODULE_TEMPLATE: Final = """\
 {mark} from what the installer of {node} shows, at each installation. Without this line the file is yours.
 {{ ... }}:
 {{
@@ -63,14 +63,14 @@ _MODULE: Final = """\
   boot.initrd.availableKernelModules = [ {modules} ];
 }}
 """
-_NAME: Final = re.compile(r"[A-Za-z0-9_-]+")
+_SAFE_NAME_RE: Final = re.compile(r"[A-Za-z0-9_-]+")
 
-_NEW_MD_SUPERBLOCK: Final = (6, 19)
+_NEW_MD_SUPERBLOCK_KERNEL: Final = (6, 19)
 """From this version on, Linux writes a field into the superblock of a new md array for which older kernels refuse the
 array (nix-community/disko, issue 1276)."""
 
 
-class Card(msgspec.Struct, frozen=True):
+class Nic(msgspec.Struct, frozen=True):
     """A port of a NIC. `link`: a cable is connected to an active port. `other_names`: the kernel's alternative ones."""
 
     name: str
@@ -91,7 +91,7 @@ class Hardware(msgspec.Struct, frozen=True):
     """
 
     uefi: bool | None = None
-    cards: tuple[Card, ...] = ()
+    cards: tuple[Nic, ...] = ()
     disks: dict[str, tuple[str, ...]] = {}
     login: str = ""
     kernel: str = ""
@@ -102,7 +102,7 @@ class Hardware(msgspec.Struct, frozen=True):
         found = [driver for drivers in self.disks.values() for driver in drivers]
         return tuple(sorted({*found, *(driver for card in self.cards for driver in card.drivers)}))
 
-    def title(self, disks: Collection[str]) -> str:
+    def describe(self, disks: Collection[str]) -> str:
         """Return a summary for display. `disks`: kernel names of the disks to install on."""
         mode = {True: "UEFI", False: "BIOS", None: "unknown firmware"}[self.uefi]
         of_disks = dict.fromkeys(driver for disk in disks for driver in self.disks.get(disk, ()))
@@ -114,9 +114,9 @@ class Hardware(msgspec.Struct, frozen=True):
 
 
 def parse_hardware(output: str) -> Hardware:
-    """Parse the output of `HARDWARE_ARGV`. Unknown lines are skipped."""
+    """Parse the output of `READ_HARDWARE_ARGV`. Unknown lines are skipped."""
     uefi: bool | None = None
-    cards: list[Card] = []
+    cards: list[Nic] = []
     login = ""
     kernel = ""
     disks: dict[str, tuple[str, ...]] = {}
@@ -125,23 +125,23 @@ def parse_hardware(output: str) -> Hardware:
         if words[:1] == ["mode"] and len(words) == 2:
             uefi = words[1] == "uefi"
         elif words[:1] == ["card"] and len(words) >= 4:
-            cards.append(Card(words[1], words[2].lower(), words[3] == "1", _names(words[4:])))
+            cards.append(Nic(words[1], words[2].lower(), words[3] == "1", _safe_names(words[4:])))
         elif cards and words[:2] == ["names", cards[-1].name]:
-            cards[-1] = msgspec.structs.replace(cards[-1], other_names=_names(words[2:]))
+            cards[-1] = msgspec.structs.replace(cards[-1], other_names=_safe_names(words[2:]))
         elif words[:1] == ["login"] and len(words) == 2:
             login = words[1]
         elif words[:1] == ["kernel"] and len(words) == 2:
             kernel = words[1]
         elif words[:1] == ["disk"] and len(words) >= 2:
-            disks[words[1]] = _names(words[2:])
+            disks[words[1]] = _safe_names(words[2:])
     return Hardware(uefi, tuple(cards), disks, login, kernel)
 
 
-def _names(words: list[str]) -> tuple[str, ...]:
-    return tuple(word for word in words if _NAME.fullmatch(word))
+def _safe_names(words: list[str]) -> tuple[str, ...]:
+    return tuple(word for word in words if _SAFE_NAME_RE.fullmatch(word))
 
 
-def module(node: str, generated: str, hardware: Hardware) -> str:
+def render_hardware_module(node: str, generated: str, hardware: Hardware) -> str:
     """Return a NixOS module for the node's hardware. Raises ValueError if `generated` is not a module."""
     text = re.sub(
         r"\A(?:\s*#.*\n)*\s*", "", generated.replace("\r", "")
@@ -150,18 +150,18 @@ def module(node: str, generated: str, hardware: Hardware) -> str:
         shown = clean_line(text.strip().partition("\n")[0], 120)
         raise ValueError(f"nixos-generate-config printed {shown or 'nothing'}, expected a module")
     quoted = " ".join(f'"{driver}"' for driver in hardware.drivers)
-    return _MODULE.format(mark=MARK, node=node, generated=text.strip(), modules=quoted)
+    return _MODULE_TEMPLATE.format(mark=GENERATED_FILE_MARKER, node=node, generated=text.strip(), modules=quoted)
 
 
-def obstacles(
-    configuration: Configuration, hardware: Hardware, disks: Collection[str], there: Sequence[Disk] = ()
+def boot_obstacles(
+    configuration: Configuration, hardware: Hardware, disks: Collection[str], present_disks: Sequence[Disk] = ()
 ) -> Iterator[str]:
     """Return the reasons why the machine could not boot the system.
 
     Args:
-        disks: kernel names of the disks to install on. there: the machine's disks, as far as they are known.
+        disks: kernel names of the disks to install on. present_disks: the machine's disks, as far as they are known.
     """
-    yield from pool_obstacles(configuration.pool_folders, configuration.layout, there)
+    yield from pool_obstacles(configuration.pool_folders, configuration.layout, present_disks)
     if hardware.uefi is False and configuration.loader in ("systemd-boot", "grub-efi"):
         yield f"it boots by BIOS, and the configuration's boot loader ({configuration.loader}) needs UEFI"
     if hardware.uefi and configuration.loader == "grub-bios":
@@ -187,7 +187,7 @@ def _cannot_read_arrays(configuration: Configuration, hardware: Hardware) -> boo
     system = _linux_version(configuration.kernel)
     if not configuration.layout.mdadm or installer is None or system is None:
         return False
-    return system < _NEW_MD_SUPERBLOCK <= installer
+    return system < _NEW_MD_SUPERBLOCK_KERNEL <= installer
 
 
 def _linux_version(release: str) -> tuple[int, int] | None:

@@ -17,23 +17,29 @@ import msgspec
 from plasmatui.base.macs import parse_mac
 from plasmatui.text import clean_line
 
-_MATCHES: Final = "systemd.network.networks.*.matchConfig"
-_ENABLED: Final = "systemd.network.networks.*.enable"
-_VIRTUAL: Final = "systemd.network.netdevs.*.netdevConfig.Name"
-_WAKES: Final = "networking.interfaces.*.wakeOnLan.enable"
-_SETTINGS: Final = tuple(
+_MATCH_CONFIG_OPTION: Final = "systemd.network.networks.*.matchConfig"
+_ENABLE_OPTION: Final = "systemd.network.networks.*.enable"
+_NETDEV_NAME_OPTION: Final = "systemd.network.netdevs.*.netdevConfig.Name"
+_WAKE_ON_LAN_OPTION: Final = "networking.interfaces.*.wakeOnLan.enable"
+_SETTING_OPTIONS: Final = tuple(
     f"systemd.network.networks.*.{name}"
     for name in ("address", "routes", "vlan", "macvlan", "linkConfig", "networkConfig.Bridge", "networkConfig.Bond")
 )
-OPTIONS: Final = (_MATCHES, _ENABLED, _VIRTUAL, _WAKES, *_SETTINGS)
-"""What `overlaps` needs; see `evaluation.options_function`."""
+NETWORK_OPTIONS: Final = (
+    _MATCH_CONFIG_OPTION,
+    _ENABLE_OPTION,
+    _NETDEV_NAME_OPTION,
+    _WAKE_ON_LAN_OPTION,
+    *_SETTING_OPTIONS,
+)
+"""What `find_overlaps` needs; see `evaluation.options_nix_function`."""
 
-LINKS_ARGV: Final = ("ip", "-json", "link", "show")
+IP_LINK_ARGV: Final = ("ip", "-json", "link", "show")
 
-_CARD_NAMES: Final = ("en", "eth")
+_ETHERNET_NAME_PREFIXES: Final = ("en", "eth")
 """Prefixes of the names of Ethernet NICs (systemd.net-naming-scheme(7))."""
 
-_ANY_CARD: Final = {"Type": "ether", "Kind": "!*"}
+_ANY_NIC_MATCH: Final = {"Type": "ether", "Kind": "!*"}
 
 
 class Link(msgspec.Struct, frozen=True):
@@ -46,94 +52,95 @@ class Link(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True)
-class Overlap:
-    """The network `hidden` is for an interface that `first` takes: always, or if it has one of the `macs`."""
+class NetworkOverlap:
+    """The network `hidden_network` is for an interface that `earlier_network` takes: always, or if it has one of the
+    `macs`."""
 
     interface: str
-    hidden: str
-    first: str
+    hidden_network: str
+    earlier_network: str
     macs: tuple[str, ...] = ()
 
 
 def parse_links(output: bytes) -> tuple[Link, ...]:
-    """Parse the output of `LINKS_ARGV`. If that fails, no interface is known."""
+    """Parse the output of `IP_LINK_ARGV`. If that fails, no interface is known."""
     try:
         return msgspec.json.decode(output, type=tuple[Link, ...])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return ()
 
 
-def overlaps(options: Mapping[str, Any]) -> Iterator[Overlap]:
+def find_overlaps(options: Mapping[str, Any]) -> Iterator[NetworkOverlap]:
     """Yield the earlier networks that may take an interface which a later one names, in networkd's order."""
-    matches = _by_name(options, _MATCHES)
-    enabled = _by_name(options, _ENABLED)
-    virtual = _by_name(options, _VIRTUAL).values()
+    matches = _option_by_name(options, _MATCH_CONFIG_OPTION)
+    enabled = _option_by_name(options, _ENABLE_OPTION)
+    virtual = _option_by_name(options, _NETDEV_NAME_OPTION).values()
     networks = [name for name, match in matches.items() if isinstance(match, dict) and enabled.get(name) is not False]
     networks.sort(key=lambda name: f"{name}.network")
     for position, hidden in enumerate(networks):
-        for interface in _words(matches[hidden].get("Name")):
+        for interface in _split_words(matches[hidden].get("Name")):
             is_pattern = any(sign in interface for sign in "*?[!")  # such a network is meant for what is left over
-            if is_pattern or _only_wakes(options, hidden, interface):
+            if is_pattern or _is_only_wake_on_lan(options, hidden, interface):
                 continue
             for first in networks[:position]:
-                macs = _takes(matches[first], interface, is_virtual=interface in virtual)
+                macs = _matching_macs(matches[first], interface, is_virtual=interface in virtual)
                 if macs is not None:
-                    yield Overlap(interface, hidden, first, macs)
+                    yield NetworkOverlap(interface, hidden, first, macs)
 
 
-def hidden_warnings(options: Mapping[str, Any], links: Sequence[Link] = ()) -> tuple[str, ...]:
+def ignored_network_warnings(options: Mapping[str, Any], links: Sequence[Link] = ()) -> tuple[str, ...]:
     """Return a warning for each interface whose settings are ignored. `links`: the machine's, if they are known."""
     mac_of = {name: link.permaddr or link.address for link in links for name in (link.ifname, *link.altnames)}
     settled = set()
     warnings = []
-    for each in overlaps(options):
+    for each in find_overlaps(options):
         if each.interface in settled:
             continue
         if not each.macs or mac_of.get(each.interface) in each.macs:
             settled.add(each.interface)
-            warnings.append(_warning(each))
-        elif each.interface not in mac_of and each.interface.startswith(_CARD_NAMES):
-            warnings.append(f"if {each.interface} is the NIC {' or '.join(each.macs)}, {_warning(each)}")
+            warnings.append(_describe_overlap(each))
+        elif each.interface not in mac_of and each.interface.startswith(_ETHERNET_NAME_PREFIXES):
+            warnings.append(f"if {each.interface} is the NIC {' or '.join(each.macs)}, {_describe_overlap(each)}")
     return tuple(clean_line(text, 500) for text in warnings)
 
 
-def _takes(match: Mapping[str, Any], interface: str, *, is_virtual: bool) -> tuple[str, ...] | None:
+def _matching_macs(match: Mapping[str, Any], interface: str, *, is_virtual: bool) -> tuple[str, ...] | None:
     """Return the MAC addresses with which an interface fits a match: () for any, and None if it is not known to fit."""
     if match.keys() == {"Name"}:
-        return () if any(fnmatchcase(interface, pattern) for pattern in _words(match["Name"])) else None
+        return () if any(fnmatchcase(interface, pattern) for pattern in _split_words(match["Name"])) else None
     if is_virtual:
         return None
-    if match == _ANY_CARD:
-        return () if interface.startswith(_CARD_NAMES) else None
-    conditions = [key for key, value in match.items() if _ANY_CARD.get(key) != value]
+    if match == _ANY_NIC_MATCH:
+        return () if interface.startswith(_ETHERNET_NAME_PREFIXES) else None
+    conditions = [key for key, value in match.items() if _ANY_NIC_MATCH.get(key) != value]
     if conditions not in (["PermanentMACAddress"], ["MACAddress"]):
         return None
-    return tuple(filter(None, map(parse_mac, _words(match[conditions[0]])))) or None
+    return tuple(filter(None, map(parse_mac, _split_words(match[conditions[0]])))) or None
 
 
-def _only_wakes(options: Mapping[str, Any], network: str, interface: str) -> bool:
+def _is_only_wake_on_lan(options: Mapping[str, Any], network: str, interface: str) -> bool:
     """Whether a network exists only because of Wake-on-LAN. Wake-on-LAN takes effect through a `.link` file. NixOS
     writes an empty network beside it."""
-    has_settings = any(_by_name(options, option).get(network) for option in _SETTINGS)
-    return _by_name(options, _WAKES).get(interface) is True and not has_settings
+    has_settings = any(_option_by_name(options, option).get(network) for option in _SETTING_OPTIONS)
+    return _option_by_name(options, _WAKE_ON_LAN_OPTION).get(interface) is True and not has_settings
 
 
-def _warning(overlap: Overlap) -> str:
-    source = f'systemd.network.networks."{overlap.hidden}"'
-    if overlap.hidden == f"40-{overlap.interface}":
+def _describe_overlap(overlap: NetworkOverlap) -> str:
+    source = f'systemd.network.networks."{overlap.hidden_network}"'
+    if overlap.hidden_network == f"40-{overlap.interface}":
         source = "networking.interfaces, bridges, vlans or bonds"
     return (
         f"the settings for {overlap.interface} in {source} have no effect, because networkd uses only "
-        f'systemd.network.networks."{overlap.first}" for it. Put them there: '
+        f'systemd.network.networks."{overlap.earlier_network}" for it. Put them there: '
         "`plasmatui help flake configure-a-network-interface`"
     )
 
 
-def _by_name(options: Mapping[str, Any], option: str) -> dict[str, Any]:
+def _option_by_name(options: Mapping[str, Any], option: str) -> dict[str, Any]:
     value = options.get(option)
     return value if isinstance(value, dict) else {}
 
 
-def _words(value: object) -> list[str]:
+def _split_words(value: object) -> list[str]:
     items = value if isinstance(value, list) else [value]
     return [word for item in items if isinstance(item, str) for word in item.split()]

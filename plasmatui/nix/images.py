@@ -15,26 +15,26 @@ from pathlib import Path
 from typing import Final, TextIO
 
 from plasmatui.nix import flake
-from plasmatui.nix.evaluation_queue import evaluations
-from plasmatui.nix.failures import explain
+from plasmatui.nix.evaluation_queue import evaluation_queue
+from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.json_log import BuildLog, BuildProgress
-from plasmatui.nix.programs import Ran, run_local
+from plasmatui.nix.programs import ProgramResult, run_local
 from plasmatui.nix.tools import OutputError
 
-PREFIX: Final = "netboot-"
-ATTRIBUTES: Final = ("toplevel", "kernel", "netbootRamdisk", "netbootIpxeScript")
-KERNELS: Final = ("bzImage", "Image")
+NETBOOT_PREFIX: Final = "netboot-"
+IMAGE_BUILD_ATTRIBUTES: Final = ("toplevel", "kernel", "netbootRamdisk", "netbootIpxeScript")
+KERNEL_FILE_NAMES: Final = ("bzImage", "Image")
 """File names of the kernel: on x86, on arm64 (`boot.loader.kernelFile`)."""
 
-EVAL_LIMIT: Final = 600.0
+EVAL_TIMEOUT: Final = 600.0
 """Timeout in seconds for an evaluation of the flake; large ones take minutes."""
-BUILD_LIMIT: Final = 6 * 3600.0
+BUILD_TIMEOUT: Final = 6 * 3600.0
 """Timeout in seconds for one image. With an empty store, kernels and compilers may have to be built."""
 
-LINK: Final = "result"
-LOG: Final = "build.log"
+OUT_LINK_NAME: Final = "result"
+LOG_FILE_NAME: Final = "build.log"
 
-Progress = Callable[[BuildProgress], None]
+ProgressCallback = Callable[[BuildProgress], None]
 
 
 class ImageBuildError(Exception):
@@ -65,8 +65,11 @@ def build_argv(nix: str, reference: str, profile: str, link: Path) -> tuple[str,
         ValueError: the profile's name is not valid as the name of a configuration.
     """
     return (
-        *(nix, *flake.FEATURES, "build", "--json", "--out-link", str(link), *flake.JSON_LOG),
-        *(flake.attribute(reference, PREFIX + profile, "config", "system", "build", each) for each in ATTRIBUTES),
+        *(nix, *flake.FEATURE_ARGUMENTS, "build", "--json", "--out-link", str(link), *flake.JSON_LOG_ARGUMENTS),
+        *(
+            flake.installable_of(reference, NETBOOT_PREFIX + profile, "config", "system", "build", each)
+            for each in IMAGE_BUILD_ATTRIBUTES
+        ),
     )
 
 
@@ -77,25 +80,25 @@ async def image_profiles(nix: str, env: Mapping[str, str], reference: str) -> tu
         ImageBuildError: the flake cannot be evaluated.
         CommandError: nix cannot be started.
     """
-    ran = await _run(flake.names_argv(nix, reference), env, BuildLog(), lambda _: None, EVAL_LIMIT)
+    ran = await _run_nix(flake.list_configurations_argv(nix, reference), env, BuildLog(), lambda _: None, EVAL_TIMEOUT)
     try:
         names = flake.parse_names(ran.out)
     except OutputError as error:
         raise ImageBuildError("build-failed", f"nix on this host: {error}") from error
-    return tuple(name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX))
+    return tuple(name.removeprefix(NETBOOT_PREFIX) for name in names if name.startswith(NETBOOT_PREFIX))
 
 
-async def flake_revision(nix: str, env: Mapping[str, str], reference: str) -> flake.Metadata:
+async def read_flake_metadata(nix: str, env: Mapping[str, str], reference: str) -> flake.FlakeMetadata:
     """Return the flake's metadata; empty if nix does not report it."""
     try:
-        ran = await _run(flake.metadata_argv(nix, reference), env, BuildLog(), lambda _: None, EVAL_LIMIT)
+        ran = await _run_nix(flake.metadata_argv(nix, reference), env, BuildLog(), lambda _: None, EVAL_TIMEOUT)
         return flake.parse_metadata(ran.out)
     except (ImageBuildError, OutputError):
-        return flake.Metadata()
+        return flake.FlakeMetadata()
 
 
 async def build_image(
-    nix: str, env: Mapping[str, str], reference: str, profile: str, directory: Path, on_progress: Progress
+    nix: str, env: Mapping[str, str], reference: str, profile: str, directory: Path, on_progress: ProgressCallback
 ) -> BuiltImage:
     """Build an image. Links and log (`result*`, `build.log`) are written to `directory`. If cancelled, nix is
     stopped.
@@ -106,48 +109,50 @@ async def build_image(
         OSError: the log cannot be written.
     """
     try:
-        argv = build_argv(nix, reference, profile, directory / LINK)
+        argv = build_argv(nix, reference, profile, directory / OUT_LINK_NAME)
     except ValueError as error:
         raise ImageBuildError("install-flake-missing", f"profile {profile}: {error}") from error
-    with _log_file(directory / LOG) as file:
+    with _open_log_file(directory / LOG_FILE_NAME) as file:
 
         def line(text: str) -> None:
             file.write(f"{text}\n")
             file.flush()
 
         line(f"$ {shlex.join(argv)}")
-        ran = await _run(argv, env, BuildLog(line), on_progress, BUILD_LIMIT)
-    return find_parts(ran.out, directory)
+        ran = await _run_nix(argv, env, BuildLog(line), on_progress, BUILD_TIMEOUT)
+    return find_image_parts(ran.out, directory)
 
 
-def _log_file(path: Path) -> TextIO:
+def _open_log_file(path: Path) -> TextIO:
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     return os.fdopen(descriptor, "w", encoding="utf-8")
 
 
-async def _run(argv: Sequence[str], env: Mapping[str, str], log: BuildLog, on_progress: Progress, limit: float) -> Ran:
+async def _run_nix(
+    argv: Sequence[str], env: Mapping[str, str], log: BuildLog, on_progress: ProgressCallback, timeout: float
+) -> ProgramResult:
     def take(data: bytes) -> None:
         log.feed(data)
         on_progress(log.progress)
 
-    async def attempt() -> Ran:
-        async with asyncio.timeout(limit):
+    async def attempt() -> ProgramResult:
+        async with asyncio.timeout(timeout):
             return await run_local(argv, env, take)
 
     try:
-        ran = await evaluations().run(attempt)
+        ran = await evaluation_queue().run(attempt)
     except TimeoutError:
-        failure = explain(None, log.printed)
-        text = f"after {limit:.0f} s: {failure.message}"
+        failure = explain_failure(None, log.plain_text)
+        text = f"after {timeout:.0f} s: {failure.message}"
         raise ImageBuildError(failure.id, text, failure.evidence, failure.remedy) from None
     log.finish()
     if ran.code != 0:
-        failure = explain(ran.code, log.printed)
+        failure = explain_failure(ran.code, log.plain_text)
         raise ImageBuildError(failure.id, failure.message, failure.evidence, failure.remedy)
     return ran
 
 
-def find_parts(output: bytes, directory: Path) -> BuiltImage:
+def find_image_parts(output: bytes, directory: Path) -> BuiltImage:
     """Find kernel, initrd, script and system among the links, by nix's output and their targets. nix may change
     their order.
 
@@ -155,7 +160,7 @@ def find_parts(output: bytes, directory: Path) -> BuiltImage:
         ImageBuildError: a part is missing.
     """
     try:
-        paths = flake.parse_outputs(output)
+        paths = flake.parse_output_paths(output)
     except OutputError as error:
         raise ImageBuildError("build-failed", f"nix on this host: {error}") from error
     systems = [path for path in paths if "-nixos-system-" in path]
@@ -164,7 +169,7 @@ def find_parts(output: bytes, directory: Path) -> BuiltImage:
     names = {path.rpartition("/")[2] for path in paths}
     parts = [
         real
-        for link in sorted(directory.glob(f"{LINK}*"))
+        for link in sorted(directory.glob(f"{OUT_LINK_NAME}*"))
         if link.is_symlink() and (real := link.resolve()).name in names and not systems[0].endswith(f"/{real.name}")
     ]
 
@@ -175,5 +180,5 @@ def find_parts(output: bytes, directory: Path) -> BuiltImage:
         return found[0]
 
     return BuiltImage(
-        systems[0], part("kernels", *KERNELS), part("initrds", "initrd"), part("boot scripts", "netboot.ipxe")
+        systems[0], part("kernels", *KERNEL_FILE_NAMES), part("initrds", "initrd"), part("boot scripts", "netboot.ipxe")
     )

@@ -5,22 +5,23 @@ from __future__ import annotations
 
 from typing import Final
 
-REQUIRED: Final = ("dd", "nix-store", "tar", "nixos-install", "nohup", "reboot")
+REQUIRED_PROGRAMS: Final = ("dd", "nix-store", "tar", "nixos-install", "nohup", "reboot")
 """The programs that an installation first runs when it has begun to overwrite the disks, in that order."""
 EFIBOOTMGR: Final = "efibootmgr"
 SMARTCTL: Final = "smartctl"
 
-_ASKED: Final = (*REQUIRED, EFIBOOTMGR, SMARTCTL)
-_END: Final = "end-of-programs"
+_CHECKED_PROGRAMS: Final = (*REQUIRED_PROGRAMS, EFIBOOTMGR, SMARTCTL)
+_END_MARKER: Final = "end-of-programs"
 # nixos-anywhere adds that folder for nixos-install, too.
-PROGRAMS_ARGV: Final = (
+FIND_PROGRAMS_ARGV: Final = (
     "bash",
     "-c",
-    f'PATH="$PATH:/run/current-system/sw/bin"; command -v {" ".join(_ASKED)}; echo {_END}',
+    f'PATH="$PATH:/run/current-system/sw/bin"; command -v {" ".join(_CHECKED_PROGRAMS)}; echo {_END_MARKER}',
 )
 
 
-def parse_missing(output: bytes) -> frozenset[str]:
-    """Return the programs that the output of `PROGRAMS_ARGV` lacks. An incomplete output proves nothing missing."""
+def parse_missing_programs(output: bytes) -> frozenset[str]:
+    """Return the programs that the output of `FIND_PROGRAMS_ARGV` lacks. An incomplete output proves nothing
+    missing."""
     found = {line.rpartition("/")[2] for line in output.decode(errors="replace").splitlines()}
-    return frozenset(_ASKED).difference(found) if _END in found else frozenset()
+    return frozenset(_CHECKED_PROGRAMS).difference(found) if _END_MARKER in found else frozenset()

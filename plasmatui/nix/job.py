@@ -2,7 +2,7 @@
 
 A job is a private directory. A small process in its own session, the keeper (`jobkeeper`), runs the program and writes
 
-- `job.json`: the job's processes (`Card`); written before the program is started, and again with the program's id;
+- `job.json`: the job's processes (`JobInfo`); written before the program is started, and again with the program's id;
 - `log`: stdout and stderr of the program, unchanged; `times`: a line `OFFSET LENGTH UNIX-TIME` per piece;
 - `result`: how it ended; written atomically.
 
@@ -31,20 +31,20 @@ from plasmatui.base.pidfd import open_process
 from plasmatui.decoding import prepare_decoding
 from plasmatui.model.command import CommandError
 from plasmatui.nix.jobscope import scope_commands
-from plasmatui.nix.jobstarter import Starter, StarterGoneError
+from plasmatui.nix.jobstarter import KeeperStarter, StarterGoneError
 
-CARD: Final = "job.json"
-LOG: Final = "log"
-TIMES: Final = "times"
-RESULT: Final = "result"
-TICK: Final = 0.1
+JOB_INFO_FILE: Final = "job.json"
+LOG_FILE: Final = "log"
+TIMES_FILE: Final = "times"
+RESULT_FILE: Final = "result"
+POLL_INTERVAL: Final = 0.1
 """Seconds between two checks of a job's files."""
-_PIECE: Final = 1 << 16
-_SHARED: Final = Starter()
-atexit.register(_SHARED.close)
+_READ_CHUNK_BYTES: Final = 1 << 16
+_SHARED_STARTER: Final = KeeperStarter()
+atexit.register(_SHARED_STARTER.close)
 
 
-class Process(msgspec.Struct, frozen=True):
+class ProcessIdentity(msgspec.Struct, frozen=True):
     """Unique identity of a process: `start` in clock ticks since boot, `boot` the kernel's boot id."""
 
     pid: int
@@ -52,18 +52,18 @@ class Process(msgspec.Struct, frozen=True):
     boot: str
 
 
-class Card(msgspec.Struct, frozen=True):
+class JobInfo(msgspec.Struct, frozen=True):
     """Contents of `job.json`. `began`: Unix seconds. `remove`: paths to remove after the job's end."""
 
     argv: tuple[str, ...]
     began: float
-    keeper: Process
-    program: Process | None = None
+    keeper: ProcessIdentity
+    program: ProcessIdentity | None = None
     remove: tuple[str, ...] = ()
 
 
-class Request(msgspec.Struct, frozen=True):
-    """What a keeper is asked to do; see `start`. Texts are as the system has them, which need not be UTF-8."""
+class JobRequest(msgspec.Struct, frozen=True):
+    """What a keeper is asked to do; see `start_job`. Texts are as the system has them, which need not be UTF-8."""
 
     directory: bytes
     argv: list[bytes]
@@ -75,7 +75,7 @@ class Request(msgspec.Struct, frozen=True):
     largest: int
 
 
-class Ending(msgspec.Struct, frozen=True):
+class JobResult(msgspec.Struct, frozen=True):
     """How a job ended.
 
     Attributes:
@@ -91,10 +91,10 @@ class Ending(msgspec.Struct, frozen=True):
     terminated: bool = False
 
 
-prepare_decoding(Card, Ending)
+prepare_decoding(JobInfo, JobResult)
 
 
-class Chunk(msgspec.Struct, frozen=True):
+class OutputChunk(msgspec.Struct, frozen=True):
     """A piece of output: its offset in the log, the time when it was written (Unix seconds), and its bytes."""
 
     offset: int
@@ -106,19 +106,19 @@ def boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def identify(pid: int) -> Process:
+def identify_process(pid: int) -> ProcessIdentity:
     """Return the process that has this id now. Raises OSError if there is none, or it is a zombie."""
     # The name may contain blanks and parentheses: count the fields from its end.
     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     if fields[0] in (b"Z", b"X"):
         raise ProcessLookupError(f"process {pid} has ended")
-    return Process(pid, int(fields[19]), boot_id())
+    return ProcessIdentity(pid, int(fields[19]), boot_id())
 
 
-def is_alive(process: Process) -> bool:
+def is_alive(process: ProcessIdentity) -> bool:
     """Whether exactly this process still runs, and not a later one with the same id."""
     try:
-        return identify(process.pid) == process
+        return identify_process(process.pid) == process
     except OSError:
         return False
 
@@ -127,13 +127,13 @@ class Job:
     """A job in a directory. It holds no open files, so it can be dropped and attached at any time, also several
     times."""
 
-    def __init__(self, directory: Path, card: Card) -> None:
+    def __init__(self, directory: Path, info: JobInfo) -> None:
         self.directory = directory
-        self.card = card
+        self.info = info
 
     @property
     def argv(self) -> tuple[str, ...]:
-        return self.card.argv
+        return self.info.argv
 
     @classmethod
     def attach(cls, directory: Path) -> Job:
@@ -143,44 +143,44 @@ class Job:
             CommandError: id "job-missing": no job was started there, or its `job.json` cannot be read.
         """
         try:
-            return cls(directory, _read_card(directory))
+            return cls(directory, _read_job_info(directory))
         except (OSError, msgspec.DecodeError) as error:
             raise CommandError("job-missing", f"{directory} holds no job: {error}", lasting=True) from error
 
-    def alive(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the job runs: its keeper, or a program whose keeper was killed."""
-        if self.ending_written():
+        if self.has_result():
             return False
-        self._look()
-        return is_alive(self.card.keeper) or (self.card.program is not None and is_alive(self.card.program))
+        self._refresh_info()
+        return is_alive(self.info.keeper) or (self.info.program is not None and is_alive(self.info.program))
 
-    def ending_written(self) -> bool:
-        return (self.directory / RESULT).exists()
+    def has_result(self) -> bool:
+        return (self.directory / RESULT_FILE).exists()
 
-    def ending(self) -> Ending | None:
+    def read_result(self) -> JobResult | None:
         """Return how the job ended, or None while it runs."""
-        alive = self.alive()  # check first: it may write its result and end in between
+        alive = self.is_running()  # check first: it may write its result and end in between
         try:
-            return msgspec.json.decode((self.directory / RESULT).read_bytes(), type=Ending)
+            return msgspec.json.decode((self.directory / RESULT_FILE).read_bytes(), type=JobResult)
         except (OSError, msgspec.DecodeError, ValueError, RecursionError):
-            return None if alive else Ending(None, uncertain=True)
+            return None if alive else JobResult(None, uncertain=True)
 
-    async def wait(self) -> Ending:
+    async def wait(self) -> JobResult:
         """Wait until the job ends, and remove the files in `remove`. Without a recorded result the ending is
         `uncertain`."""
-        while (ending := self.ending()) is None:
-            orphan = self.card.program is not None and not is_alive(self.card.keeper)
-            await until_ended(self.card.program if orphan and self.card.program else self.card.keeper)
+        while (ending := self.read_result()) is None:
+            orphan = self.info.program is not None and not is_alive(self.info.keeper)
+            await wait_for_process(self.info.program if orphan and self.info.program else self.info.keeper)
         if ending.uncertain:
-            await asyncio.to_thread(remove_all, self.card.remove)
+            await asyncio.to_thread(remove_all, self.info.remove)
         return ending
 
-    async def output(self, offset: int = 0) -> AsyncIterator[Chunk]:
+    async def follow_output(self, offset: int = 0) -> AsyncIterator[OutputChunk]:
         """Yield the output from an offset of the log on. Ends when the job has ended and everything was read."""
         times_at, pending, reached = 0, b"", offset
         while True:
-            over = self.ending() is not None  # check before reading: later output is read in the next round
-            news, times_at = await asyncio.to_thread(_read_from, self.directory / TIMES, times_at)
+            over = self.read_result() is not None  # check before reading: later output is read in the next round
+            news, times_at = await asyncio.to_thread(_read_chunk, self.directory / TIMES_FILE, times_at)
             lines = (pending + news).split(b"\n")
             pending = lines.pop()
             for line in lines:
@@ -188,17 +188,17 @@ class Job:
                 first, last = int(begin), int(begin) + int(length)
                 if last > reached:
                     reached = max(first, reached)
-                    data = await asyncio.to_thread(_read_part, self.directory / LOG, reached, last)
-                    yield Chunk(reached, float(wall), data)
+                    data = await asyncio.to_thread(_read_range, self.directory / LOG_FILE, reached, last)
+                    yield OutputChunk(reached, float(wall), data)
                     reached = last
             if news:
                 continue
             if over:
                 break
-            await asyncio.sleep(TICK)
-        rest, _ = await asyncio.to_thread(_read_from, self.directory / LOG, reached)
+            await asyncio.sleep(POLL_INTERVAL)
+        rest, _ = await asyncio.to_thread(_read_chunk, self.directory / LOG_FILE, reached)
         if rest:  # its keeper was killed before it could write the time
-            yield Chunk(reached, time.time(), rest)
+            yield OutputChunk(reached, time.time(), rest)
 
     def terminate(self) -> None:
         """Ask the job to stop: its keeper sends SIGTERM to the program's process group, and SIGKILL ten seconds
@@ -206,31 +206,31 @@ class Job:
 
         Returns at once; call `wait` for the end. Processes that the program started on a node may continue there.
         """
-        self._look()
-        if self.ending_written():
+        self._refresh_info()
+        if self.has_result():
             return
         with contextlib.suppress(ProcessLookupError):
-            if is_alive(self.card.keeper):
-                os.kill(self.card.keeper.pid, signal.SIGTERM)
-            elif self.card.program is not None and is_alive(self.card.program):
-                os.killpg(self.card.program.pid, signal.SIGKILL)  # there is no keeper to do it later
+            if is_alive(self.info.keeper):
+                os.kill(self.info.keeper.pid, signal.SIGTERM)
+            elif self.info.program is not None and is_alive(self.info.program):
+                os.killpg(self.info.program.pid, signal.SIGKILL)  # there is no keeper to do it later
 
     def tail(self, size: int = 1 << 18) -> bytes:
         """Return the end of the output, to explain how the job ended."""
         try:
-            with (self.directory / LOG).open("rb") as file:
+            with (self.directory / LOG_FILE).open("rb") as file:
                 file.seek(max(0, os.fstat(file.fileno()).st_size - size))
                 return file.read(size)
         except FileNotFoundError:
             return b""
 
-    def _look(self) -> None:
-        if self.card.program is None:
+    def _refresh_info(self) -> None:
+        if self.info.program is None:
             with contextlib.suppress(OSError, msgspec.DecodeError):
-                self.card = _read_card(self.directory)
+                self.info = _read_job_info(self.directory)
 
 
-async def start(
+async def start_job(
     directory: Path,
     argv: Sequence[str],
     env: Mapping[str, str],
@@ -239,8 +239,8 @@ async def start(
     remove: Sequence[Path] = (),
     mask: Sequence[Path] = (),
     hide: Sequence[str] = (),
-    largest: int = 0,
-    light: bool = False,
+    max_log_bytes: int = 0,
+    may_share_scope: bool = False,
 ) -> Job:
     """Start a program as a job.
 
@@ -249,16 +249,16 @@ async def start(
         env: the whole environment of the program; not written anywhere.
         remove: files and trees to remove when the job ends, even if nothing is attached to it (secrets).
         mask: files whose contents are masked in the recorded output. hide: texts that are masked there.
-        largest: bytes of output that are recorded besides its end; 0 for the keeper's limit.
-        light: under systemd, it may share a scope with other such jobs, which is much quicker. A job that can exhaust
-            the memory should not: systemd-oomd ends whole scopes.
+        max_log_bytes: bytes of output that are recorded besides its end; 0 for the keeper's limit.
+        may_share_scope: under systemd, it may share a scope with other such jobs, which is much quicker. A job that can
+            exhaust the memory should not: systemd-oomd ends whole scopes.
 
     Raises:
         CommandError: ids "job-exists": the directory already contains a job; "job-failed": it did not start.
     """
     directory, cwd = directory.absolute(), cwd and cwd.absolute()  # noqa: ASYNC240 - it asks no disk
     sent.note(argv)
-    request = Request(
+    request = JobRequest(
         os.fsencode(directory),
         [os.fsencode(word) for word in argv],
         {os.fsencode(name): os.fsencode(value) for name, value in env.items()},
@@ -266,29 +266,31 @@ async def start(
         [os.fsencode(path.absolute()) for path in remove],
         [os.fsencode(path.absolute()) for path in mask],
         os.fsencode("\n".join(hide)).splitlines(),
-        largest,
+        max_log_bytes,
     )
     try:
-        return await asyncio.to_thread(_start, directory, msgspec.msgpack.encode(request), light=light)
+        return await asyncio.to_thread(
+            _start_blocking, directory, msgspec.msgpack.encode(request), may_share_scope=may_share_scope
+        )
     except (OSError, msgspec.DecodeError) as error:
         raise CommandError("job-failed", f"{argv[0]} could not be started in {directory}: {error}") from error
 
 
-def _start(directory: Path, request: bytes, *, light: bool) -> Job:
+def _start_blocking(directory: Path, request: bytes, *, may_share_scope: bool) -> Job:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    if (directory / CARD).exists():
+    if (directory / JOB_INFO_FILE).exists():
         raise CommandError("job-exists", f"{directory} holds a job already; attach to it", lasting=True)
-    starter = _SHARED if light or not scope_commands() else Starter()
+    starter = _SHARED_STARTER if may_share_scope or not scope_commands() else KeeperStarter()
     try:
         starter.start(request)
     except StarterGoneError:
         # An idle starter may have ended just then. A keeper that has written no job.json has started no program.
-        if not (directory / CARD).exists():
+        if not (directory / JOB_INFO_FILE).exists():
             starter.start(request)
     finally:
-        if starter is not _SHARED:
+        if starter is not _SHARED_STARTER:
             starter.close()
-    return Job(directory, _read_card(directory))
+    return Job(directory, _read_job_info(directory))
 
 
 def remove_all(paths: Sequence[str]) -> None:
@@ -301,12 +303,12 @@ def remove_all(paths: Sequence[str]) -> None:
                 os.unlink(path)
 
 
-async def until_ended(process: Process) -> None:
+async def wait_for_process(process: ProcessIdentity) -> None:
     """Wait until a process ends, without polling. If it no longer exists, wait a moment."""
     try:
         handle = open_process(process.pid)
     except OSError:
-        await asyncio.sleep(TICK)
+        await asyncio.sleep(POLL_INTERVAL)
         return
     loop = asyncio.get_running_loop()
     ended = loop.create_future()
@@ -315,26 +317,26 @@ async def until_ended(process: Process) -> None:
             loop.add_reader(handle, ended.cancel)
             await asyncio.wait({ended})
         else:
-            await asyncio.sleep(TICK)
+            await asyncio.sleep(POLL_INTERVAL)
     finally:
         loop.remove_reader(handle)
         os.close(handle)
 
 
-def _read_card(directory: Path) -> Card:
+def _read_job_info(directory: Path) -> JobInfo:
     """Read `job.json`. Raises OSError, or msgspec.DecodeError if the content is not valid."""
     try:
-        return msgspec.json.decode((directory / CARD).read_bytes(), type=Card)
+        return msgspec.json.decode((directory / JOB_INFO_FILE).read_bytes(), type=JobInfo)
     except (UnicodeDecodeError, RecursionError) as error:
         raise msgspec.DecodeError(str(error)) from error
 
 
-def _read_from(path: Path, offset: int) -> tuple[bytes, int]:
-    data = _read_part(path, offset, offset + _PIECE)
+def _read_chunk(path: Path, offset: int) -> tuple[bytes, int]:
+    data = _read_range(path, offset, offset + _READ_CHUNK_BYTES)
     return data, offset + len(data)
 
 
-def _read_part(path: Path, begin: int, end: int) -> bytes:
+def _read_range(path: Path, begin: int, end: int) -> bytes:
     try:
         with path.open("rb") as file:
             file.seek(begin)

@@ -18,73 +18,83 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
-from plasmatui.nix.job import CARD, LOG, RESULT, TIMES, Card, Ending, Request, identify, remove_all
-from plasmatui.nix.jobstarter import STARTED
-from plasmatui.nix.mask import Mask
+from plasmatui.nix.job import (
+    JOB_INFO_FILE,
+    LOG_FILE,
+    RESULT_FILE,
+    TIMES_FILE,
+    JobInfo,
+    JobRequest,
+    JobResult,
+    identify_process,
+    remove_all,
+)
+from plasmatui.nix.jobstarter import STARTED_REPLY
+from plasmatui.nix.mask import OutputMasker
 
-LARGEST_LOG: Final = 32 << 20
-"""Bytes of output that are written as they arrive. Of later output, only the last `KEPT_END` bytes are kept."""
-KEPT_END: Final = 256 << 10
-PATIENCE: Final = 10.0
+MAX_LOG_BYTES: Final = 32 << 20
+"""Bytes of output that are written as they arrive. Of later output, only the last `KEPT_TAIL_BYTES` bytes are kept."""
+KEPT_TAIL_BYTES: Final = 256 << 10
+KILL_DELAY: Final = 10.0
 """Seconds between SIGTERM and SIGKILL."""
-READS: Final = 16
-LAST_READS: Final = 1024
+MAX_READS_PER_ROUND: Final = 16
+MAX_READS_AFTER_EXIT: Final = 1024
 """Maximum number of pieces of output that are read before signals are checked, and after the program's end."""
-IDLE: Final = 30.0
+STARTER_IDLE_TIMEOUT: Final = 30.0
 """Seconds without a new job after which the starter ends."""
-MISSING: Final = 127
+NOT_STARTED_EXIT_CODE: Final = 127
 """Exit code for a program that could not be started, as in shells."""
 
 
-class Log:
+class JobLog:
     """Output with the times at which it arrived, of limited size."""
 
     def __init__(
-        self, directory: Path, largest: int = LARGEST_LOG, mask: Sequence[str] = (), hide: Sequence[bytes] = ()
+        self, directory: Path, max_bytes: int = MAX_LOG_BYTES, mask: Sequence[str] = (), hide: Sequence[bytes] = ()
     ) -> None:
-        self._log = _private(directory / LOG)
-        self._times = _private(directory / TIMES)
-        self._largest = largest
-        self._written = 0
-        self._end = bytearray()
-        self._left_out = 0
-        self._mask = Mask(mask, hide)
+        self._log_fd = _create_private_file(directory / LOG_FILE)
+        self._times_fd = _create_private_file(directory / TIMES_FILE)
+        self._max_bytes = max_bytes
+        self._written_bytes = 0
+        self._tail = bytearray()
+        self._omitted_bytes = 0
+        self._mask = OutputMasker(mask, hide)
 
     def add(self, data: bytes) -> None:
-        self._take(self._mask.feed(data))
+        self._store(self._mask.feed(data))
 
-    def _take(self, data: bytes) -> None:
-        room = max(0, self._largest - self._written)
+    def _store(self, data: bytes) -> None:
+        room = max(0, self._max_bytes - self._written_bytes)
         if room:
             self._write(data[:room])
-        self._end += data[room:]
-        excess = len(self._end) - KEPT_END
+        self._tail += data[room:]
+        excess = len(self._tail) - KEPT_TAIL_BYTES
         if excess > 0:
-            del self._end[:excess]
-            self._left_out += excess
+            del self._tail[:excess]
+            self._omitted_bytes += excess
 
     def close(self) -> None:
-        self._take(self._mask.finish())
-        if self._left_out:
-            self._write(f"\n[{self._left_out} bytes of output are omitted]\n".encode())
-        if self._end:
-            self._write(bytes(self._end))
-        os.close(self._log)
-        os.close(self._times)
+        self._store(self._mask.finish())
+        if self._omitted_bytes:
+            self._write(f"\n[{self._omitted_bytes} bytes of output are omitted]\n".encode())
+        if self._tail:
+            self._write(bytes(self._tail))
+        os.close(self._log_fd)
+        os.close(self._times_fd)
 
     def _write(self, data: bytes) -> None:
         try:
-            _write_all(self._log, data)
-            _write_all(self._times, f"{self._written} {len(data)} {time.time():.3f}\n".encode())
+            _write_all(self._log_fd, data)
+            _write_all(self._times_fd, f"{self._written_bytes} {len(data)} {time.time():.3f}\n".encode())
         except OSError:
             # A full disk must not stop the program. Write nothing more, since later offsets would be wrong.
-            self._largest = 0
-            self._end.clear()
+            self._max_bytes = 0
+            self._tail.clear()
             return
-        self._written += len(data)
+        self._written_bytes += len(data)
 
 
-def _private(path: Path) -> int:
+def _create_private_file(path: Path) -> int:
     return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
 
 
@@ -93,19 +103,23 @@ def _write_all(handle: int, data: bytes) -> None:
         data = data[os.write(handle, data) :]
 
 
-def keep(
-    directory: Path, argv: Sequence[str], remove: Sequence[str], open_log: Callable[[], Log], began: Callable[[], None]
+def run_job(
+    directory: Path,
+    argv: Sequence[str],
+    remove: Sequence[str],
+    open_log: Callable[[], JobLog],
+    on_started: Callable[[], None],
 ) -> int:
-    """Run the program to its end and return its exit code. Writes the job's files. Calls `began` once the job can be
-    attached."""
+    """Run the program to its end and return its exit code. Writes the job's files. Calls `on_started` once the job can
+    be attached."""
     wake, waker = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     signal.set_wakeup_fd(waker)
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
         signal.signal(number, lambda *_: None)
     log = open_log()
-    card = Card(tuple(argv), time.time(), identify(os.getpid()), remove=tuple(remove))
-    write_atomic(directory / CARD, msgspec.json.encode(card))
-    began()
+    info = JobInfo(tuple(argv), time.time(), identify_process(os.getpid()), remove=tuple(remove))
+    write_atomic(directory / JOB_INFO_FILE, msgspec.json.encode(info))
+    on_started()
     try:
         program = subprocess.Popen(
             argv,
@@ -117,17 +131,17 @@ def keep(
         )
     except OSError as error:
         log.add(f"{argv[0]} cannot be started: {error.strerror or error}\n".encode())
-        return _finish(directory, log, remove, Ending(MISSING, ended=time.time()))
+        return _finish_job(directory, log, remove, JobResult(NOT_STARTED_EXIT_CODE, ended=time.time()))
     with contextlib.suppress(OSError):  # it may have ended already
-        card = msgspec.structs.replace(card, program=identify(program.pid))
-        write_atomic(directory / CARD, msgspec.json.encode(card))
-    terminated = _follow(program, log, wake)
+        info = msgspec.structs.replace(info, program=identify_process(program.pid))
+        write_atomic(directory / JOB_INFO_FILE, msgspec.json.encode(info))
+    terminated = _copy_output_until_exit(program, log, wake)
     code = program.wait()
-    ending = Ending(128 - code if code < 0 else code, ended=time.time(), terminated=terminated)
-    return _finish(directory, log, remove, ending)
+    ending = JobResult(128 - code if code < 0 else code, ended=time.time(), terminated=terminated)
+    return _finish_job(directory, log, remove, ending)
 
 
-def _follow(program: subprocess.Popen[bytes], log: Log, wake: int) -> bool:
+def _copy_output_until_exit(program: subprocess.Popen[bytes], log: JobLog, wake: int) -> bool:
     """Copy output until the program has ended. Return whether it was asked to stop.
 
     Does not wait for the end of the output, because a background process may keep it open for ever.
@@ -138,22 +152,24 @@ def _follow(program: subprocess.Popen[bytes], log: Log, wake: int) -> bool:
     watched = [output, wake]
     terminated, kill_at = False, 0.0
     while True:
-        patience = max(0.0, kill_at - time.monotonic()) if kill_at else None
-        ready, _, _ = select.select(watched, (), (), patience)
+        timeout = max(0.0, kill_at - time.monotonic()) if kill_at else None
+        ready, _, _ = select.select(watched, (), (), timeout)
         ended = program.poll() is not None  # check before reading, so that the last output is not missed
-        if output in watched and not _copy(output, log, LAST_READS if ended else READS):
+        if output in watched and not _copy_available_output(
+            output, log, MAX_READS_AFTER_EXIT if ended else MAX_READS_PER_ROUND
+        ):
             watched.remove(output)
         if ended:
             return terminated
         if wake in ready and any(number != signal.SIGCHLD for number in os.read(wake, 64)) and not terminated:
-            terminated, kill_at = True, time.monotonic() + PATIENCE
-            _signal(program, signal.SIGTERM)
+            terminated, kill_at = True, time.monotonic() + KILL_DELAY
+            _signal_group(program, signal.SIGTERM)
         elif kill_at and time.monotonic() >= kill_at:
             kill_at = 0.0
-            _signal(program, signal.SIGKILL)
+            _signal_group(program, signal.SIGKILL)
 
 
-def _copy(output: int, log: Log, reads: int) -> bool:
+def _copy_available_output(output: int, log: JobLog, reads: int) -> bool:
     """Copy available output, with a limited number of reads. Return False at the end of the output."""
     for _ in range(reads):
         try:
@@ -166,15 +182,15 @@ def _copy(output: int, log: Log, reads: int) -> bool:
     return True
 
 
-def _signal(program: subprocess.Popen[bytes], number: signal.Signals) -> None:
+def _signal_group(program: subprocess.Popen[bytes], number: signal.Signals) -> None:
     with contextlib.suppress(ProcessLookupError):
         os.killpg(program.pid, number)
 
 
-def _finish(directory: Path, log: Log, remove: Sequence[str], ending: Ending) -> int:
+def _finish_job(directory: Path, log: JobLog, remove: Sequence[str], ending: JobResult) -> int:
     log.close()
     remove_all(remove)
-    write_atomic(directory / RESULT, msgspec.json.encode(ending))
+    write_atomic(directory / RESULT_FILE, msgspec.json.encode(ending))
     return ending.code or 0
 
 
@@ -184,17 +200,23 @@ def _become_keeper(link: socket.socket) -> None:
 
     def began() -> None:
         with link:  # if the engine has given up, this raises, and the program is not started
-            link.sendall(STARTED)
+            link.sendall(STARTED_REPLY)
 
     try:
-        request = msgspec.msgpack.decode(b"".join(iter(lambda: link.recv(1 << 16), b"")), type=Request)
+        request = msgspec.msgpack.decode(b"".join(iter(lambda: link.recv(1 << 16), b"")), type=JobRequest)
         directory = Path(os.fsdecode(request.directory))
         argv, remove, mask = (list(map(os.fsdecode, each)) for each in (request.argv, request.remove, request.mask))
         if request.cwd:
             os.chdir(request.cwd)
         os.environb.clear()
         os.environb.update(request.env)
-        keep(directory, argv, remove, lambda: Log(directory, request.largest or LARGEST_LOG, mask, request.hide), began)
+        run_job(
+            directory,
+            argv,
+            remove,
+            lambda: JobLog(directory, request.largest or MAX_LOG_BYTES, mask, request.hide),
+            began,
+        )
     except (OSError, ValueError) as error:
         link.sendall(str(error).encode(errors="replace"))
 
@@ -209,7 +231,7 @@ def _fork_keepers(engine: socket.socket) -> None:
     """Fork a keeper for each socket that the engine sends, until it leaves or sends none for a while."""
     signal.signal(signal.SIGCHLD, _reap)
     gc.freeze()  # a collection in a keeper would copy the pages that it shares
-    while select.select([engine], [], [], IDLE)[0] and (handles := socket.recv_fds(engine, 1, 1)[1]):
+    while select.select([engine], [], [], STARTER_IDLE_TIMEOUT)[0] and (handles := socket.recv_fds(engine, 1, 1)[1]):
         with socket.socket(fileno=handles[0]) as link:
             if not os.fork():
                 try:

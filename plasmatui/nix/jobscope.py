@@ -14,7 +14,7 @@ from typing import Final
 from plasmatui.base import logouts
 from plasmatui.base.logouts import CGROUP as CGROUP  # released under this module
 
-SYSTEM_MANAGER: Final = Path("/run/systemd/private")
+SYSTEM_MANAGER_SOCKET: Final = Path("/run/systemd/private")
 
 
 def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
@@ -32,7 +32,7 @@ def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
     if Path(runtime, "systemd", "private").exists() and _user_manager_lasts():
         environment["XDG_RUNTIME_DIR"] = runtime
         argv.append("--user")
-    elif os.getuid() != 0 or not SYSTEM_MANAGER.exists():
+    elif os.getuid() != 0 or not SYSTEM_MANAGER_SOCKET.exists():
         return []
     # From version 253 on, systemd stops a scope in which the kernel killed one process. Older ones refuse the property.
     return [((*argv, *more, "--"), environment) for more in (("--property=OOMPolicy=continue",), ())]

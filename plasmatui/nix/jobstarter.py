@@ -15,9 +15,9 @@ from plasmatui.base.launch import own_command
 from plasmatui.nix.jobscope import scope_commands
 from plasmatui.text import clean_line, decode
 
-START_LIMIT: Final = 20.0
+START_TIMEOUT: Final = 20.0
 """Timeout in seconds for the start of a keeper."""
-STARTED: Final = b"!"
+STARTED_REPLY: Final = b"!"
 """A keeper's answer once its job can be attached. Any other answer is the reason why it did not start."""
 
 
@@ -25,12 +25,12 @@ class StarterGoneError(OSError):
     """The starter or its keeper ended without an answer."""
 
 
-class Starter:
+class KeeperStarter:
     """One process that forks keepers. It is launched when needed, and ends when it is idle or `close` is called. Its
     keepers keep running."""
 
     def __init__(self) -> None:
-        self._link: socket.socket | None = None
+        self._socket: socket.socket | None = None
         self._lock = threading.Lock()
 
     def start(self, request: bytes) -> None:
@@ -38,8 +38,8 @@ class Starter:
         ours, theirs = socket.socketpair()
         with ours:
             with theirs:
-                self._send(theirs)
-            ours.settimeout(START_LIMIT)
+                self._send_job_socket(theirs)
+            ours.settimeout(START_TIMEOUT)
             try:
                 ours.sendall(request)
                 ours.shutdown(socket.SHUT_WR)
@@ -48,27 +48,27 @@ class Starter:
                 answer = b""
         if not answer:
             raise StarterGoneError("its keeper ended at once")
-        if answer != STARTED:
+        if answer != STARTED_REPLY:
             raise OSError(clean_line(decode(answer), 200))
 
     def close(self) -> None:
-        if self._link is not None:
-            self._link.close()
-            self._link = None
+        if self._socket is not None:
+            self._socket.close()
+            self._socket = None
 
-    def _send(self, end: socket.socket) -> None:
+    def _send_job_socket(self, end: socket.socket) -> None:
         with self._lock:
-            if self._link is not None:
+            if self._socket is not None:
                 try:
-                    socket.send_fds(self._link, [b"+"], [end.fileno()])
+                    socket.send_fds(self._socket, [b"+"], [end.fileno()])
                 except OSError:
                     self.close()
-            if self._link is None:
-                self._link = _launch()
-                socket.send_fds(self._link, [b"+"], [end.fileno()])
+            if self._socket is None:
+                self._socket = _launch_starter()
+                socket.send_fds(self._socket, [b"+"], [end.fileno()])
 
 
-def _launch() -> socket.socket:
+def _launch_starter() -> socket.socket:
     """Launch a starter, and return the socket to it. If systemd refuses a scope, it runs in the engine's unit."""
     why = ""
     for prefix, environment in (*scope_commands(), ((), None)):
@@ -82,14 +82,14 @@ def _launch() -> socket.socket:
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.PIPE,
                     env=environment,
-                    timeout=START_LIMIT,
+                    timeout=START_TIMEOUT,
                     check=False,
                 )
         except (OSError, subprocess.TimeoutExpired) as error:
             why = str(error)
         else:
             if done.returncode == 0:
-                ours.settimeout(START_LIMIT)
+                ours.settimeout(START_TIMEOUT)
                 return ours
             why = clean_line(decode(done.stderr).strip().rpartition("\n")[2], 200) or f"exit code {done.returncode}"
         ours.close()

@@ -13,27 +13,27 @@ from typing import Any, Final
 
 import msgspec
 
-from plasmatui.nix.lines import LineSplitter, is_noise, shown
-from plasmatui.nix.plain_output import PrintedLog
+from plasmatui.nix.lines import LineSplitter, display_line, is_noise
+from plasmatui.nix.plain_output import PlainTextConverter
 from plasmatui.text import clean_line, clean_text
 
-COPY_PATH: Final = 100
-FILE_TRANSFER: Final = 101
-COPY_PATHS: Final = 103
-BUILDS: Final = 104
-BUILD: Final = 105
-_COUNTED: Final = (COPY_PATH, FILE_TRANSFER, COPY_PATHS, BUILDS)
-_BUILD_LOG_LINE: Final = 101
-_SET_PHASE: Final = 104
-_PROGRESS: Final = 105
-_SET_EXPECTED: Final = 106
-_INFO: Final = 3
+ACTIVITY_COPY_PATH: Final = 100
+ACTIVITY_FILE_TRANSFER: Final = 101
+ACTIVITY_COPY_PATHS: Final = 103
+ACTIVITY_BUILDS: Final = 104
+ACTIVITY_BUILD: Final = 105
+_COUNTED_ACTIVITIES: Final = (ACTIVITY_COPY_PATH, ACTIVITY_FILE_TRANSFER, ACTIVITY_COPY_PATHS, ACTIVITY_BUILDS)
+_RESULT_BUILD_LOG_LINE: Final = 101
+_RESULT_SET_PHASE: Final = 104
+_RESULT_PROGRESS: Final = 105
+_RESULT_SET_EXPECTED: Final = 106
+_INFO_LEVEL: Final = 3
 
-MOST_ACTIVITIES: Final = 4096
-_LARGEST: Final = (1 << 63) - 1  # largest number that the protocol can send
-KEPT_ERRORS: Final = 20
-KEPT_LINES: Final = 50
-KEPT_PRINTED: Final = 400
+MAX_ACTIVITIES: Final = 4096
+_MAX_COUNT: Final = (1 << 63) - 1  # largest number that the protocol can send
+MAX_KEPT_ERRORS: Final = 20
+MAX_TAIL_LINES: Final = 50
+MAX_PLAIN_TEXT_LINES: Final = 400
 
 
 class BuildProgress(msgspec.Struct, frozen=True):
@@ -69,7 +69,7 @@ class _Activity:
         self.expected_by_kind: dict[int, int] = {}
 
 
-class _Sum:
+class _ActivityTotals:
     """Totals of the finished activities of one type, and what other activities expect of it."""
 
     __slots__ = ("done", "expected", "failed")
@@ -89,29 +89,29 @@ class BuildLog:
         self._on_line = on_line
         self._lines = LineSplitter()
         self._activities: dict[int, _Activity] = {}
-        self._sums = {kind: _Sum() for kind in _COUNTED}
-        self._errors: deque[str] = deque(maxlen=KEPT_ERRORS)
-        self._tail: deque[str] = deque(maxlen=KEPT_LINES)
-        self._log = PrintedLog()
-        self._printed: deque[str] = deque(maxlen=KEPT_PRINTED)
-        self._text = ""
+        self._totals_by_kind = {kind: _ActivityTotals() for kind in _COUNTED_ACTIVITIES}
+        self._errors: deque[str] = deque(maxlen=MAX_KEPT_ERRORS)
+        self._tail: deque[str] = deque(maxlen=MAX_TAIL_LINES)
+        self._plain_converter = PlainTextConverter()
+        self._plain_lines: deque[str] = deque(maxlen=MAX_PLAIN_TEXT_LINES)
+        self._activity_text = ""
         self._percent: float | None = None
 
     def feed(self, data: bytes) -> None:
         for line in self._lines.feed(data):
-            self._take(line)
+            self._process_line(line)
 
     def finish(self) -> None:
         """Process the last line after the end of the output."""
         for line in self._lines.finish():
-            self._take(line)
+            self._process_line(line)
 
     @property
     def progress(self) -> BuildProgress:
-        builds, paths = self._count(BUILDS), self._count(COPY_PATHS)
-        fetched, copied = self._count(FILE_TRANSFER), self._count(COPY_PATH)
+        builds, paths = self._counts_of(ACTIVITY_BUILDS), self._counts_of(ACTIVITY_COPY_PATHS)
+        fetched, copied = self._counts_of(ACTIVITY_FILE_TRANSFER), self._counts_of(ACTIVITY_COPY_PATH)
         size = copied if copied[1] else fetched
-        self._advance(builds, paths, size)
+        self._update_percent(builds, paths, size)
         return BuildProgress(
             *builds,
             paths=paths[0],
@@ -119,7 +119,7 @@ class BuildLog:
             bytes=size[0],
             bytes_expected=size[1],
             percent=self._percent,
-            text=self._text,
+            text=self._activity_text,
             errors=tuple(self._errors),
         )
 
@@ -129,11 +129,11 @@ class BuildLog:
         return tuple(self._tail)
 
     @property
-    def printed(self) -> str:
+    def plain_text(self) -> str:
         """Return the end of nix's output as text, to explain why it failed."""
-        return "\n".join(self._printed)
+        return "\n".join(self._plain_lines)
 
-    def _advance(self, builds: tuple[int, ...], paths: tuple[int, ...], size: tuple[int, ...]) -> None:
+    def _update_percent(self, builds: tuple[int, ...], paths: tuple[int, ...], size: tuple[int, ...]) -> None:
         if builds[1]:
             done, expected = builds[0] + paths[0], builds[1] + paths[1]
         elif size[1]:
@@ -143,9 +143,9 @@ class BuildLog:
         if expected:
             self._percent = max(self._percent or 0.0, min(100.0, 100.0 * done / expected))
 
-    def _count(self, kind: int) -> tuple[int, int, int, int]:
+    def _counts_of(self, kind: int) -> tuple[int, int, int, int]:
         """Return the numbers done, expected, running and failed, added up as in nix's progress bar."""
-        total = self._sums[kind]
+        total = self._totals_by_kind[kind]
         done, expected, running, failed = total.done, total.done, 0, total.failed
         for activity in self._activities.values():
             if activity.kind == kind:
@@ -154,9 +154,14 @@ class BuildLog:
                 running += activity.running
                 failed += activity.failed
         counts = (done, max(expected, total.expected, done), running, failed)
-        return min(counts[0], _LARGEST), min(counts[1], _LARGEST), min(counts[2], _LARGEST), min(counts[3], _LARGEST)
+        return (
+            min(counts[0], _MAX_COUNT),
+            min(counts[1], _MAX_COUNT),
+            min(counts[2], _MAX_COUNT),
+            min(counts[3], _MAX_COUNT),
+        )
 
-    def _take(self, line: bytes) -> None:
+    def _process_line(self, line: bytes) -> None:
         record = line.removeprefix(b"@nix ")
         if record.startswith(b"{"):
             try:
@@ -164,79 +169,79 @@ class BuildLog:
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
                 found = None
             if isinstance(found, dict) and "action" in found:
-                self._printed.extend(self._log.take(found))
-                self._record(found)
+                self._plain_lines.extend(self._plain_converter.convert(found))
+                self._on_record(found)
                 return
-        text = shown(line)
-        self._printed.append(text)
+        text = display_line(line)
+        self._plain_lines.append(text)
         if not is_noise(text):
-            self._keep(text)
+            self._add_to_tail(text)
 
-    def _record(self, record: dict[str, Any]) -> None:
+    def _on_record(self, record: dict[str, Any]) -> None:
         action, number, fields = record.get("action"), record.get("id"), record.get("fields")
         if action == "msg":
-            self._message(record)
+            self._on_message(record)
         elif not isinstance(number, int):
             return
         elif action == "start":
-            self._start(number, record)
+            self._on_activity_start(number, record)
         elif action == "stop":
-            self._stop(number)
+            self._on_activity_stop(number)
         elif action == "result" and isinstance(fields, list):
-            self._result(number, record.get("type"), fields)
+            self._on_activity_result(number, record.get("type"), fields)
 
-    def _message(self, record: dict[str, Any]) -> None:
+    def _on_message(self, record: dict[str, Any]) -> None:
         text, level = record.get("msg"), record.get("level")
-        if not isinstance(text, str) or not isinstance(level, int) or not 0 <= level <= _INFO:
+        if not isinstance(text, str) or not isinstance(level, int) or not 0 <= level <= _INFO_LEVEL:
             return
         cleaned = clean_text(text, 500, 100)
-        keep = self._keep if level <= 1 else self._on_line
+        keep = self._add_to_tail if level <= 1 else self._on_line
         for line in cleaned.split("\n"):
             if not is_noise(line):
                 keep(line)
         if level == 0:
             self._errors.append(cleaned)
 
-    def _keep(self, line: str) -> None:
+    def _add_to_tail(self, line: str) -> None:
         self._tail.append(line)
         self._on_line(line)
 
-    def _start(self, number: int, record: dict[str, Any]) -> None:
+    def _on_activity_start(self, number: int, record: dict[str, Any]) -> None:
         kind, text = record.get("type"), record.get("text")
         shown_text = clean_line(text, 200) if isinstance(text, str) else ""
-        if len(self._activities) >= MOST_ACTIVITIES:
-            self._stop(next(iter(self._activities)))
+        if len(self._activities) >= MAX_ACTIVITIES:
+            self._on_activity_stop(next(iter(self._activities)))
         self._activities[number] = _Activity(kind if isinstance(kind, int) else 0, shown_text)
         if shown_text and isinstance(level := record.get("level"), int) and level <= 4:
-            self._text = shown_text
-        if shown_text and kind in (BUILD, COPY_PATH, FILE_TRANSFER):
+            self._activity_text = shown_text
+        if shown_text and kind in (ACTIVITY_BUILD, ACTIVITY_COPY_PATH, ACTIVITY_FILE_TRANSFER):
             self._on_line(shown_text)
 
-    def _stop(self, number: int) -> None:
+    def _on_activity_stop(self, number: int) -> None:
         activity = self._activities.pop(number, None)
         if activity is None:
             return
         for kind, expected in activity.expected_by_kind.items():
-            self._sums[kind].expected -= expected
-        if (total := self._sums.get(activity.kind)) is not None:
+            self._totals_by_kind[kind].expected -= expected
+        if (total := self._totals_by_kind.get(activity.kind)) is not None:
             total.done += activity.done
             total.failed += activity.failed
 
-    def _result(self, number: int, kind: object, fields: list[Any]) -> None:
+    def _on_activity_result(self, number: int, kind: object, fields: list[Any]) -> None:
         activity = self._activities.get(number)
         if activity is None:
             return
-        if kind == _PROGRESS and len(fields) >= 4 and all(_is_count(field) for field in fields[:4]):
+        if kind == _RESULT_PROGRESS and len(fields) >= 4 and all(_is_count(field) for field in fields[:4]):
             activity.done, activity.expected, activity.running, activity.failed = fields[:4]
-        elif kind == _SET_EXPECTED and len(fields) >= 2 and all(_is_count(field) for field in fields[:2]):
+        elif kind == _RESULT_SET_EXPECTED and len(fields) >= 2 and all(_is_count(field) for field in fields[:2]):
             counted, expected = fields[:2]
-            if counted in self._sums:
-                self._sums[counted].expected += expected - activity.expected_by_kind.get(counted, 0)
+            if counted in self._totals_by_kind:
+                self._totals_by_kind[counted].expected += expected - activity.expected_by_kind.get(counted, 0)
                 activity.expected_by_kind[counted] = expected
-        elif kind == _BUILD_LOG_LINE and fields and isinstance(fields[0], str):
-            self._keep(clean_line(fields[0], 500))
-        elif kind == _SET_PHASE and fields and isinstance(fields[0], str):
-            self._text = clean_line(f"{activity.text} ({fields[0]})", 200)
+        elif kind == _RESULT_BUILD_LOG_LINE and fields and isinstance(fields[0], str):
+            self._add_to_tail(clean_line(fields[0], 500))
+        elif kind == _RESULT_SET_PHASE and fields and isinstance(fields[0], str):
+            self._activity_text = clean_line(f"{activity.text} ({fields[0]})", 200)
 
 
 def _is_count(field: object) -> bool:

@@ -11,118 +11,135 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-USUAL_HOST_KEY: Final = "/etc/ssh/ssh_host_ed25519_key"
+DEFAULT_HOST_KEY_PATH: Final = "/etc/ssh/ssh_host_ed25519_key"
 
-_STORES: Final = {
+_PERSISTENCE_OPTIONS: Final = {
     "environment.persistence.*": ("files.*.filePath", "directories.*.dirPath"),
     "preservation.preserveAt.*": ("files.*.file", "directories.*.directory"),
 }
-OPTIONS: Final = (
+KEY_OPTIONS: Final = (
     *("services.openssh.hostKeys.*.path", "services.openssh.hostKeys.*.type", "fileSystems.*.fsType"),
     *("sops.secrets.*.sopsFile", "sops.age.sshKeyPaths", "sops.age.keyFile", "sops.gnupg.sshKeyPaths"),
     *("sops.gnupg.home", "age.secrets.*.file", "age.identityPaths", "preservation.enable"),
     "boot.initrd.network.ssh.hostKeys",
-    *(f"{store}.{part}" for store, parts in _STORES.items() for part in ("enable", "persistentStoragePath", *parts)),
+    *(
+        f"{store}.{part}"
+        for store, parts in _PERSISTENCE_OPTIONS.items()
+        for part in ("enable", "persistentStoragePath", *parts)
+    ),
 )
-"""What `read_places` needs; see `evaluation.options_function`."""
+"""What `parse_key_locations` needs; see `evaluation.options_nix_function`."""
 
 
 @dataclass(frozen=True)
-class Decryption:
+class SecretsDecryptor:
     """A tool that decrypts secrets at each boot.
 
     Attributes:
-        keys: the files on the node that it tries. files: the encrypted ones, on this host.
+        key_paths: the files on the node that it tries. encrypted_files: the encrypted ones, on this host.
     """
 
     tool: str
-    keys: tuple[str, ...]
-    files: tuple[str, ...]
+    key_paths: tuple[str, ...]
+    encrypted_files: tuple[str, ...]
 
 
 @dataclass(frozen=True)
-class KeyPlaces:
+class KeyLocations:
     """The key files of a system.
 
     Attributes:
-        host_keys: key type by path. kept: persistent storage by the path that is kept in it.
-        mounts: file system type by mount point. initrd_host_keys: those of the sshd in its initrd.
+        host_key_type_by_path: key type by path. persistent_storage_by_path: persistent storage by the path that is kept
+            in it.
+        fs_type_by_mount: file system type by mount point. initrd_host_keys: those of the sshd in its initrd.
     """
 
-    host_keys: Mapping[str, str] = field(default_factory=lambda: {USUAL_HOST_KEY: "ed25519"})
-    decryptions: tuple[Decryption, ...] = ()
-    kept: Mapping[str, str] = field(default_factory=dict)
-    mounts: Mapping[str, str] = field(default_factory=dict)
+    host_key_type_by_path: Mapping[str, str] = field(default_factory=lambda: {DEFAULT_HOST_KEY_PATH: "ed25519"})
+    decryptors: tuple[SecretsDecryptor, ...] = ()
+    persistent_storage_by_path: Mapping[str, str] = field(default_factory=dict)
+    fs_type_by_mount: Mapping[str, str] = field(default_factory=dict)
     initrd_host_keys: tuple[str, ...] = ()
 
     @property
-    def paths(self) -> tuple[str, ...]:
+    def all_key_paths(self) -> tuple[str, ...]:
         """All key files that the system reads."""
-        return tuple(dict.fromkeys((*self.host_keys, *(key for each in self.decryptions for key in each.keys))))
+        return tuple(
+            dict.fromkeys((*self.host_key_type_by_path, *(key for each in self.decryptors for key in each.key_paths)))
+        )
 
-    def stored(self, path: str) -> str:
+    def storage_path_of(self, path: str) -> str:
         """Return where an installation has to write a file that the system reads at `path`."""
-        return self.kept.get(_nearest(path, self.kept), "").rstrip("/") + path
+        return (
+            self.persistent_storage_by_path.get(
+                _nearest_parent_among(path, self.persistent_storage_by_path), ""
+            ).rstrip("/")
+            + path
+        )
 
-    def is_lost(self, path: str) -> bool:
+    def is_volatile(self, path: str) -> bool:
         """Whether a file that is installed for `path` would be in memory only, and gone at the first boot."""
-        return path.startswith("/run/") or self.mounts.get(_nearest(self.stored(path), self.mounts)) == "tmpfs"
+        return (
+            path.startswith("/run/")
+            or self.fs_type_by_mount.get(_nearest_parent_among(self.storage_path_of(path), self.fs_type_by_mount))
+            == "tmpfs"
+        )
 
 
-def read_places(options: Mapping[str, Any]) -> KeyPlaces:
-    """Return the keys' locations from the values of `OPTIONS`. Absent ones are as in a system without these modules."""
-    paths, types = (_items(options.get(f"services.openssh.hostKeys.*.{part}")) for part in ("path", "type"))
-    host_keys = {path: str(kind) for each, kind in zip(paths, types, strict=False) for path in _paths(each)}
+def parse_key_locations(options: Mapping[str, Any]) -> KeyLocations:
+    """Return the keys' locations from the values of `KEY_OPTIONS`. Absent ones are as in a system without these
+    modules."""
+    paths, types = (_as_list(options.get(f"services.openssh.hostKeys.*.{part}")) for part in ("path", "type"))
+    host_keys = {path: str(kind) for each, kind in zip(paths, types, strict=False) for path in _absolute_paths_in(each)}
 
     def paths_of(*names: str) -> tuple[str, ...]:
-        return _paths([options.get(name) for name in names])
+        return _absolute_paths_in([options.get(name) for name in names])
 
     sops_keys = paths_of("sops.age.keyFile", "sops.age.sshKeyPaths", "sops.gnupg.sshKeyPaths")
     decryptions = (
-        Decryption(
+        SecretsDecryptor(
             "sops-nix", () if options.get("sops.gnupg.home") else sops_keys, paths_of("sops.secrets.*.sopsFile")
         ),
-        Decryption("agenix", paths_of("age.identityPaths"), paths_of("age.secrets.*.file")),
+        SecretsDecryptor("agenix", paths_of("age.identityPaths"), paths_of("age.secrets.*.file")),
     )
-    return KeyPlaces(
-        host_keys or KeyPlaces().host_keys,
-        tuple(each for each in decryptions if each.keys and each.files),
-        _kept(options),
-        {mount: str(kind) for mount, kind in _named(options.get("fileSystems.*.fsType")).items()},
+    return KeyLocations(
+        host_keys or KeyLocations().host_key_type_by_path,
+        tuple(each for each in decryptions if each.key_paths and each.encrypted_files),
+        _persistent_paths(options),
+        {mount: str(kind) for mount, kind in _as_dict(options.get("fileSystems.*.fsType")).items()},
         paths_of("boot.initrd.network.ssh.hostKeys"),
     )
 
 
-def _kept(options: Mapping[str, Any]) -> dict[str, str]:
+def _persistent_paths(options: Mapping[str, Any]) -> dict[str, str]:
     kept: dict[str, str] = {}
-    for store, parts in _STORES.items():
+    for store, parts in _PERSISTENCE_OPTIONS.items():
         if store.startswith("preservation.") and options.get("preservation.enable") is not True:
             continue
-        enabled, storages = (_named(options.get(f"{store}.{part}")) for part in ("enable", "persistentStoragePath"))
+        enabled, storages = (_as_dict(options.get(f"{store}.{part}")) for part in ("enable", "persistentStoragePath"))
         for part in parts:
-            for name, paths in _named(options.get(f"{store}.{part}")).items():
-                for storage in _paths(storages.get(name) or name) if enabled.get(name) is not False else ():
-                    kept |= dict.fromkeys(_paths(paths), storage)
+            for name, paths in _as_dict(options.get(f"{store}.{part}")).items():
+                for storage in _absolute_paths_in(storages.get(name) or name) if enabled.get(name) is not False else ():
+                    kept |= dict.fromkeys(_absolute_paths_in(paths), storage)
     return kept
 
 
-def _nearest(path: str, among: Mapping[str, str]) -> str:
+def _nearest_parent_among(path: str, among: Mapping[str, str]) -> str:
     """Return the path itself or its nearest parent that is among the keys, else ""."""
     while path not in among and path != "/":
         path = posixpath.dirname(path)
     return path if path in among else ""
 
 
-def _paths(value: object) -> tuple[str, ...]:
+def _absolute_paths_in(value: object) -> tuple[str, ...]:
     """Return the absolute paths in a value of any shape, without `..`, each once."""
     if isinstance(value, str):
         return (posixpath.normpath(f"/{value.lstrip('/')}"),) if value.startswith("/") and "\0" not in value else ()
-    return tuple(dict.fromkeys(path for each in _items(value) for path in _paths(each)))
+    return tuple(dict.fromkeys(path for each in _as_list(value) for path in _absolute_paths_in(each)))
 
 
-def _items(value: object) -> list[Any]:
+def _as_list(value: object) -> list[Any]:
     return list(value.values()) if isinstance(value, dict) else value if isinstance(value, list) else []
 
 
-def _named(value: object) -> dict[str, Any]:
+def _as_dict(value: object) -> dict[str, Any]:
     return value if isinstance(value, dict) else {}

@@ -8,55 +8,59 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from plasmatui.nix.key_paths import Decryption, KeyPlaces
-from plasmatui.nix.recipients import opens, recipients_of, ssh_public
+from plasmatui.nix.key_paths import KeyLocations, SecretsDecryptor
+from plasmatui.nix.recipients import can_decrypt, recipients_of, ssh_public_key_of
 from plasmatui.text import clean_line
 
-ON_PURPOSE = "`install: {check_keys: false}` in the inventory turns this check off"
-LARGEST_SECRET = 64 << 20
+DISABLE_CHECK_HINT = "`install: {check_keys: false}` in the inventory turns this check off"
+MAX_SECRET_BYTES = 64 << 20
 
 
 @dataclass(frozen=True)
-class File:
+class PlacedFile:
     """A file of the new system, or a directory if `content` is None."""
 
     mode: int
     content: bytes | None = field(default=None, repr=False)
 
 
-Files = dict[str, File]
+FilesByPath = dict[str, PlacedFile]
 """Files by their absolute path on the node's disks."""
 
 
-def with_keys(files: Mapping[str, File], secrets: Mapping[str, bytes], places: KeyPlaces) -> Files:
+def place_keys(files: Mapping[str, PlacedFile], secrets: Mapping[str, bytes], places: KeyLocations) -> FilesByPath:
     """Return `files` where they are stored, and each key that the system reads, as far as it is available.
 
     Args:
         secrets: the node's secrets by name. A key is found there by its whole path, else by its file name.
     """
-    placed = {places.stored(path): file for path, file in files.items()}
-    for path in places.paths:
-        stored = places.stored(path)
+    placed = {places.storage_path_of(path): file for path, file in files.items()}
+    for path in places.all_key_paths:
+        stored = places.storage_path_of(path)
         names = (stored[1:], path[1:], posixpath.basename(path))
         if stored not in placed and (name := next((name for name in names if name in secrets), "")):
-            placed[stored] = File(0o600, secrets[name])
-    for path in places.host_keys:
-        if public := ssh_public(_content(placed, path, places)):
-            placed[f"{places.stored(path)}.pub"] = File(0o644, f"{public}\n".encode())
+            placed[stored] = PlacedFile(0o600, secrets[name])
+    for path in places.host_key_type_by_path:
+        if public := ssh_public_key_of(_content_at(placed, path, places)):
+            placed[f"{places.storage_path_of(path)}.pub"] = PlacedFile(0o644, f"{public}\n".encode())
     return placed
 
 
-def host_key_of(files: Mapping[str, File], places: KeyPlaces) -> str:
+def public_host_key_of(files: Mapping[str, PlacedFile], places: KeyLocations) -> str:
     """Return a public host key that the new system will have, if possible one of Ed25519; "" if it makes them all."""
-    found = [public for path in places.host_keys if (public := ssh_public(_content(files, path, places)))]
+    found = [
+        public
+        for path in places.host_key_type_by_path
+        if (public := ssh_public_key_of(_content_at(files, path, places)))
+    ]
     return min(found, key=lambda public: not public.startswith("ssh-ed25519 "), default="")
 
 
-def unusable(files: Mapping[str, File], places: KeyPlaces) -> Iterator[str]:
+def unusable_file_problems(files: Mapping[str, PlacedFile], places: KeyLocations) -> Iterator[str]:
     """Yield why files would keep the new system from starting, or sshd from using them."""
-    for path in places.host_keys:
-        file = files.get(places.stored(path))
-        if file is not None and not ssh_public(file.content or b""):
+    for path in places.host_key_type_by_path:
+        file = files.get(places.storage_path_of(path))
+        if file is not None and not ssh_public_key_of(file.content or b""):
             yield f"the file for {clean_line(path, 200)} is not an SSH private key without a passphrase"
         elif file is not None and file.mode & 0o077:
             yield f"the file for {clean_line(path, 200)} has mode {file.mode:04o}, and sshd refuses it: chmod 600"
@@ -65,57 +69,59 @@ def unusable(files: Mapping[str, File], places: KeyPlaces) -> Iterator[str]:
             yield f"`install.files` would close {path} to services (mode {files[path].mode:04o}): chmod 755"
 
 
-def mismatches(files: Mapping[str, File], places: KeyPlaces, advice: str) -> Iterator[str]:
+def key_problems(files: Mapping[str, PlacedFile], places: KeyLocations, advice: str) -> Iterator[str]:
     """Yield why the new system would lack a key, or could not read its secrets. Reads the encrypted files.
 
     Args:
         advice: where a missing key belongs on this host.
     """
-    for path in places.paths:
-        needed = places.stored(path) in files or places.host_keys.get(path) == "ed25519"
-        if needed and places.is_lost(path):
+    for path in places.all_key_paths:
+        needed = places.storage_path_of(path) in files or places.host_key_type_by_path.get(path) == "ed25519"
+        if needed and places.is_volatile(path):
             yield (
                 f"it reads {clean_line(path, 200)}, which is in memory and is empty after each boot. Make that path "
                 "persistent"
             )
-    for each in places.decryptions:
-        yield from _closed(each, {path: key for path in each.keys if (key := _content(files, path, places))}, advice)
+    for each in places.decryptors:
+        yield from _decryption_problems(
+            each, {path: key for path in each.key_paths if (key := _content_at(files, path, places))}, advice
+        )
 
 
-def _closed(decryption: Decryption, keys: Mapping[str, bytes], advice: str) -> Iterator[str]:
+def _decryption_problems(decryption: SecretsDecryptor, keys: Mapping[str, bytes], advice: str) -> Iterator[str]:
     if not keys:
-        named = clean_line(" or ".join(decryption.keys), 300)
+        named = clean_line(" or ".join(decryption.key_paths), 300)
         yield f"{decryption.tool} decrypts its secrets with {named}, but that key is not available here: {advice}"
         return
     closed = [
         file
-        for file in decryption.files
-        if (text := _read(file)) and all(opens(key, text) is False for key in keys.values())
+        for file in decryption.encrypted_files
+        if (text := _read_encrypted_file(file)) and all(can_decrypt(key, text) is False for key in keys.values())
     ]
     if closed:
         path, key = next(iter(keys.items()))
         listed = clean_line(", ".join(posixpath.basename(file) for file in closed[:3]), 200)
         yield (
             f"{decryption.tool} could not decrypt {listed} with the key for {clean_line(path, 200)}: use the node's "
-            f"right key, or {adding_recipient(decryption.tool, key)}"
+            f"right key, or {add_recipient_advice(decryption.tool, key)}"
         )
 
 
-def adding_recipient(tool: str, key: bytes) -> str:
+def add_recipient_advice(tool: str, key: bytes) -> str:
     """Return how the user encrypts the secrets for a key."""
     if tool == "sops-nix":
         return f"add the recipient {recipients_of(key)[0]} and run sops updatekeys"
     return f"add the recipient {recipients_of(key)[-1]} and run agenix --rekey"
 
 
-def _content(files: Mapping[str, File], path: str, places: KeyPlaces) -> bytes:
-    return files.get(places.stored(path), File(0)).content or b""
+def _content_at(files: Mapping[str, PlacedFile], path: str, places: KeyLocations) -> bytes:
+    return files.get(places.storage_path_of(path), PlacedFile(0)).content or b""
 
 
-def _read(path: str) -> bytes:
+def _read_encrypted_file(path: str) -> bytes:
     """Return an encrypted file of the flake; nothing if it is not in this host's store, or too large to be one."""
     try:
         file = Path(path)
-        return file.read_bytes() if file.is_file() and file.stat().st_size <= LARGEST_SECRET else b""
+        return file.read_bytes() if file.is_file() and file.stat().st_size <= MAX_SECRET_BYTES else b""
     except OSError:
         return b""

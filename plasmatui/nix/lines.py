@@ -7,10 +7,10 @@ from typing import Final
 
 from plasmatui.text import clean_line, decode
 
-LONGEST: Final = 1 << 20
+MAX_LINE_BYTES: Final = 1 << 20
 """Maximum bytes of a line; longer ones are cut. nix's records can contain whole stack traces."""
 
-_NOISE: Final = re.compile(
+_NOISE_RE: Final = re.compile(
     "|".join(
         (
             r"^\s*$",
@@ -37,47 +37,47 @@ _NOISE: Final = re.compile(
 
 
 class LineSplitter:
-    """Splits a byte stream into lines. A line that is longer than `longest` bytes is cut."""
+    """Splits a byte stream into lines. A line that is longer than `max_line_bytes` bytes is cut."""
 
-    def __init__(self, longest: int = LONGEST) -> None:
-        self._longest = longest
-        self._rest = bytearray()
-        self._skipping = False
+    def __init__(self, max_line_bytes: int = MAX_LINE_BYTES) -> None:
+        self._max_line_bytes = max_line_bytes
+        self._partial_line = bytearray()
+        self._is_skipping_overflow = False
 
     def feed(self, data: bytes) -> list[bytes]:
         """Return the lines that this chunk completes, without their line ends."""
         lines = []
         *whole, rest = data.split(b"\n")
         for part in whole:
-            if not self._skipping:
+            if not self._is_skipping_overflow:
                 self._add(part)
-            lines.append(self._taken())
-            self._skipping = False
-        if not self._skipping:
+            lines.append(self._pop_line())
+            self._is_skipping_overflow = False
+        if not self._is_skipping_overflow:
             self._add(rest)
         return lines
 
     def finish(self) -> list[bytes]:
         """Return the text after the last line end."""
-        self._skipping = False
-        return [self._taken()] if self._rest else []
+        self._is_skipping_overflow = False
+        return [self._pop_line()] if self._partial_line else []
 
     def _add(self, part: bytes) -> None:
-        room = self._longest - len(self._rest)
-        self._rest += part[:room]
-        self._skipping = len(part) > room
+        room = self._max_line_bytes - len(self._partial_line)
+        self._partial_line += part[:room]
+        self._is_skipping_overflow = len(part) > room
 
-    def _taken(self) -> bytes:
-        line = bytes(self._rest)
-        self._rest.clear()
+    def _pop_line(self) -> bytes:
+        line = bytes(self._partial_line)
+        self._partial_line.clear()
         return line
 
 
-def shown(line: bytes, limit: int = 200) -> str:
+def display_line(line: bytes, max_chars: int = 200) -> str:
     """Return a line for display: cleaned, and in its last form if it was overwritten."""
-    return clean_line(decode(line.rstrip(b"\r \t").rpartition(b"\r")[2]), limit)
+    return clean_line(decode(line.rstrip(b"\r \t").rpartition(b"\r")[2]), max_chars)
 
 
 def is_noise(line: str) -> bool:
     """Whether nixos-anywhere also prints this line in a successful run (nixos-anywhere issues 629 and 635)."""
-    return _NOISE.search(line) is not None
+    return _NOISE_RE.search(line) is not None

@@ -10,28 +10,28 @@ import msgspec
 
 from plasmatui.decoding import prepare_decoding
 from plasmatui.model.system import InputChange, LockedFlake, Pin
-from plasmatui.nix.flake import decode
+from plasmatui.nix.flake import decode_json
 from plasmatui.text import clean_line
 
-NAME: Final = "flake.lock"
+LOCK_FILE_NAME: Final = "flake.lock"
 
 
-class _Locked(msgspec.Struct, rename="camel"):
+class _LockedInput(msgspec.Struct, rename="camel"):
     rev: str = ""
     nar_hash: str = ""
     last_modified: int = 0
 
 
-class _Node(msgspec.Struct):
+class _LockNode(msgspec.Struct):
     """A node of the lock file. Each of its `inputs` is the name of a node, or a list if the input follows another
     one."""
 
     inputs: dict[str, str | list[str]] = {}
-    locked: _Locked | None = None
+    locked: _LockedInput | None = None
 
 
-class _Lock(msgspec.Struct):
-    nodes: dict[str, _Node]
+class _LockFile(msgspec.Struct):
+    nodes: dict[str, _LockNode]
     root: str
 
 
@@ -39,15 +39,15 @@ class _Metadata(msgspec.Struct):
     locks: msgspec.Raw = msgspec.Raw()
 
 
-prepare_decoding(_Lock, _Metadata)
+prepare_decoding(_LockFile, _Metadata)
 
 
-def stored(flake: LockedFlake) -> Path:
+def stored_lock_path(flake: LockedFlake) -> Path:
     """Return the lock file in the store's copy of a flake."""
-    return Path(flake.path, flake.directory, NAME)
+    return Path(flake.path, flake.directory, LOCK_FILE_NAME)
 
 
-def read(path: Path) -> bytes:
+def read_lock(path: Path) -> bytes:
     """Return a lock file, or nothing for a flake without one. Raises OSError."""
     try:
         return path.read_bytes()
@@ -59,7 +59,7 @@ def digest(lock: bytes) -> str:
     return hashlib.sha256(lock).hexdigest()
 
 
-def pins(lock: bytes) -> dict[str, Pin]:
+def pinned_inputs(lock: bytes) -> dict[str, Pin]:
     """Return the inputs by their names, such as `nixpkgs` and `disko/systems`, the flake's own first.
 
     Raises:
@@ -67,11 +67,11 @@ def pins(lock: bytes) -> dict[str, Pin]:
     """
     if not lock:
         return {}
-    parsed = decode(lock, _Lock, "a flake's lock file")
+    parsed = decode_json(lock, _LockFile, "a flake's lock file")
     found: dict[str, Pin] = {}
     queue, seen = [("", parsed.root)], {parsed.root}
     for name, key in queue:
-        node = parsed.nodes.get(key, _Node())
+        node = parsed.nodes.get(key, _LockNode())
         if (locked := node.locked) is not None:
             revision = locked.rev or locked.nar_hash.partition("-")[2]
             found[clean_line(name, 80)] = Pin(clean_line(revision, 64), locked.last_modified)
@@ -82,15 +82,15 @@ def pins(lock: bytes) -> dict[str, Pin]:
     return found
 
 
-def unlocked(flake: LockedFlake, metadata: bytes) -> tuple[str, ...]:
+def unlocked_inputs(flake: LockedFlake, metadata: bytes) -> tuple[str, ...]:
     """Return the inputs that `nix flake metadata` has used and the flake's lock does not name. Nix writes no lock for
     a local input with uncommitted changes, and reads it again at each evaluation. Raises OutputError, OSError."""
-    used = bytes(decode(metadata, _Metadata, "the metadata of a flake").locks)
-    return tuple(each.name for each in changes(read(stored(flake)), used) if each.new.revision)
+    used = bytes(decode_json(metadata, _Metadata, "the metadata of a flake").locks)
+    return tuple(each.name for each in input_changes(read_lock(stored_lock_path(flake)), used) if each.new.revision)
 
 
-def changes(old: bytes, new: bytes) -> tuple[InputChange, ...]:
+def input_changes(old: bytes, new: bytes) -> tuple[InputChange, ...]:
     """Return the inputs that two locks pin differently. Raises OutputError."""
-    before, after = pins(old), pins(new)
+    before, after = pinned_inputs(old), pinned_inputs(new)
     found = (InputChange(name, before.get(name, Pin()), after.get(name, Pin())) for name in after | before)
     return tuple(each for each in found if each.old.revision != each.new.revision)

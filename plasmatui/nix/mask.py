@@ -8,54 +8,54 @@ from typing import Final
 
 from plasmatui.base import masking
 
-LARGEST: Final = 4096
+MAX_SECRET_FILE_BYTES: Final = 4096
 STARS: Final = masking.STARS.encode()
 
 
-class Mask:
+class OutputMasker:
     """Masks the lines of some files, and other texts, in output that arrives in pieces."""
 
     def __init__(self, files: Iterable[str], texts: Iterable[bytes] = ()) -> None:
-        lines = {line.strip() for name in files for line in _read(name).splitlines()}
+        lines = {line.strip() for name in files for line in _read_secret_file(name).splitlines()}
         forms = {form for line in lines for form in masking.forms_of(line)}
         forms |= {text for text in texts if len(text) >= masking.SHORTEST}
-        self._texts = sorted(forms, key=len, reverse=True)
-        self._held = b""
+        self._secrets = sorted(forms, key=len, reverse=True)
+        self._held_back = b""
 
     def feed(self, data: bytes) -> bytes:
         """Return the output that can be written now. A possible beginning of a secret is held back until it is
         certain."""
-        data = self._held + data
-        begun = (size for text in self._texts for size in range(1, len(text)) if data.endswith(text[:size]))
-        cut = self._before_secrets(data, len(data) - max(begun, default=0))
-        self._held = data[cut:]
+        data = self._held_back + data
+        begun = (size for text in self._secrets for size in range(1, len(text)) if data.endswith(text[:size]))
+        cut = self._move_cut_before_secrets(data, len(data) - max(begun, default=0))
+        self._held_back = data[cut:]
         return self._masked(data[:cut])
 
     def finish(self) -> bytes:
         """Return the rest of the output, which was held back."""
-        held, self._held = self._held, b""
+        held, self._held_back = self._held_back, b""
         return self._masked(held)
 
-    def _before_secrets(self, data: bytes, cut: int) -> int:
+    def _move_cut_before_secrets(self, data: bytes, cut: int) -> int:
         """Move a cut to the beginning of the secrets that it would divide."""
         moved = True
         while moved:
             moved = False
-            for text in self._texts:
+            for text in self._secrets:
                 at = data.find(text, max(0, cut - len(text) + 1), cut + len(text) - 1)
                 if 0 <= at < cut:
                     cut, moved = at, True
         return cut
 
     def _masked(self, data: bytes) -> bytes:
-        for text in self._texts:  # the longest first
+        for text in self._secrets:  # the longest first
             data = data.replace(text, STARS)
         return data
 
 
-def _read(name: str) -> bytes:
+def _read_secret_file(name: str) -> bytes:
     try:
         with Path(name).open("rb") as file:
-            return file.read(LARGEST)
+            return file.read(MAX_SECRET_FILE_BYTES)
     except OSError:
         return b""

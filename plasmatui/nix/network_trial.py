@@ -9,13 +9,13 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.nix.network_units import parse_unit
-from plasmatui.nix.reachability import Access
+from plasmatui.nix.network_units import parse_networkd_unit
+from plasmatui.nix.reachability import AccessSettings
 from plasmatui.nix.running_network import KernelRoute, Link
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
-DURATION: Final = 180
+TRIAL_SECONDS: Final = 180
 """Seconds until the installer restores its own network. LACP at its slow rate takes up to 90 s (IEEE 802.1AX), a port
 with spanning tree 30 s (IEEE 802.1D), and a DHCP client waits up to 64 s between two requests (RFC 2131, 4.1)."""
 
@@ -37,20 +37,20 @@ class TrialState(StrEnum):
         return self in (TrialState.NONE, TrialState.RESTORED, TrialState.ABORTED, TrialState.UNSUPPORTED)
 
 
-def script() -> bytes:
+def read_trial_script() -> bytes:
     """Return the standard input for `trial_argv`."""
     return resources.files(__package__).joinpath("network_trial.sh").read_bytes()
 
 
-def trial_argv(*words: str) -> tuple[str, ...]:
-    return ("bash", "-s", "network-trial", *words)
+def trial_argv(*arguments: str) -> tuple[str, ...]:
+    return ("bash", "-s", "network-trial", *arguments)
 
 
-def files_of(access: Access) -> dict[str, str]:
+def trial_files_of(access: AccessSettings) -> dict[str, str]:
     """Return the files for `start_argv`. A tunnel with secrets is omitted, so the login must do without it."""
     if access.is_scripted:
         return {f"{name}.sh": text for name, text in access.scripts.items()}
-    files = {name: text for name, text in access.units.items() if not parse_unit(text).has_secrets}
+    files = {name: text for name, text in access.units.items() if not parse_networkd_unit(text).has_secrets}
     return files | {"networkd.conf": access.networkd_conf or ""}
 
 
@@ -60,7 +60,7 @@ def start_argv(units: Mapping[str, str], duration: int) -> tuple[str, ...]:
     return trial_argv("start", str(duration), *(word for file in files.items() if file[1] for word in file))
 
 
-def parse_state(output: bytes) -> TrialState | None:
+def parse_trial_state(output: bytes) -> TrialState | None:
     """Return the state in the script's output, or None if it has none. A login shell may have printed other lines
     before it."""
     words = output.decode(errors="replace").split()
@@ -71,7 +71,10 @@ def describe_difference(report: bytes) -> str:
     """Return in sentences how the addresses and routes of the trial differed from those of the installer."""
     lines = report.splitlines()[-6:]
     try:
-        before, after = list(_facts(*lines[:3])), list(_facts(*lines[3:]))
+        before, after = (
+            list(_describe_addresses_and_routes(*lines[:3])),
+            list(_describe_addresses_and_routes(*lines[3:])),
+        )
     except (TypeError, ValueError, RecursionError, msgspec.MsgspecError):
         return "Its addresses and routes could not be read."
     lost = [fact for fact in before if fact not in after]
@@ -84,7 +87,7 @@ def describe_difference(report: bytes) -> str:
     return " ".join(sentences) or "Its addresses and routes were those of the installer."
 
 
-def _facts(links: bytes, routes4: bytes, routes6: bytes) -> Iterator[str]:
+def _describe_addresses_and_routes(links: bytes, routes4: bytes, routes6: bytes) -> Iterator[str]:
     for link in msgspec.json.decode(links, type=list[Link]):
         for own in link.addr_info:
             if own.scope == "global":

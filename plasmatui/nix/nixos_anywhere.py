@@ -5,9 +5,9 @@ From the source of `nixos-anywhere.sh`, 1.13.0 and later:
 - plasmatui builds the system first; with `--store-paths`, nixos-anywhere evaluates and builds nothing. It then refuses
   `--disko-mode`, so mounting without wiping is done by its phase `disko` with disko's `mountScript`.
 - Between calls the state is on the node: disko's phase leaves the new root mounted at /mnt, and the phase `install`
-  copies to /mnt without checking it. After a reboot of the installer, /mnt is in memory: see `MOUNTED_ARGV`.
+  copies to /mnt without checking it. After a reboot of the installer, /mnt is in memory: see `FIND_ROOT_MOUNT_ARGV`.
 - Without the phase `kexec` it logs in as root and does not check whether the node is an installer: see
-  `INSTALLER_ARGV`.
+  `OS_RELEASE_ARGV`.
 - It begins ssh's arguments with `UserKnownHostsFile=/dev/null` and `StrictHostKeyChecking=no`. ssh uses the first value
   of an option (ssh_config(5)), so `--ssh-option` cannot pin a host key. `remote.ssh_wrapper` can.
 """
@@ -22,14 +22,14 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.nix.tools import OutputError, Version
 
-JSON_LOG_SINCE: Final[Version] = (2, 30)
+JSON_LOG_MIN_NIX_VERSION: Final[Version] = (2, 30)
 """First nix version that supports `json-log-path`. Older ones print a warning and continue."""
 
-INSTALLER_ARGV: Final = ("cat", "/etc/os-release")
-MOUNTED_ARGV: Final = ("findmnt", "--noheadings", "--output", "SOURCE,FSTYPE", "--mountpoint", "/mnt")
+OS_RELEASE_ARGV: Final = ("cat", "/etc/os-release")
+FIND_ROOT_MOUNT_ARGV: Final = ("findmnt", "--noheadings", "--output", "SOURCE,FSTYPE", "--mountpoint", "/mnt")
 
 
-class Phase(StrEnum):
+class InstallPhase(StrEnum):
     """A phase of the installation, run by one call.
 
     `disko` wipes the disks and mounts the new root; `mount` only mounts it, on a node that was formatted before;
@@ -43,11 +43,11 @@ class Phase(StrEnum):
     REBOOT = "reboot"
 
 
-DESTROYS: Final = frozenset({Phase.DISKO})
+DESTRUCTIVE_PHASES: Final = frozenset({InstallPhase.DISKO})
 """Phases that destroy data. They are never repeated without confirmation."""
 
 
-class Features(msgspec.Struct, frozen=True):
+class SupportedOptions(msgspec.Struct, frozen=True):
     """Options that an installed nixos-anywhere supports. It has no `--version`.
 
     Attributes:
@@ -63,7 +63,7 @@ class Features(msgspec.Struct, frozen=True):
     no_substitute: bool
 
 
-def parse_help(text: str) -> Features:
+def parse_help(text: str) -> SupportedOptions:
     """Return the supported options, from the output of `nixos-anywhere --help`.
 
     Raises:
@@ -71,7 +71,7 @@ def parse_help(text: str) -> Features:
     """
     if "--store-paths" not in text or "--flake" not in text:
         raise OutputError("the usage of nixos-anywhere", text)
-    return Features(
+    return SupportedOptions(
         phases="--phases" in text,
         target_host="--target-host" in text,
         build_on="--build-on " in text,
@@ -79,7 +79,7 @@ def parse_help(text: str) -> Features:
     )
 
 
-class Installation(msgspec.Struct, frozen=True):
+class InstallSettings(msgspec.Struct, frozen=True):
     """Settings that all calls for one node share.
 
     Attributes:
@@ -88,14 +88,15 @@ class Installation(msgspec.Struct, frozen=True):
         disko, mount, toplevel: store paths of diskoScript, mountScript and the system, built on this host.
         key: private key file without a passphrase; empty for the keys of the agent and of the user.
         substitute: whether the node may fetch from binary caches.
-        json_log: file to which every started nix appends its internal-json; "" for a nix before `JSON_LOG_SINCE`.
+        json_log: file to which every started nix appends its internal-json; "" for a nix before
+            `JSON_LOG_MIN_NIX_VERSION`.
         keys: files that disko reads: their paths in the installer, and on this host.
         kexec_image: URL or file; "" for the usual one. kexec_port: the SSH port of its installer.
-        from_flake: as in `flake.Built`; the store paths are then not used.
+        from_flake: as in `flake.BuildResult`; the store paths are then not used.
     """
 
     program: str
-    features: Features
+    features: SupportedOptions
     address: str
     disko: str
     toplevel: str
@@ -111,7 +112,7 @@ class Installation(msgspec.Struct, frozen=True):
     from_flake: tuple[str, ...] = ()
 
 
-def phase_argv(installation: Installation, phase: Phase, extra_files: str = "") -> tuple[str, ...]:
+def phase_argv(installation: InstallSettings, phase: InstallPhase, extra_files: str = "") -> tuple[str, ...]:
     """Return the command line for one phase. `extra_files` is the tree for `install`, see the module `nix.extra_files`.
 
     Raises:
@@ -125,7 +126,9 @@ def phase_argv(installation: Installation, phase: Phase, extra_files: str = "") 
             f"{installation.program} does not know --phases: install nixos-anywhere 1.4 or newer",
             lasting=True,
         )
-    system = _from_flake(installation, phase) if installation.from_flake else _from_store(installation, phase)
+    system = (
+        _flake_arguments(installation, phase) if installation.from_flake else _store_path_arguments(installation, phase)
+    )
     if (
         not installation.address
         or installation.address.startswith("-")
@@ -133,45 +136,46 @@ def phase_argv(installation: Installation, phase: Phase, extra_files: str = "") 
     ):
         raise ValueError(f"{phase}: found the address {installation.address!r}, expected an address or a host name")
     argv = [installation.program, *system]
-    argv += ["--phases", "disko" if phase is Phase.MOUNT else phase.value]
+    argv += ["--phases", "disko" if phase is InstallPhase.MOUNT else phase.value]
     if features.build_on and not installation.from_flake:
         argv += ["--build-on", "local"]  # otherwise each call first checks where it could build
     if installation.key:
         argv += ["-i", installation.key]
-    if installation.port != 22 or phase is Phase.KEXEC:  # it changes the port after kexec only if it was given one
+    # It changes the port after kexec only if it was given one.
+    if installation.port != 22 or phase is InstallPhase.KEXEC:
         argv += ["--ssh-port", str(installation.port)]
-    if phase is Phase.KEXEC:
+    if phase is InstallPhase.KEXEC:
         argv += ["--post-kexec-ssh-port", str(installation.kexec_port)]
         argv += ["--kexec", installation.kexec_image] if installation.kexec_image else []
     if not installation.substitute and features.no_substitute:
         argv += ["--no-substitute-on-destination"]
     if installation.json_log:
         argv += ["--option", "json-log-path", installation.json_log]
-    if phase in (Phase.DISKO, Phase.MOUNT):
+    if phase in (InstallPhase.DISKO, InstallPhase.MOUNT):
         for there, here in installation.keys:
             argv += ["--disk-encryption-keys", there, here]
     if extra_files:
-        if phase is not Phase.INSTALL:
+        if phase is not InstallPhase.INSTALL:
             raise ValueError(f"{phase}: extra files belong to the phase install")
         argv += ["--extra-files", extra_files]
     host = f"{installation.user}@{installation.address}"
     return (*argv, "--target-host", host) if features.target_host else (*argv, host)
 
 
-def _from_store(installation: Installation, phase: Phase) -> tuple[str, ...]:
-    script = installation.mount if phase is Phase.MOUNT else installation.disko
+def _store_path_arguments(installation: InstallSettings, phase: InstallPhase) -> tuple[str, ...]:
+    script = installation.mount if phase is InstallPhase.MOUNT else installation.disko
     for path in (script, installation.toplevel):
         if not path.startswith("/"):
             raise ValueError(f"{phase}: found {path or 'nothing'}, expected a store path")
     return ("--store-paths", script, installation.toplevel)
 
 
-def _from_flake(installation: Installation, phase: Phase) -> tuple[str, ...]:
+def _flake_arguments(installation: InstallSettings, phase: InstallPhase) -> tuple[str, ...]:
     where = ("--build-on", "remote") if installation.features.build_on else ("--build-on-remote",)
-    return (*installation.from_flake, *where, *(("--disko-mode", "mount") if phase is Phase.MOUNT else ()))
+    return (*installation.from_flake, *where, *(("--disko-mode", "mount") if phase is InstallPhase.MOUNT else ()))
 
 
-CACHES_ARGV: Final = (
+PROBE_CACHES_ARGV: Final = (
     "sh",
     "-c",
     "caches=$(nix --extra-experimental-features nix-command config show substituters) || exit; "
@@ -183,12 +187,13 @@ CACHES_ARGV: Final = (
 system."""
 
 
-def parse_caches(output: str) -> bool:
-    """Whether a node may fetch from binary caches, from the output of `CACHES_ARGV`. True if there was no output."""
+def can_reach_caches(output: str) -> bool:
+    """Whether a node may fetch from binary caches, from the output of `PROBE_CACHES_ARGV`. True if there was no
+    output."""
     return output.strip() != "none"
 
 
-def parse_installer(os_release: str) -> bool:
+def is_nixos_installer(os_release: str) -> bool:
     """Whether a node is a NixOS installer, from its /etc/os-release. The test is the same as nixos-anywhere's.
 
     Any other system may be in use, and disko would wipe it without asking.
@@ -202,7 +207,7 @@ def parse_installer(os_release: str) -> bool:
     return nixos and entries.get("VARIANT_ID") == "installer"
 
 
-def parse_mounted(output: str) -> str:
+def parse_root_mount(output: str) -> str:
     """Return what is mounted at /mnt, such as `/dev/sda2 (ext4)`, or "" for nothing or memory. `install` needs a
     disk there."""
     words = output.split()

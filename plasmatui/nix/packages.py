@@ -13,20 +13,20 @@ from typing import Final
 import msgspec
 
 from plasmatui import units
-from plasmatui.nix.flake import FEATURES
+from plasmatui.nix.flake import FEATURE_ARGUMENTS
 from plasmatui.nix.tools import OutputError
 from plasmatui.text import clean_line
 
-NOTABLE: Final = 8192
+MIN_NOTABLE_BYTES: Final = 8192
 """Minimum bytes of growth or shrinkage for which a package is listed if its version is the same."""
 
-MOST_VERSIONS: Final = 3
+MAX_SHOWN_VERSIONS: Final = 3
 
-_LINE: Final = re.compile(r"/nix/store/[0-9a-z]{32}-(?P<name>\S+)\s+(?P<size>\d+)")
-_OUTPUT: Final = re.compile(r"(.+)-(?:[a-z]+|lib32|lib64)")
-_VERSION: Final = re.compile(r"-(?=[^A-Za-z])")
+_PATH_INFO_LINE_RE: Final = re.compile(r"/nix/store/[0-9a-z]{32}-(?P<name>\S+)\s+(?P<size>\d+)")
+_OUTPUT_SUFFIX_RE: Final = re.compile(r"(.+)-(?:[a-z]+|lib32|lib64)")
+_VERSION_START_RE: Final = re.compile(r"-(?=[^A-Za-z])")
 
-Closure = Mapping[str, Mapping[str, int]]
+ClosureSizes = Mapping[str, Mapping[str, int]]
 """Bytes by package and version."""
 
 
@@ -39,12 +39,12 @@ class PackageChange(msgspec.Struct, frozen=True):
     grows: int
 
     def __str__(self) -> str:
-        versions = [", ".join(each[:MOST_VERSIONS]) or "none" for each in (self.old, self.new)]
+        versions = [", ".join(each[:MAX_SHOWN_VERSIONS]) or "none" for each in (self.old, self.new)]
         told = " -> ".join(versions) if self.old != self.new else versions[0]
         return clean_line(f"{self.name} {told}{f', {units.size(self.grows, signed=True)}' if self.grows else ''}", 200)
 
 
-class Changes(msgspec.Struct, frozen=True):
+class ClosureDiff(msgspec.Struct, frozen=True):
     """Differences of a new system: packages, and bytes. The kernel comes first, then the largest changes."""
 
     packages: tuple[PackageChange, ...]
@@ -52,29 +52,29 @@ class Changes(msgspec.Struct, frozen=True):
     after: int
 
     @property
-    def growth(self) -> int:
+    def growth_bytes(self) -> int:
         return self.after - self.before
 
     def __str__(self) -> str:
         count = len(self.packages)
         words = "1 package changes" if count == 1 else f"{count or 'no'} packages change"
-        if abs(self.growth) < NOTABLE:
+        if abs(self.growth_bytes) < MIN_NOTABLE_BYTES:
             return words
-        verb = "grows" if self.growth > 0 else "shrinks"
-        return f"the system {verb} by {units.size(abs(self.growth))} to {units.size(self.after)}; {words}"
+        verb = "grows" if self.growth_bytes > 0 else "shrinks"
+        return f"the system {verb} by {units.size(abs(self.growth_bytes))} to {units.size(self.after)}; {words}"
 
 
 def closure_argv(nix: str, path: str) -> tuple[str, ...]:
     """List a system with its dependencies; see `parse_closure`."""
-    return (nix, *FEATURES, "path-info", "--recursive", "--size", path)
+    return (nix, *FEATURE_ARGUMENTS, "path-info", "--recursive", "--size", path)
 
 
-def parse_closure(output: str) -> Closure:
+def parse_closure(output: str) -> ClosureSizes:
     """Parse the output of `closure_argv`. Raises OutputError."""
     found: dict[str, dict[str, int]] = {}
     for line in output.splitlines():
-        if match := _LINE.fullmatch(line.strip()):
-            name, version = _parts(match["name"])
+        if match := _PATH_INFO_LINE_RE.fullmatch(line.strip()):
+            name, version = _split_name_and_version(match["name"])
             versions = found.setdefault(name, {})
             versions[version] = versions.get(version, 0) + int(match["size"])
     if not found:
@@ -82,26 +82,26 @@ def parse_closure(output: str) -> Closure:
     return found
 
 
-def compare(old: Closure, new: Closure) -> Changes:
+def compare_closures(old: ClosureSizes, new: ClosureSizes) -> ClosureDiff:
     """Return the changes from one system to the other."""
     found = []
     for name in old.keys() | new.keys():
         before, after = old.get(name, {}), new.get(name, {})
         grows = sum(after.values()) - sum(before.values())
         change = PackageChange(name, tuple(sorted(before.keys() - {""})), tuple(sorted(after.keys() - {""})), grows)
-        if not name.startswith("nixos-system-") and (change.old != change.new or abs(grows) >= NOTABLE):
+        if not name.startswith("nixos-system-") and (change.old != change.new or abs(grows) >= MIN_NOTABLE_BYTES):
             found.append(change)
     found.sort(key=lambda change: (change.old == change.new, change.name != "linux", -abs(change.grows), change.name))
-    return Changes(tuple(found), _total(old), _total(new))
+    return ClosureDiff(tuple(found), _total_bytes(old), _total_bytes(new))
 
 
-def _total(closure: Closure) -> int:
+def _total_bytes(closure: ClosureSizes) -> int:
     return sum(sum(versions.values()) for versions in closure.values())
 
 
-def _parts(name: str) -> tuple[str, str]:
+def _split_name_and_version(name: str) -> tuple[str, str]:
     """Split a store path's name into package name and version, as nix does."""
-    if match := _OUTPUT.fullmatch(name):
+    if match := _OUTPUT_SUFFIX_RE.fullmatch(name):
         name = match[1]
-    words = _VERSION.split(name, maxsplit=1)
+    words = _VERSION_START_RE.split(name, maxsplit=1)
     return words[0], words[1] if len(words) > 1 else ""

@@ -10,15 +10,15 @@ from plasmatui.base import process
 from plasmatui.model.command import CommandError
 from plasmatui.trace import traced
 
-MOST_OUTPUT = 16 * 1024 * 1024
+MAX_OUTPUT_BYTES = 16 * 1024 * 1024
 """Maximum bytes of a program's result that are read."""
 
-KILLED = (-9, 137)
+KILLED_EXIT_CODES = (-9, 137)
 """Exit codes after SIGKILL, which the kernel sends when memory runs out: of a program, and of a shell around it."""
 
 
 @dataclass(frozen=True)
-class Ran:
+class ProgramResult:
     """Result of a short program: its exit code and its standard output."""
 
     code: int
@@ -28,17 +28,17 @@ class Ran:
 async def run_local(
     argv: Sequence[str],
     env: Mapping[str, str],
-    on_message: Callable[[bytes], None],
+    on_stderr: Callable[[bytes], None],
     *,
     cwd: Path | None = None,
     stdin: bytes = b"",
-    most: int = MOST_OUTPUT,
-) -> Ran:
+    max_output_bytes: int = MAX_OUTPUT_BYTES,
+) -> ProgramResult:
     """Run a program to its end. If cancelled, it is stopped with all processes that it started.
 
     Args:
-        on_message: called with its standard error output as it arrives.
-        most: bytes of its standard output to keep.
+        on_stderr: called with its standard error output as it arrives.
+        max_output_bytes: bytes of its standard output to keep.
 
     Raises:
         CommandError: "program-missing": it cannot be started.
@@ -47,12 +47,14 @@ async def run_local(
 
     def on_err(data: bytes) -> None:
         record.answered(None, errors=record.errors + data)
-        on_message(data)
+        on_stderr(data)
 
     try:
         with record:
-            done = await process.run(argv, timeout=None, env=env, cwd=cwd, stdin=stdin, max_bytes=most, on_err=on_err)
+            done = await process.run(
+                argv, timeout=None, env=env, cwd=cwd, stdin=stdin, max_bytes=max_output_bytes, on_err=on_err
+            )
             record.answered(done.code, done.out)
     except OSError as error:
         raise CommandError("program-missing", f"{argv[0]} cannot be started: {error.strerror}", lasting=True) from error
-    return Ran(done.code, done.out)
+    return ProgramResult(done.code, done.out)

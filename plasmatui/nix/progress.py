@@ -12,13 +12,13 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.words import Stage
-from plasmatui.nix.lines import LineSplitter, is_noise, shown
-from plasmatui.nix.plain_output import plain
+from plasmatui.nix.lines import LineSplitter, display_line, is_noise
+from plasmatui.nix.plain_output import strip_tool_prefix
 
-LONGEST: Final = 1 << 16
+MAX_LINE_BYTES: Final = 1 << 16
 
-_MARK: Final = re.compile(r"^### (.+) ###$")
-_MARKS: Final = (
+_PROGRESS_MARK_RE: Final = re.compile(r"^### (.+) ###$")
+_STAGE_BY_MARK_PREFIX: Final = (
     ("Uploading install SSH keys", Stage.FACTS),
     ("Gathering machine facts", Stage.FACTS),
     ("Generating ", Stage.FACTS),
@@ -33,17 +33,17 @@ _MARKS: Final = (
     ("Waiting for the machine to become", Stage.REBOOT),
     ("Uploading ", Stage.DISKO),  # LOCAL to REMOTE: keys of encrypted disks
 )
-_ORDER: Final = {stage: place for place, stage in enumerate(Stage)}
-_DISKO_STEP: Final = re.compile(
+_RANK_BY_STAGE: Final = {stage: place for place, stage in enumerate(Stage)}
+_DISKO_STEP_RE: Final = re.compile(
     r"^\+ (?:wipefs|sgdisk --align-end|mkfs\.|mkswap|mkfs |mdadm --create|cryptsetup|zpool create|lvcreate|vgcreate|"
     r"pvcreate|btrfs subvolume create|mount )"
 )
-_DEVICE: Final = re.compile(r"^\+ device=(/dev/\S+)$")
-_PATHS: Final = re.compile(r"^copying (\d+) paths?\.\.\.$")
-_PATH: Final = re.compile(r"^copying path '/nix/store/[^-']*-([^']*)'")
+_DEVICE_RE: Final = re.compile(r"^\+ device=(/dev/\S+)$")
+_COPY_TOTAL_RE: Final = re.compile(r"^copying (\d+) paths?\.\.\.$")
+_COPY_PATH_RE: Final = re.compile(r"^copying path '/nix/store/[^-']*-([^']*)'")
 
 
-class AnywhereState(msgspec.Struct, frozen=True):
+class NixosAnywhereState(msgspec.Struct, frozen=True):
     """Progress of a run.
 
     Attributes:
@@ -67,75 +67,75 @@ class AnywhereState(msgspec.Struct, frozen=True):
     unpinned: bool = False
 
 
-class AnywhereProgress:
+class NixosAnywhereParser:
     """Reads the output in chunks of any size. `state` covers all complete lines."""
 
     def __init__(self) -> None:
-        self.state = AnywhereState()
-        self._lines = LineSplitter(LONGEST)
+        self.state = NixosAnywhereState()
+        self._lines = LineSplitter(MAX_LINE_BYTES)
 
-    def feed(self, data: bytes) -> AnywhereState:
+    def feed(self, data: bytes) -> NixosAnywhereState:
         for line in self._lines.feed(data):
-            self.take(plain(shown(line)))
+            self.process_line(strip_tool_prefix(display_line(line)))
         return self.state
 
-    def finish(self) -> AnywhereState:
+    def finish(self) -> NixosAnywhereState:
         """Process the last line after the end of the output."""
         for line in self._lines.finish():
-            self.take(plain(shown(line)))
+            self.process_line(strip_tool_prefix(display_line(line)))
         return self.state
 
-    def take(self, line: str) -> AnywhereState:
+    def process_line(self, line: str) -> NixosAnywhereState:
         """Process one line of text."""
-        mark = _MARK.match(line)
+        mark = _PROGRESS_MARK_RE.match(line)
         if mark is not None:
-            self._mark(mark.group(1))
+            self._on_progress_mark(mark.group(1))
         elif line.startswith("Warning: Permanently added "):
-            self._set(unpinned=True)
+            self._update_state(unpinned=True)
         elif not is_noise(line):
-            self._detail(line)
+            self._on_detail_line(line)
         return self.state
 
-    def _mark(self, text: str) -> None:
+    def _on_progress_mark(self, text: str) -> None:
         if text == "Done!":
-            self._set(done=True, text="done", percent=100.0)
+            self._update_state(done=True, text="done", percent=100.0)
             return
-        found = next((stage for begin, stage in _MARKS if text.startswith(begin)), None)
+        found = next((stage for begin, stage in _STAGE_BY_MARK_PREFIX if text.startswith(begin)), None)
         if found is None:
-            self._set(text=text)
+            self._update_state(text=text)
         else:
-            self._enter(found, text)
+            self._enter_stage(found, text)
 
-    def _enter(self, stage: Stage, text: str) -> None:
+    def _enter_stage(self, stage: Stage, text: str) -> None:
         now = self.state.stage
-        if now is None or _ORDER[stage] > _ORDER[now]:
+        if now is None or _RANK_BY_STAGE[stage] > _RANK_BY_STAGE[now]:
             # The script copies disko's script before it says that it begins to format.
-            self._set(stage=stage, text=text, paths=0, paths_expected=0, percent=None)
+            self._update_state(stage=stage, text=text, paths=0, paths_expected=0, percent=None)
         else:
-            self._set(text=text)
+            self._update_state(text=text)
 
-    def _detail(self, line: str) -> None:
-        if (found := _PATHS.match(line)) is not None:
+    def _on_detail_line(self, line: str) -> None:
+        if (found := _COPY_TOTAL_RE.match(line)) is not None:
             if self.state.stage in (Stage.FACTS, Stage.KEXEC):
-                self._enter(Stage.DISKO, "copying disko's script")
-            self._set(paths=0, paths_expected=int(found.group(1)[:9]))
-        elif (found := _PATH.match(line)) is not None:
-            self._copying(found.group(1))
-        elif (found := _DEVICE.match(line)) is not None:
-            self._set(disk=found.group(1))
+                self._enter_stage(Stage.DISKO, "copying disko's script")
+            self._update_state(paths=0, paths_expected=int(found.group(1)[:9]))
+        elif (found := _COPY_PATH_RE.match(line)) is not None:
+            self._on_path_copy(found.group(1))
+        elif (found := _DEVICE_RE.match(line)) is not None:
+            self._update_state(disk=found.group(1))
         elif line.startswith("+"):
-            if _DISKO_STEP.match(line):
-                self._set(steps=self.state.steps + 1, text=line[2:])
+            if _DISKO_STEP_RE.match(line):
+                self._update_state(steps=self.state.steps + 1, text=line[2:])
         else:
-            self._set(text=line)
+            self._update_state(text=line)
 
-    def _copying(self, name: str) -> None:
+    def _on_path_copy(self, name: str) -> None:
         expected = self.state.paths_expected
         paths = min(self.state.paths + 1, expected) if expected else self.state.paths + 1
         percent = self.state.percent
         if expected and self.state.stage is Stage.CLOSURE_COPY:
             percent = max(percent or 0.0, 100.0 * (paths - 1) / expected)  # the last one has only begun
-        self._set(paths=paths, percent=percent, text=f"copying {name}")
+        self._update_state(paths=paths, percent=percent, text=f"copying {name}")
 
-    def _set(self, **changes: object) -> None:
+    def _update_state(self, **changes: object) -> None:
         self.state = msgspec.structs.replace(self.state, **changes)

@@ -19,185 +19,198 @@ from plasmatui.text import clean_line
 MD: Final = "md"
 BTRFS: Final = "btrfs"
 
-MD_ARGV: Final = ("sh", "-c", "! test -e /proc/mdstat || cat /proc/mdstat")
-LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-partlabel", "-type", "l", "-printf", r"%p\t%l\n")
+MDSTAT_ARGV: Final = ("sh", "-c", "! test -e /proc/mdstat || cat /proc/mdstat")
+DISK_LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-partlabel", "-type", "l", "-printf", r"%p\t%l\n")
 
-NOT_INSTALLED: Final = 127
+NOT_INSTALLED_EXIT_CODE: Final = 127
 
-_ARRAY: Final = re.compile(r"^(md\w+) : (active|inactive|broken)(?: \([\w-]+\))?(?: (raid\d+|linear))?(.*)$")
-_MEMBER: Final = re.compile(r" ([\w/-]+)\[\d+\]((?:\([A-Z]\))*)")
-_COUNT: Final = re.compile(r"\[(\d{1,4})/(\d{1,4})\] \[[U_]+\]")
-_CONTAINER: Final = re.compile(r"super external:(?:imsm|ddf)")
-_REBUILT: Final = re.compile(r"(?:recovery|resync|reshape) *= *([\d.]+%)")
-_RECOVERY: Final = re.compile(r"recovery *=|resync *= *DELAYED")
+_MD_ARRAY_RE: Final = re.compile(r"^(md\w+) : (active|inactive|broken)(?: \([\w-]+\))?(?: (raid\d+|linear))?(.*)$")
+_MD_MEMBER_RE: Final = re.compile(r" ([\w/-]+)\[\d+\]((?:\([A-Z]\))*)")
+_MD_DISK_COUNT_RE: Final = re.compile(r"\[(\d{1,4})/(\d{1,4})\] \[[U_]+\]")
+_MD_CONTAINER_RE: Final = re.compile(r"super external:(?:imsm|ddf)")
+_REBUILD_PERCENT_RE: Final = re.compile(r"(?:recovery|resync|reshape) *= *([\d.]+%)")
+_RECOVERY_RE: Final = re.compile(r"recovery *=|resync *= *DELAYED")
 """An array that waits for another one on the same disks shows `resync=DELAYED`."""
 
-_UUID: Final = re.compile(r"uuid: (\S+)")
-_TOTAL: Final = re.compile(r"Total devices (\d{1,5})")
-_DEVICE: Final = re.compile(r"^[ \t]*devid +(\d+) .*?path +(.*)$", re.MULTILINE)
-_ERRORS: Final = re.compile(r"^\[(\S+)\]\.\w+_errs +(\d{1,18})$", re.MULTILINE)
-_LINK: Final = re.compile(r"^(/dev/disk/\S+)\t\S*/([\w-]+)$", re.MULTILINE)
-_WITH_SERIAL: Final = re.compile(r"/dev/disk/by-id/(?!dm-|md-|lvm-|wwn-|nvme-eui|nvme-nvme)\S+")
-_SERIAL: Final = re.compile(r"(?:_|/virtio-)([^_]{4,}?)(?:_\d)?(?:-\d:\d)?(?:-part\d+)?$")
-_PARTITION: Final = re.compile(r"(nvme\d+n\d+|mmcblk\d+)p\d+|([shv]d[a-z]+)\d+")
+_BTRFS_UUID_RE: Final = re.compile(r"uuid: (\S+)")
+_BTRFS_DEVICE_COUNT_RE: Final = re.compile(r"Total devices (\d{1,5})")
+_BTRFS_DEVICE_RE: Final = re.compile(r"^[ \t]*devid +(\d+) .*?path +(.*)$", re.MULTILINE)
+_BTRFS_ERROR_COUNT_RE: Final = re.compile(r"^\[(\S+)\]\.\w+_errs +(\d{1,18})$", re.MULTILINE)
+_DISK_LINK_RE: Final = re.compile(r"^(/dev/disk/\S+)\t\S*/([\w-]+)$", re.MULTILINE)
+_LINK_WITH_SERIAL_RE: Final = re.compile(r"/dev/disk/by-id/(?!dm-|md-|lvm-|wwn-|nvme-eui|nvme-nvme)\S+")
+_SERIAL_RE: Final = re.compile(r"(?:_|/virtio-)([^_]{4,}?)(?:_\d)?(?:-\d:\d)?(?:-part\d+)?$")
+_PARTITION_RE: Final = re.compile(r"(nvme\d+n\d+|mmcblk\d+)p\d+|([shv]d[a-z]+)\d+")
 
-_MAY_LOSE: Final = {"raid4": 1, "raid5": 1, "raid6": 2, "raid10": 1}
+_TOLERATED_FAILURES_BY_LEVEL: Final = {"raid4": 1, "raid5": 1, "raid6": 2, "raid10": 1}
 """Disks that an md array can lose, whichever they are."""
 
-STOPPED_LEVEL: Final = 1000
+STOPPED_ARRAY_SEVERITY: Final = 1000
 """The level of an array that does not work at all. Otherwise it is the number of disks that it lacks."""
 
 
 class DiskNames:
-    """The stable names of a node's disks, from the output of `LINKS_ARGV`."""
+    """The stable names of a node's disks, from the output of `DISK_LINKS_ARGV`."""
 
     def __init__(self, output: str) -> None:
-        self._targets = dict(sorted(_LINK.findall(output), reverse=True))
-        self._ids = {device: path for path, device in self._targets.items() if _WITH_SERIAL.fullmatch(path)}
+        self._device_by_link = dict(sorted(_DISK_LINK_RE.findall(output), reverse=True))
+        self._id_link_by_device = {
+            device: path for path, device in self._device_by_link.items() if _LINK_WITH_SERIAL_RE.fullmatch(path)
+        }
 
-    def _disk(self, device: str) -> str:
-        name = self._targets.get(device) or device.rpartition("/")[2]
-        partition = _PARTITION.fullmatch(name)
+    def _whole_disk_of(self, device: str) -> str:
+        name = self._device_by_link.get(device) or device.rpartition("/")[2]
+        partition = _PARTITION_RE.fullmatch(name)
         return (partition[1] or partition[2]) if partition else name
 
-    def _id(self, device: str) -> str:
-        return device if _WITH_SERIAL.fullmatch(device) else self._ids.get(self._disk(device), "")
+    def _id_link_of(self, device: str) -> str:
+        return (
+            device
+            if _LINK_WITH_SERIAL_RE.fullmatch(device)
+            else self._id_link_by_device.get(self._whole_disk_of(device), "")
+        )
 
     @property
-    def lasting(self) -> frozenset[str]:
+    def stable_names(self) -> frozenset[str]:
         """The names that have a serial number. They change when a disk comes or goes."""
-        return frozenset(self._ids.values())
+        return frozenset(self._id_link_by_device.values())
 
     @property
     def has_lvm_volumes(self) -> bool:
-        return any(path.startswith("/dev/disk/by-id/dm-uuid-LVM-") for path in self._targets)
+        return any(path.startswith("/dev/disk/by-id/dm-uuid-LVM-") for path in self._device_by_link)
 
     def disk_of(self, link: str) -> str | None:
         """Return the kernel's name of the disk that a link leads to or into, or None if there is no such link."""
-        return self._disk(link) if link in self._targets else None
+        return self._whole_disk_of(link) if link in self._device_by_link else None
 
-    def lacks(self, disk: str) -> bool:
+    def is_known_missing(self, disk: str) -> bool:
         """Whether a disk is known not to be there. Only names below /dev/disk/by-id can show that."""
-        return disk.startswith("/dev/disk/by-id/") and disk not in self._targets
+        return disk.startswith("/dev/disk/by-id/") and disk not in self._device_by_link
 
     def describe(self, device: str) -> str:
         """Return a name such as `sdb2 (/dev/disk/by-id/ata-...)`. The serial number in it helps to find the disk."""
-        link = self._id(device)
+        link = self._id_link_of(device)
         return f"{device} ({link})" if link not in ("", device) else device
 
-    def part(self, name: str, device: str, *, group: str = "", level: int = 1) -> Part:
-        serial = _SERIAL.search(self._id(device))
+    def make_disk_part(self, name: str, device: str, *, group: str = "", level: int = 1) -> Part:
+        serial = _SERIAL_RE.search(self._id_link_of(device))
         return Part(
             clean_line(name, 200),
             PartKind.DISK,
             level,
-            label=clean_line(self._disk(device), 80),
+            label=clean_line(self._whole_disk_of(device), 80),
             serial=clean_line(serial[1], 80) if serial else "",
             group=group,
         )
 
-    def array(self, device: str) -> str:
+    def array_name(self, device: str) -> str:
         """Return the name of an md array. Its number may change at each boot."""
-        for path, target in self._targets.items():
+        for path, target in self._device_by_link.items():
             if target == device and "/md-name-" in path:
                 return clean_line(path.partition("/md-name-")[2], 80)
         return clean_line(device, 80)
 
 
-def _fault(part: Part, text: str) -> PartFault:
+def _degraded_fault(part: Part, text: str) -> PartFault:
     return PartFault(MIRROR_DEGRADED, part, clean_line(text, 400))
 
 
 def disk_fault(part: Part, device: str, names: DiskNames, problem: str) -> PartFault:
     """Return the fault of an array's member. `problem` continues a sentence that begins with the device."""
-    return _fault(replace(part, detail=clean_line(f"{device} {problem}", 400)), f"{names.describe(device)} {problem}")
+    return _degraded_fault(
+        replace(part, detail=clean_line(f"{device} {problem}", 400)), f"{names.describe(device)} {problem}"
+    )
 
 
-def parse_md(output: str, names: DiskNames, data_arrays: Collection[str] = ()) -> Reading:
-    """Read the output of `MD_ARGV`. `data_arrays`: the kernel's names of those that only hold data."""
+def parse_md_faults(output: str, names: DiskNames, data_arrays: Collection[str] = ()) -> Reading:
+    """Read the output of `MDSTAT_ARGV`. `data_arrays`: the kernel's names of those that only hold data."""
     lines = output.splitlines()
     faults: list[PartFault] = []
-    well = set()
+    healthy = set()
     for number, line in enumerate(lines):
-        array = _ARRAY.match(line)
+        array = _MD_ARRAY_RE.match(line)
         if array is None:
             continue
-        name = names.array(array[1])
+        name = names.array_name(array[1])
         details = " ".join(lines[number + 1 : number + 4]).partition(" : ")[0]
         status = _md_status(array, details, is_data=array[1] in data_arrays)
-        for member, marks in _MEMBER.findall(array[4]):
+        for member, marks in _MD_MEMBER_RE.findall(array[4]):
             if "(F)" in marks:
-                part = replace(names.part(member, member, group=name), array=status)
+                part = replace(names.make_disk_part(member, member, group=name), array=status)
                 faults.append(disk_fault(part, member, names, f"failed in {array[1]}"))
             else:
-                well.add(member)
+                healthy.add(member)
         fault = _array_fault(array, details, names, status)
         if fault is None:
-            well.add(name)
+            healthy.add(name)
         else:
             faults.append(fault)
-    return Reading(MD, tuple(faults), frozenset(well))
+    return Reading(MD, tuple(faults), frozenset(healthy))
 
 
 def _md_status(array: re.Match[str], details: str, *, is_data: bool) -> ArrayStatus:
     device = clean_line(array[1], 80)
     if array[2] != "active":
         return ArrayStatus(device, ArrayState.STOPPED, ArrayRole.MD_ARRAY)
-    state = ArrayState.REBUILDING if _RECOVERY.search(details) else ArrayState.DEGRADED
+    state = ArrayState.REBUILDING if _RECOVERY_RE.search(details) else ArrayState.DEGRADED
     return ArrayStatus(device, state, ArrayRole.MD_ARRAY if is_data else ArrayRole.SYSTEM_MIRROR)
 
 
-def parse_arrays(output: str, names: DiskNames) -> dict[str, tuple[str, ...]]:
-    """Return the members of each md array, from the output of `MD_ARGV`."""
-    arrays = filter(None, map(_ARRAY.match, output.splitlines()))
-    return {names.array(each[1]): tuple(sorted(name for name, _ in _MEMBER.findall(each[4]))) for each in arrays}
+def parse_array_members(output: str, names: DiskNames) -> dict[str, tuple[str, ...]]:
+    """Return the members of each md array, from the output of `MDSTAT_ARGV`."""
+    arrays = filter(None, map(_MD_ARRAY_RE.match, output.splitlines()))
+    return {
+        names.array_name(each[1]): tuple(sorted(name for name, _ in _MD_MEMBER_RE.findall(each[4]))) for each in arrays
+    }
 
 
 @dataclass(frozen=True)
-class Remainder:
+class ArrayWithoutMember:
     """An md array without one of its members. `survives`: its other members have all of its data."""
 
     name: str
     survives: bool
 
 
-def md_without(output: str, member: str) -> Remainder | None:
-    """Return what is left of the array that has this member, from the output of `MD_ARGV`. None if there is none."""
+def md_array_without(output: str, member: str) -> ArrayWithoutMember | None:
+    """Return what is left of the array that has this member, from the output of `MDSTAT_ARGV`. None if there is
+    none."""
     lines = output.splitlines()
     for number, line in enumerate(lines):
-        array = _ARRAY.match(line)
-        marks = dict(_MEMBER.findall(array[4])).get(member) if array else None
+        array = _MD_ARRAY_RE.match(line)
+        marks = dict(_MD_MEMBER_RE.findall(array[4])).get(member) if array else None
         if array is None or marks is None:
             continue
-        count = _COUNT.search(" ".join(lines[number + 1 : number + 2]))
+        count = _MD_DISK_COUNT_RE.search(" ".join(lines[number + 1 : number + 2]))
         if count is None:
-            return Remainder(array[1], survives=False)
+            return ArrayWithoutMember(array[1], survives=False)
         total = int(count[1])
         left = int(count[2])
         if "(F)" not in marks and "(S)" not in marks:
             left -= 1
-        may_lose = total - 1 if array[3] == "raid1" else _MAY_LOSE.get(array[3], 0)
-        return Remainder(array[1], survives=total - left <= may_lose)
+        may_lose = total - 1 if array[3] == "raid1" else _TOLERATED_FAILURES_BY_LEVEL.get(array[3], 0)
+        return ArrayWithoutMember(array[1], survives=total - left <= may_lose)
     return None
 
 
 def _array_fault(array: re.Match[str], details: str, names: DiskNames, status: ArrayStatus) -> PartFault | None:
     device, state, level, members = array.groups()
-    if _CONTAINER.search(details):  # it only holds the metadata of other arrays, and is always inactive
+    if _MD_CONTAINER_RE.search(details):  # it only holds the metadata of other arrays, and is always inactive
         return None
-    left = ", ".join(names.describe(name) for name, marks in _MEMBER.findall(members) if "(F)" not in marks)
-    count = _COUNT.search(details)
+    left = ", ".join(names.describe(name) for name, marks in _MD_MEMBER_RE.findall(members) if "(F)" not in marks)
+    count = _MD_DISK_COUNT_RE.search(details)
     if state != "active":
-        lacking = STOPPED_LEVEL
+        lacking = STOPPED_ARRAY_SEVERITY
         text = f"{device} is {state}; what is left is {left or 'unknown'}"
     elif count is not None and int(count[2]) < int(count[1]):
         lacking = int(count[1]) - int(count[2])
-        rebuilt = _REBUILT.search(details)
+        rebuilt = _REBUILD_PERCENT_RE.search(details)
         text = f"{device} ({level or 'md'}) has {count[2]} of {count[1]} disks"
         text += f" and is being rebuilt, {rebuilt[1]}" if rebuilt else f"; what is left is {left or 'unknown'}"
     else:
         return None
-    return _fault(Part(names.array(device), PartKind.ARRAY, lacking, label=device[:80], array=status), text)
+    return _degraded_fault(
+        Part(names.array_name(device), PartKind.ARRAY, lacking, label=device[:80], array=status), text
+    )
 
 
 def btrfs_argv(mount: str) -> tuple[str, ...]:
@@ -213,27 +226,27 @@ def parse_btrfs(
     not a fault.
     """
     faults = []
-    well = set()
+    healthy = set()
     old_errors = dict(old_errors)
     for mount, output in outputs.items():
         array = clean_line(f"btrfs {mount}", 200)
-        devices = _DEVICE.findall(output)
+        devices = _BTRFS_DEVICE_RE.findall(output)
         present = {path: number for number, path in devices if "MISSING" not in path}
-        stated = _TOTAL.search(output)
+        stated = _BTRFS_DEVICE_COUNT_RE.search(output)
         total = int(stated[1]) if stated else len(devices)
         if len(present) < total:
-            faults.append(_lacking_disks(array, devices, total, names))
+            faults.append(_missing_disks_fault(array, devices, total, names))
         else:
-            well.add(array)
-        counters = _ERRORS.findall(output)
+            healthy.add(array)
+        counters = _BTRFS_ERROR_COUNT_RE.findall(output)
         for path, number in present.items():
             count = sum(int(errors) for device, errors in counters if device == path)
             if total == 1:
-                uuid = _UUID.search(output)
+                uuid = _BTRFS_UUID_RE.search(output)
                 key = uuid[1][:40] if uuid else array
                 old_errors[key] = min(count, old_errors.get(key, count))
                 count -= old_errors[key]
-            part = names.part(f"{array} disk {number}", path, group=array, level=len(str(count)))
+            part = names.make_disk_part(f"{array} disk {number}", path, group=array, level=len(str(count)))
             if count:
                 part = replace(part, array=ArrayStatus(array, ArrayState.DISK_ERRORS, ArrayRole.BTRFS))
                 advice = "after a clean scrub, `btrfs device stats -z` resets them"
@@ -245,11 +258,11 @@ def parse_btrfs(
                     )
                 )
             else:
-                well.add(part.name)
-    return Reading(BTRFS, tuple(faults), frozenset(well)), old_errors
+                healthy.add(part.name)
+    return Reading(BTRFS, tuple(faults), frozenset(healthy)), old_errors
 
 
-def _lacking_disks(array: str, devices: list[tuple[str, str]], total: int, names: DiskNames) -> PartFault:
+def _missing_disks_fault(array: str, devices: list[tuple[str, str]], total: int, names: DiskNames) -> PartFault:
     """Return the fault of a btrfs that lacks disks. `devices` has the number and path of each disk. For a missing disk,
     btrfs prints the path by which it was mounted."""
     left = [path for _, path in devices if "MISSING" not in path]
@@ -260,15 +273,15 @@ def _lacking_disks(array: str, devices: list[tuple[str, str]], total: int, names
             continue
         detail += f"; disk {number} is missing"
         # Another disk may have got the kernel's name since, so only a name with a serial number is of use.
-        former = _WITH_SERIAL.match(path)
+        former = _LINK_WITH_SERIAL_RE.match(path)
         if former is None:
             text += f"; disk {number} is missing"
         else:
             text += f"; disk {number} ({former[0]}) is missing"
-            serials.append(names.part(array, former[0]).serial)
+            serials.append(names.make_disk_part(array, former[0]).serial)
     rest = f"; what is left is {', '.join(map(names.describe, left)) or 'unknown'}"
     serial = ", ".join(filter(None, serials))
     status = ArrayStatus(array, ArrayState.DEGRADED, ArrayRole.BTRFS)
     detail = clean_line(detail + rest, 400)
     part = Part(array, PartKind.ARRAY, total - len(left), serial=serial, detail=detail, array=status)
-    return _fault(part, text + rest)
+    return _degraded_fault(part, text + rest)

@@ -16,10 +16,16 @@ import msgspec
 from plasmatui.base.macs import parse_mac
 from plasmatui.inventory.interfaces import IpAddress
 from plasmatui.nix import scripted_network
-from plasmatui.nix.network_units import ANYWHERE, TRUE, Route, Unit, parse_unit
+from plasmatui.nix.network_units import (
+    DEFAULT_ROUTE_BY_IP_VERSION,
+    TRUE_WORDS,
+    NetworkdUnit,
+    Route,
+    parse_networkd_unit,
+)
 from plasmatui.nix.running_network import Address, Link, RunningNetwork, is_made_from_mac
 
-APPLY: Final = r"""(config: let
+ACCESS_NIX_FUNCTION: Final = r"""(config: let
     net = config.networking;
     networkd = config.systemd.network;
     sshd = config.services.openssh;
@@ -53,14 +59,15 @@ APPLY: Final = r"""(config: let
     passwords = (sshd.settings.PasswordAuthentication or false) != false;
     firewall = firewall.enable;
     open_ports = b.concatMap opened ([ firewall ] ++ b.attrValues firewall.interfaces);
-  })""".replace("SCRIPTED", scripted_network.APPLY)
-"""A nix function that returns `Access` for a configuration of NixOS, or else null. `b` stands for nix's builtins."""
+  })""".replace("SCRIPTED", scripted_network.SCRIPTED_NIX_FUNCTION)
+"""A nix function that returns `AccessSettings` for a configuration of NixOS, or else null. `b` stands for nix's
+builtins."""
 
 
-_SCRIPTED_REMEDY: Final = " (networking.defaultGateway needs its `interface` for a gateway outside the subnet)"
+_SCRIPTED_GATEWAY_HINT: Final = " (networking.defaultGateway needs its `interface` for a gateway outside the subnet)"
 
 
-class Access(msgspec.Struct, frozen=True):
+class AccessSettings(msgspec.Struct, frozen=True):
     """What decides whether a system can be reached.
 
     Attributes:
@@ -92,23 +99,23 @@ class Access(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True)
-class Obstacle:
+class LoginObstacle:
     """Why the new system would not be reached. Unless it `is_certain`, that depends on something that we cannot see."""
 
     text: str
     is_certain: bool
-    is_of_network: bool = False
+    is_network_problem: bool = False
 
 
-def obstacles(access: Access, network: RunningNetwork, user: str) -> list[Obstacle]:
+def login_obstacles(access: AccessSettings, network: RunningNetwork, user: str) -> list[LoginObstacle]:
     """Return why the login that has read the running network would fail on the new system."""
-    of_network = (replace(each, is_of_network=True) for each in _network_obstacles(access, network))
+    of_network = (replace(each, is_network_problem=True) for each in _network_obstacles(access, network))
     return [*_sshd_obstacles(access, network, user), *of_network]
 
 
-def why_not_triable(access: Access, network: RunningNetwork) -> str:
+def why_trial_unrepresentative(access: AccessSettings, network: RunningNetwork) -> str:
     """Return why the installer would not behave as the new system does, or "" if it would."""
-    networks, devices = _units(access, ".network"), _units(access, ".netdev")
+    networks, devices = _parse_units(access, ".network"), _parse_units(access, ".netdev")
     if access.has_other_manager or not networks or (access.is_scripted and not access.scripts):
         return "it is not set up by systemd-networkd alone, nor by scripts that the installer can run"
     if access.is_scripted and _needs_dhcp_client(networks, network):
@@ -117,59 +124,61 @@ def why_not_triable(access: Access, network: RunningNetwork) -> str:
         return "a routing daemon may bring its routes"
     if any(unit.has_secrets and _may_carry_login(unit, networks, network) for unit in devices):
         return "this login may use a tunnel with secrets"
-    if any(unit.words("Link", "MACAddress") for unit in _units(access, ".link")):
+    if any(unit.setting_words("Link", "MACAddress") for unit in _parse_units(access, ".link")):
         return "a .link file changes a MAC address"
-    if any(unit.words("Match", "Host") for unit in (*networks, *devices)):
+    if any(unit.setting_words("Match", "Host") for unit in (*networks, *devices)):
         return "its files depend on the host name"
-    if _names_nics(networks, devices) and _may_have_other_names(access, network):
+    if _matches_nics_by_name(networks, devices) and _may_rename_nics(access, network):
         return "its NICs may have other names than in the installer"
     if any(each.is_certain for each in _network_obstacles(access, network)):
         return "it would not answer at the present address"
     return ""
 
 
-def _needs_dhcp_client(networks: Sequence[Unit], network: RunningNetwork) -> bool:
-    login = network.login.address
-    static = [unit for unit in networks if not unit.words("Network", "DHCP")]
+def _needs_dhcp_client(networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
+    login = network.login.server_address
+    static = [unit for unit in networks if not unit.setting_words("Network", "DHCP")]
     is_static = any(own.ip == login for unit in static for own in unit.addresses)
     return not is_static or _may_have_lease_elsewhere(networks, network)
 
 
-def _may_have_lease_elsewhere(networks: Sequence[Unit], network: RunningNetwork) -> bool:
+def _may_have_lease_elsewhere(networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
     """Whether a lease on another interface than that of the login may bring the route back."""
-    found = network.find(network.login.address)
+    found = network.find_address(network.login.server_address)
     others = [link for link in network.links if found is None or link is not found[0]]
     has_lease = any(each.dynamic for link in others for each in link.addr_info)
-    return has_lease and any(unit.words("Network", "DHCP") for unit in networks)
+    return has_lease and any(unit.setting_words("Network", "DHCP") for unit in networks)
 
 
-def _may_carry_login(tunnel: Unit, networks: Sequence[Unit], network: RunningNetwork) -> bool:
+def _may_carry_login(tunnel: NetworkdUnit, networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
     """Whether a tunnel has the login's address, or a route to its client in any table."""
     login = network.login
-    own = [unit for unit in networks if any(map(unit.has_name, tunnel.words("NetDev", "Name")))]
+    own = [unit for unit in networks if any(map(unit.matches_name, tunnel.setting_words("NetDev", "Name")))]
     addresses = [address for unit in own for address in unit.addresses]
-    destinations = [*tunnel.peer_routes, *(route.to for unit in own for route in unit.routes)]
+    destinations = [*tunnel.peer_routes, *(route.destination for unit in own for route in unit.routes)]
     destinations += [address.network for address in addresses]
-    return any(address.ip == login.address for address in addresses) or any(login.client in to for to in destinations)
+    return any(address.ip == login.server_address for address in addresses) or any(
+        login.client_address in to for to in destinations
+    )
 
 
-def _names_nics(networks: Sequence[Unit], devices: Sequence[Unit]) -> bool:
-    virtual = {"lo", *(name for unit in devices for name in unit.words("NetDev", "Name"))}
-    return any(name not in virtual for unit in networks for name in unit.words("Match", "Name"))
+def _matches_nics_by_name(networks: Sequence[NetworkdUnit], devices: Sequence[NetworkdUnit]) -> bool:
+    virtual = {"lo", *(name for unit in devices for name in unit.setting_words("NetDev", "Name"))}
+    return any(name not in virtual for unit in networks for name in unit.setting_words("Match", "Name"))
 
 
-def _may_have_other_names(access: Access, network: RunningNetwork) -> bool:
+def _may_rename_nics(access: AccessSettings, network: RunningNetwork) -> bool:
     """Whether the NICs may have other names in the new system. A system that has the kernel's own names tells nothing
     about the predictable ones."""
     naming = ("Name", "NamePolicy", "AlternativeName")
-    if access.renames or any(unit.words("Link", *naming) for unit in _units(access, ".link")):
+    if access.renames or any(unit.setting_words("Link", *naming) for unit in _parse_units(access, ".link")):
         return True
     return any(link.is_nic and fnmatchcase(link.ifname, "eth[0-9]*") and not link.altnames for link in network.links)
 
 
-def exposures(access: Access, network: RunningNetwork) -> Iterator[str]:
+def public_exposure_warnings(access: AccessSettings, network: RunningNetwork) -> Iterator[str]:
     """Yield what a system on a public address should not do."""
-    if not network.login.address.is_global:
+    if not network.login.server_address.is_global:
         return
     if access.passwords:
         yield "its sshd accepts passwords on a public address"
@@ -177,141 +186,154 @@ def exposures(access: Access, network: RunningNetwork) -> Iterator[str]:
         yield "it has no firewall on a public address"
 
 
-def static_addresses(access: Access) -> set[IpAddress]:
-    return {address.ip for unit in _units(access, ".network") for address in unit.addresses}
+def static_addresses(access: AccessSettings) -> set[IpAddress]:
+    return {address.ip for unit in _parse_units(access, ".network") for address in unit.addresses}
 
 
-def _sshd_obstacles(access: Access, network: RunningNetwork, user: str) -> Iterator[Obstacle]:
+def _sshd_obstacles(access: AccessSettings, network: RunningNetwork, user: str) -> Iterator[LoginObstacle]:
     login = network.login
     if not access.sshd:
-        yield Obstacle("it runs no sshd", is_certain=True)
+        yield LoginObstacle("it runs no sshd", is_certain=True)
         return
     if login.port not in access.ports:
-        yield Obstacle(f"its sshd does not listen on port {login.port}", is_certain=True)
+        yield LoginObstacle(f"its sshd does not listen on port {login.port}", is_certain=True)
     elif access.firewall and login.port not in access.open_ports:  # a rule of the user's may open it
-        yield Obstacle(f"its firewall does not open port {login.port}", is_certain=False)
-    wanted = {str(login.address), str(ANYWHERE[login.address.version].network_address)}
+        yield LoginObstacle(f"its firewall does not open port {login.port}", is_certain=False)
+    wanted = {str(login.server_address), str(DEFAULT_ROUTE_BY_IP_VERSION[login.server_address.version].network_address)}
     if access.listens and wanted.isdisjoint(each.strip("[]") for each in access.listens):
-        yield Obstacle(f"its sshd does not listen on {login.address}", is_certain=False)
+        yield LoginObstacle(f"its sshd does not listen on {login.server_address}", is_certain=False)
     if user == "root" and not access.root_login:
-        yield Obstacle("its sshd does not let root log in", is_certain=True)
+        yield LoginObstacle("its sshd does not let root log in", is_certain=True)
 
 
-def _network_obstacles(access: Access, network: RunningNetwork) -> list[Obstacle]:
-    found = network.find(network.login.address)
+def _network_obstacles(access: AccessSettings, network: RunningNetwork) -> list[LoginObstacle]:
+    found = network.find_address(network.login.server_address)
     layers = network.layers_of(found[0]) if found else []
     nics = [layer for layer in layers if layer.is_nic]
     if found is None or not nics:
-        return [Obstacle(f"this login arrives at {network.login.address}, which is on no NIC", is_certain=False)]
+        return [
+            LoginObstacle(f"this login arrives at {network.login.server_address}, which is on no NIC", is_certain=False)
+        ]
     if access.has_other_manager:
-        return [Obstacle("something else than networkd or `networking.interfaces` sets up its network", False)]
+        return [LoginObstacle("something else than networkd or `networking.interfaces` sets up its network", False)]
     tags = [layer.linkinfo.info_data.get("id") for layer in layers if layer.kind == "vlan"]
     tag = tags[0] if tags else None
-    units = [unit for nic in nics for unit in _units_on(nic, access)]
+    units = [unit for nic in nics for unit in _units_on_nic(nic, access)]
     reached = [unit for unit in units if unit.vlan == tag]
     if not reached:
         where = f"VLAN {tag} on the NIC" if tag else "the NIC"
-        return [Obstacle(f"it does not set up {where} {nics[0].permanent_mac}, which has this login", True)]
+        return [LoginObstacle(f"it does not set up {where} {nics[0].permanent_mac}, which has this login", True)]
     verdicts = [list(_unit_obstacles(unit, access, network, *found)) for unit in reached]
     best = min(verdicts, key=lambda verdict: (sum(each.is_certain for each in verdict), len(verdict)))
     uses_lacp = any(layer.linkinfo.info_data.get("mode") == "802.3ad" for layer in layers)
     if uses_lacp and not any(unit.is_bonded for unit in reached):
-        best.append(Obstacle("it has no bond, and the switch may expect LACP", is_certain=False))
+        best.append(LoginObstacle("it has no bond, and the switch may expect LACP", is_certain=False))
     return best
 
 
 def _unit_obstacles(
-    unit: Unit, access: Access, network: RunningNetwork, link: Link, now: Address
-) -> Iterator[Obstacle]:
-    address = network.login.address
+    unit: NetworkdUnit, access: AccessSettings, network: RunningNetwork, link: Link, now: Address
+) -> Iterator[LoginObstacle]:
+    address = network.login.server_address
     if any(own.ip == address for own in unit.addresses):
         yield from _route_obstacles(unit, access, network)
-    elif not unit.is_automatic(address.version):
+    elif not unit.is_autoconfigured(address.version):
         others = ", ".join(str(own) for own in unit.addresses if own.version == address.version) or "none"
-        yield Obstacle(f"it would not have the address {address} (its IPv{address.version} addresses: {others})", True)
+        yield LoginObstacle(
+            f"it would not have the address {address} (its IPv{address.version} addresses: {others})", True
+        )
     elif address.version == 6 and not is_made_from_mac(address, link.address):
-        has_dhcp = bool(unit.words("Network", "DHCP"))
-        yield Obstacle(f"it would not have the address {address}, and would choose another one", not has_dhcp)
+        has_dhcp = bool(unit.setting_words("Network", "DHCP"))
+        yield LoginObstacle(f"it would not have the address {address}, and would choose another one", not has_dhcp)
     elif not now.dynamic:
-        yield Obstacle(f"it would ask the network for {address}, which is a static address now", is_certain=False)
+        yield LoginObstacle(f"it would ask the network for {address}, which is a static address now", is_certain=False)
 
 
-def _route_obstacles(unit: Unit, access: Access, network: RunningNetwork) -> Iterator[Obstacle]:
+def _route_obstacles(unit: NetworkdUnit, access: AccessSettings, network: RunningNetwork) -> Iterator[LoginObstacle]:
     """Yield why the replies to this login might not reach its client."""
-    login, units = network.login, _units(access, ".network")
-    version = login.address.version
+    login, units = network.login, _parse_units(access, ".network")
+    version = login.server_address.version
     connected = [Route(address.network) for each in units for address in each.addresses]
     routes = [*connected, *(route for each in units for route in each.routes)]
     has_rules = any(section == "RoutingPolicyRule" for each in units for section, _ in each.values)
-    fitting = [route for route in routes if login.client in route.to and (route.is_in_main_table or has_rules)]
-    remedy = _SCRIPTED_REMEDY if access.is_scripted else ""
+    fitting = [
+        route for route in routes if login.client_address in route.destination and (route.is_in_main_table or has_rules)
+    ]
+    remedy = _SCRIPTED_GATEWAY_HINT if access.is_scripted else ""
     if not fitting:
-        if not unit.is_automatic(version):
+        if not unit.is_autoconfigured(version):
             is_certain = not _may_have_lease_elsewhere(units, network)
-            yield Obstacle(f"it would have no route back to {login.client}{remedy}", is_certain)
+            yield LoginObstacle(f"it would have no route back to {login.client_address}{remedy}", is_certain)
         elif not _has_automatic_route(network):
-            yield Obstacle(f"it would have a route back to {login.client} only if the network announces one", False)
+            yield LoginObstacle(
+                f"it would have a route back to {login.client_address} only if the network announces one", False
+            )
         return
-    route = max(fitting, key=lambda each: (each.to.prefixlen, -each.metric, each.via == login.gateway))
+    route = max(fitting, key=lambda each: (each.destination.prefixlen, -each.metric, each.via == login.gateway))
     if route.via != login.gateway:
         new, old = (f"through {via}" if via else "directly" for via in (route.via, login.gateway))
-        yield Obstacle(f"it would answer {login.client} {new}, and the running system answers {old}", False)
+        yield LoginObstacle(
+            f"it would answer {login.client_address} {new}, and the running system answers {old}", False
+        )
     elif not _reaches_gateway(route, routes):
         text = f"its gateway {route.via} is outside its subnets{remedy or ', and lacks GatewayOnLink'}"
-        yield Obstacle(text, is_certain=not unit.words("Network", "DHCP"))
+        yield LoginObstacle(text, is_certain=not unit.setting_words("Network", "DHCP"))
     elif access.is_scripted and (broken := [each for each in unit.routes if not _reaches_gateway(each, routes)]):
         text = (
-            f"its script for this NIC would stop at the route to {broken[0].to}, whose gateway is outside its subnets"
+            "its script for this NIC would stop at the route to "
+            f"{broken[0].destination}, whose gateway is outside its subnets"
         )
-        yield Obstacle(text, is_certain=False)
+        yield LoginObstacle(text, is_certain=False)
 
 
 def _reaches_gateway(route: Route, routes: Sequence[Route]) -> bool:
     if route.via is None or route.is_on_link or route.via.is_link_local:
         return True
-    return any(each.via is None and route.via in each.to for each in routes)
+    return any(each.via is None and route.via in each.destination for each in routes)
 
 
 def _has_automatic_route(network: RunningNetwork) -> bool:
     login = network.login
-    found = network.find(login.address)
+    found = network.find_address(login.server_address)
     has_lease = found is not None and any(each.dynamic and "." in each.local for each in found[0].addr_info)
-    if login.address.version == 4 and has_lease:  # dhclient does not mark its routes
+    if login.server_address.version == 4 and has_lease:  # dhclient does not mark its routes
         return True
-    return any(route.protocol in ("dhcp", "ra") for route in network.routes[login.address.version])
+    return any(route.protocol in ("dhcp", "ra") for route in network.routes[login.server_address.version])
 
 
-def _units_on(nic: Link, access: Access) -> list[Unit]:
+def _units_on_nic(nic: Link, access: AccessSettings) -> list[NetworkdUnit]:
     """Return the units that may get a NIC, and those of the bonds, bridges and VLANs on top of it."""
-    units = _units(access, ".network")
-    devices = {name: unit for unit in _units(access, ".netdev") for name in unit.words("NetDev", "Name")}
+    units = _parse_units(access, ".network")
+    devices = {name: unit for unit in _parse_units(access, ".netdev") for name in unit.setting_words("NetDev", "Name")}
     found = []
     for unit in units:  # networkd takes the first one that matches
         if not _may_match(unit, nic, devices):
             continue
-        if not set(TRUE).intersection(unit.words("Link", "Unmanaged")):
+        if not set(TRUE_WORDS).intersection(unit.setting_words("Link", "Unmanaged")):
             found.append(unit)
-        if unit.words("Match", "PermanentMACAddress", "MACAddress") or _keeps_name(unit, nic, access):
+        if unit.setting_words("Match", "PermanentMACAddress", "MACAddress") or _keeps_name(unit, nic, access):
             break
     visited = set()
     for below in found:  # it grows meanwhile
-        for name in below.words("Network", "Bond", "Bridge", "VLAN"):
-            above = next((each for each in units if each.has_name(name)), None)
+        for name in below.setting_words("Network", "Bond", "Bridge", "VLAN"):
+            above = next((each for each in units if each.matches_name(name)), None)
             if above is None or name in visited or name not in devices:
                 continue
             visited.add(name)
-            tags = [int(word) for word in devices[name].words("VLAN", "Id") if word.isdecimal()]
-            is_bonded = below.is_bonded or name in below.words("Network", "Bond")
+            tags = [int(word) for word in devices[name].setting_words("VLAN", "Id") if word.isdecimal()]
+            is_bonded = below.is_bonded or name in below.setting_words("Network", "Bond")
             found.append(replace(above, vlan=tags[0] if tags else below.vlan, is_bonded=is_bonded))
     return found
 
 
-def _may_match(unit: Unit, nic: Link, devices: dict[str, Unit]) -> bool:
-    macs = {parse_mac(word) for word in unit.words("Match", "PermanentMACAddress", "MACAddress")}
+def _may_match(unit: NetworkdUnit, nic: Link, devices: dict[str, NetworkdUnit]) -> bool:
+    macs = {parse_mac(word) for word in unit.setting_words("Match", "PermanentMACAddress", "MACAddress")}
     if macs and nic.permanent_mac not in macs:
         return False
-    types, patterns = unit.words("Match", "Type"), unit.words("Match", "Name")
-    if (types and "ether" not in types and not types[0].startswith("!")) or unit.words("Match", "WLANInterfaceType"):
+    types, patterns = unit.setting_words("Match", "Type"), unit.setting_words("Match", "Name")
+    if (types and "ether" not in types and not types[0].startswith("!")) or unit.setting_words(
+        "Match", "WLANInterfaceType"
+    ):
         return False
     if not patterns or patterns[0].startswith("!"):
         return True
@@ -319,11 +341,11 @@ def _may_match(unit: Unit, nic: Link, devices: dict[str, Unit]) -> bool:
     return not all(pattern in devices or pattern == "lo" for pattern in patterns)
 
 
-def _keeps_name(unit: Unit, nic: Link, access: Access) -> bool:
+def _keeps_name(unit: NetworkdUnit, nic: Link, access: AccessSettings) -> bool:
     """Whether a script names a NIC as it is called now and will be called then, so that dhcpcd leaves it alone."""
     names = [name for name in (nic.ifname, *nic.altnames) if fnmatchcase(name, "eth[0-9]*") == access.renames]
-    return access.is_scripted and any(map(unit.has_name, names))
+    return access.is_scripted and any(map(unit.matches_name, names))
 
 
-def _units(access: Access, suffix: str) -> list[Unit]:
-    return [parse_unit(text) for name, text in sorted(access.units.items()) if name.endswith(suffix) and text]
+def _parse_units(access: AccessSettings, suffix: str) -> list[NetworkdUnit]:
+    return [parse_networkd_unit(text) for name, text in sorted(access.units.items()) if name.endswith(suffix) and text]

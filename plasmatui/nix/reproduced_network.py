@@ -12,20 +12,20 @@ from plasmatui.nix.running_network import Address, KernelRoute, Link, RunningNet
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
-_AUTOMATIC: Final = ("kernel", "dhcp", "ra", "redirect")
+_AUTOMATIC_ROUTE_PROTOCOLS: Final = ("kernel", "dhcp", "ra", "redirect")
 """Origins of routes that a new system gets by itself."""
-_DAEMONS: Final = (
+_DAEMON_ROUTE_PROTOCOLS: Final = (
     *("gated", "mrt", "zebra", "bird", "xorp", "keepalived", "babel", "openr"),
     *("bgp", "isis", "ospf", "rip", "eigrp", "186", "187", "188", "189", "192"),
 )
 """Origins of the routes of routing daemons (iproute2's rt_protos). Without that file, `ip` prints numbers."""
 _DEFAULT_RULES: Final = {(0, "local"), (32766, "main"), (32767, "default")}
-_ANYWHERE: Final = {4: "0.0.0.0/0", 6: "::/0"}
+_DEFAULT_ROUTE_BY_IP_VERSION: Final = {4: "0.0.0.0/0", 6: "::/0"}
 _ETHERNET_MTU: Final = 1500
 
 
 @dataclass(frozen=True)
-class Reproduced:
+class ReproducedNetwork:
     """A running network as the inventory's `interfaces`. `omissions` has a sentence for each part of it that they
     lack."""
 
@@ -37,20 +37,20 @@ class _UnsupportedError(Exception):
     """An interface cannot be expressed. The message says what it is."""
 
 
-def reproduce(network: RunningNetwork) -> Reproduced:
+def reproduce_network(network: RunningNetwork) -> ReproducedNetwork:
     """Describe a running network as `interfaces`. Raises ValueError if the running system has printed an invalid
     address."""
-    return _Reproduction(network).result()
+    return _NetworkReproducer(network).build()
 
 
-class _Reproduction:
+class _NetworkReproducer:
     def __init__(self, network: RunningNetwork) -> None:
         self._network = network
         self._omissions: list[str] = []
         self._interfaces: dict[str, Interface] = {}
         self._lost_routes: list[str] = []
 
-    def result(self) -> Reproduced:
+    def build(self) -> ReproducedNetwork:
         for link in self._network.links:
             if addresses := [each for each in link.addr_info if each.local and each.scope not in ("link", "host")]:
                 self._add_link(link, addresses)
@@ -60,11 +60,11 @@ class _Reproduction:
             self._omissions.append(f"These routes are not reproduced: {first_few(self._lost_routes)}.")
         self._add_name_servers()
         omissions = dict.fromkeys(clean_line(text, 300) for text in self._omissions)
-        return Reproduced(tuple(self._interfaces.values()), tuple(omissions))
+        return ReproducedNetwork(tuple(self._interfaces.values()), tuple(omissions))
 
     def _add_link(self, link: Link, addresses: list[Address]) -> None:
         try:
-            interface = self._identify(link)
+            interface = self._base_interface(link)
         except _UnsupportedError as error:
             listed = ", ".join(each.local for each in addresses)
             self._omissions.append(f"{link.ifname} with {listed} is not reproduced, because it is {error}.")
@@ -75,14 +75,20 @@ class _Reproduction:
             dhcp=4 in dynamic,
             dhcp_client_id=self._dhcp_identity(link, addresses) if 4 in dynamic else None,
             accept_ra=6 in dynamic or self._has_route_from(link.ifname, "ra", 6),
-            addresses=tuple(self._as_routed(_static(each), link) for each in addresses if _must_be_static(each, link)),
-            routes=tuple(Route(_peers(each).network) for each in addresses if each.address and _has_many_peers(each)),
+            addresses=tuple(
+                self._without_subnet_if_routed(_static_address(each), link)
+                for each in addresses
+                if _must_be_static(each, link)
+            ),
+            routes=tuple(
+                Route(_peer_address(each).network) for each in addresses if each.address and _has_many_peers(each)
+            ),
         )
 
     def _dhcp_identity(self, link: Link, addresses: list[Address]) -> DhcpIdentity | None:
         """Return the identity by which the DHCP server knows this interface, unless that is its MAC address."""
-        client_id = self._network.client_ids.get(link.ifindex)
-        login = self._network.login.address
+        client_id = self._network.dhcp_client_ids.get(link.ifindex)
+        login = self._network.login.server_address
         # A provider binds a public address to the machine. In a private network, it may come from a pool.
         may_be_from_pool = not login.is_global and any(each.dynamic and each.local == str(login) for each in addresses)
         if client_id is None and login.version == 4 and may_be_from_pool:
@@ -92,7 +98,7 @@ class _Reproduction:
             )
         return DhcpIdentity.from_bytes(client_id or b"")
 
-    def _as_routed(self, address: IpInterface, link: Link) -> IpInterface:
+    def _without_subnet_if_routed(self, address: IpInterface, link: Link) -> IpInterface:
         """Return an address without its subnet if a gateway leads there, as where a provider isolates its servers.
         networkd would add that route behind the one which the kernel makes for the subnet."""
         routes = [
@@ -103,7 +109,7 @@ class _Reproduction:
         first = min(routes, key=lambda route: route.metric or 0, default=None)
         return ip_interface(address.ip) if first is not None and first.next_hop else address
 
-    def _identify(self, link: Link) -> Interface:
+    def _base_interface(self, link: Link) -> Interface:
         """Return an interface without addresses. A VLAN also adds the bond or NIC below it, if that is needed."""
         mtu = link.mtu if link.mtu >= 1280 and link.mtu != _ETHERNET_MTU else None
         if link.is_nic:
@@ -111,14 +117,14 @@ class _Reproduction:
                 self._omissions.append(f"{link.ifname} uses the MAC address {link.address}, and will use its own.")
             return Interface(macs=(link.permanent_mac,), mtu=mtu)
         if link.kind == "bond":
-            return replace(self._bond(link), mtu=mtu)
+            return replace(self._bond_interface(link), mtu=mtu)
         if link.kind == "vlan":
-            return replace(self._vlan(link), mtu=mtu)
+            return replace(self._vlan_interface(link), mtu=mtu)
         if link.kind == "bridge":
-            return self._port_of(link)
+            return self._bridge_uplink(link)
         raise _UnsupportedError(f"an interface of the kind {link.kind or link.link_type}")
 
-    def _bond(self, link: Link) -> Interface:
+    def _bond_interface(self, link: Link) -> Interface:
         members, settings = self._network.members_of(link), link.linkinfo.info_data
         if not members or not all(member.is_nic for member in members) or settings.get("mode") not in MODES:
             raise _UnsupportedError("a bond of something else than NICs")
@@ -135,24 +141,24 @@ class _Reproduction:
             self._omissions.append(text)
         return Interface(macs=tuple(member.permanent_mac for member in members), bond=settings["mode"])
 
-    def _vlan(self, link: Link) -> Interface:
-        parent, settings = self._network.link(link.link), link.linkinfo.info_data
+    def _vlan_interface(self, link: Link) -> Interface:
+        parent, settings = self._network.link_named(link.link), link.linkinfo.info_data
         tag = settings.get("id")
         is_usual = settings.get("protocol") == "802.1Q" and isinstance(tag, int)
         if parent is None or not (parent.is_nic or parent.kind == "bond") or not is_usual:
             raise _UnsupportedError("not an 802.1Q VLAN on a NIC or a bond")
-        below = self._identify(parent)
+        below = self._base_interface(parent)
         if below.bond or below.mtu:
             self._interfaces.setdefault(parent.ifname, below)
         return Interface(macs=below.macs[:1], vlan=tag)
 
-    def _port_of(self, bridge: Link) -> Interface:
+    def _bridge_uplink(self, bridge: Link) -> Interface:
         """Return the interface for a bridge's uplink. A host of virtual machines has its address on a bridge with one
         uplink."""
         uplinks = [each for each in self._network.members_of(bridge) if each.is_nic or each.kind in ("bond", "vlan")]
         if len(uplinks) != 1:
             raise _UnsupportedError("a bridge without exactly one uplink")
-        interface = self._identify(uplinks[0])
+        interface = self._base_interface(uplinks[0])
         self._omissions.append(f"The bridge {bridge.ifname} is not reproduced. {uplinks[0].ifname} gets its addresses.")
         return interface
 
@@ -165,7 +171,7 @@ class _Reproduction:
         for rule in self._network.rules[version]:
             if (rule.priority, rule.table) not in _DEFAULT_RULES:
                 self._omissions.append(f"Policy routing is not reproduced: the IPv{version} rule {rule.priority}.")
-        routes = [route for route in self._network.routes[version] if self._is_wanted(route, version)]
+        routes = [route for route in self._network.routes[version] if self._should_reproduce_route(route, version)]
         gateways = {(route.dev, route.next_hop) for route in routes if route.next_hop}
         default_routes = [
             each for each in self._network.routes[version] if (each.dst, each.table) == ("default", "main")
@@ -176,25 +182,27 @@ class _Reproduction:
             via = route.next_hop
             if via is None and to.num_addresses == 1 and (route.dev, to.network_address) in gateways:
                 continue  # it only puts the gateway on the link, as every gateway of ours is
-            if to.prefixlen == 0 and version == 4 and interface.dhcp and self._may_be_leased(route):
+            if to.prefixlen == 0 and version == 4 and interface.dhcp and self._may_come_from_dhcp(route):
                 continue
             if route.prefsrc and len([each for each in interface.addresses if each.version == version]) > 1:
                 self._omissions.append(f"The route to {to} will not prefer the source address {route.prefsrc}.")
             if to.prefixlen == 0 and len(default_routes) == 1 and via is not None and via.version == version:
                 interface = replace(interface, gateways=(*interface.gateways, via))
             else:
-                interface = replace(interface, routes=(*interface.routes, Route(to, via, _metric(route, version))))
+                interface = replace(
+                    interface, routes=(*interface.routes, Route(to, via, _explicit_metric(route, version)))
+                )
             self._interfaces[route.dev] = interface
 
-    def _may_be_leased(self, route: KernelRoute) -> bool:
+    def _may_come_from_dhcp(self, route: KernelRoute) -> bool:
         """dhclient does not mark its routes. Beside a client that does, a route without a mark is static."""
         return route.protocol in ("", "boot") and not self._has_route_from(route.dev, "dhcp", 4)
 
-    def _is_wanted(self, route: KernelRoute, version: int) -> bool:
+    def _should_reproduce_route(self, route: KernelRoute, version: int) -> bool:
         """Whether a route must be written down and can be. One that cannot is reported as an omission."""
-        if route.table == "local" or route.protocol in _AUTOMATIC:
+        if route.table == "local" or route.protocol in _AUTOMATIC_ROUTE_PROTOCOLS:
             return False
-        if route.protocol in _DAEMONS:
+        if route.protocol in _DAEMON_ROUTE_PROTOCOLS:
             self._omissions.append(
                 f"The routes of a routing daemon ({route.protocol}) are not reproduced, except for a default route."
             )
@@ -214,7 +222,7 @@ class _Reproduction:
 
     def _add_name_servers(self) -> None:
         """Name servers go to the interface of the login, unless DHCP names them there."""
-        found = self._network.find(self._network.login.address)
+        found = self._network.find_address(self._network.login.server_address)
         name = found[0].ifname if found else ""
         if name not in self._interfaces:
             name = next(iter(self._interfaces), "")
@@ -222,7 +230,7 @@ class _Reproduction:
             return
         kept = []
         for server in self._network.name_servers:
-            if tunnel := self._lost_link_to(server):
+            if tunnel := self._unreproduced_link_to(server):
                 self._omissions.append(f"The name server {server} is not kept, because it is behind {tunnel}.")
             else:
                 kept.append(server)
@@ -230,7 +238,7 @@ class _Reproduction:
         if not kept:
             self._omissions.append("No name server was found that the new system can reach. Add one as `dns`.")
 
-    def _lost_link_to(self, address: IpAddress) -> str:
+    def _unreproduced_link_to(self, address: IpAddress) -> str:
         """Return the interface that leads to an address if it is not reproduced, or else "". Default routes do not
         count, since the new system has its own."""
         routes = [route for route in self._network.routes[address.version] if route.dev and route.dst != "default"]
@@ -240,7 +248,7 @@ class _Reproduction:
 
 
 def _destination(route: KernelRoute, version: int) -> IpNetwork:
-    return ip_network(_ANYWHERE[version] if route.dst == "default" else route.dst, strict=False)
+    return ip_network(_DEFAULT_ROUTE_BY_IP_VERSION[version] if route.dst == "default" else route.dst, strict=False)
 
 
 def _must_be_static(address: Address, link: Link) -> bool:
@@ -252,19 +260,19 @@ def _must_be_static(address: Address, link: Link) -> bool:
     return own.version == 6 and not address.temporary and not is_made_from_mac(own, link.address)
 
 
-def _static(address: Address) -> IpInterface:
+def _static_address(address: Address) -> IpInterface:
     """Return the address with its prefix length. With a peer, the prefix length is that of the peer's network."""
     return ip_interface(address.local if address.address else f"{address.local}/{address.prefixlen}")
 
 
-def _peers(address: Address) -> IpInterface:
+def _peer_address(address: Address) -> IpInterface:
     return ip_interface(f"{address.address}/{address.prefixlen}")
 
 
 def _has_many_peers(address: Address) -> bool:
-    return _peers(address).network.num_addresses > 1
+    return _peer_address(address).network.num_addresses > 1
 
 
-def _metric(route: KernelRoute, version: int) -> int | None:
+def _explicit_metric(route: KernelRoute, version: int) -> int | None:
     """Return a route's metric, or None if it is 1024 in IPv6, which is the default there."""
     return None if version == 6 and route.metric == 1024 else route.metric

@@ -18,7 +18,7 @@ from plasmatui.nix.tools import OutputError
 
 T = TypeVar("T")
 
-NETWORK_ARGV: Final = (
+READ_NETWORK_ARGV: Final = (
     "sh",
     "-c",
     """
@@ -40,10 +40,10 @@ section end
 )
 """Print the network's state. It needs no root, and must not run under sudo, which drops SSH_CONNECTION."""
 
-_SECTION: Final = re.compile(r"(?m)^==== (\w+)\r?$")
-_NAME_SERVER: Final = re.compile(r"(?m)^nameserver[ \t]+([^\s%]+)")
-_MEMORY: Final = re.compile(r"MemTotal: +([0-9]{1,15}) kB")
-_CLIENT_ID: Final = re.compile(r"(?m)/([0-9]{1,10}):CLIENTID=((?:[0-9a-f]{2})+)\r?$")
+_SECTION_RE: Final = re.compile(r"(?m)^==== (\w+)\r?$")
+_NAME_SERVER_RE: Final = re.compile(r"(?m)^nameserver[ \t]+([^\s%]+)")
+_MEMORY_RE: Final = re.compile(r"MemTotal: +([0-9]{1,15}) kB")
+_CLIENT_ID_RE: Final = re.compile(r"(?m)/([0-9]{1,10}):CLIENTID=((?:[0-9a-f]{2})+)\r?$")
 
 
 class Address(msgspec.Struct, frozen=True):
@@ -116,17 +116,17 @@ class KernelRoute(msgspec.Struct, frozen=True):
         return ip_address(text) if text else None
 
 
-class Rule(msgspec.Struct, frozen=True):
+class RoutingRule(msgspec.Struct, frozen=True):
     priority: int = 0
     table: str = ""
 
 
 @dataclass(frozen=True)
-class Login:
+class SshLogin:
     """An SSH connection as the server sees it. `gateway`: where its replies go; None if the client is on the link."""
 
-    client: IpAddress
-    address: IpAddress
+    client_address: IpAddress
+    server_address: IpAddress
     port: int
     gateway: IpAddress | None
 
@@ -136,19 +136,19 @@ class RunningNetwork:
     """The network of a running Linux. `routes` and `rules` are by IP version.
 
     Attributes:
-        memory: bytes of the machine; None if unknown.
-        client_ids: what networkd has sent to get each DHCP lease, by the index of the interface.
+        memory_bytes: bytes of the machine; None if unknown.
+        dhcp_client_ids: what networkd has sent to get each DHCP lease, by the index of the interface.
     """
 
     links: tuple[Link, ...]
     routes: dict[int, tuple[KernelRoute, ...]]
-    rules: dict[int, tuple[Rule, ...]]
+    rules: dict[int, tuple[RoutingRule, ...]]
     name_servers: tuple[IpAddress, ...]
-    login: Login
-    memory: int | None = None
-    client_ids: dict[int, bytes] = field(default_factory=dict)
+    login: SshLogin
+    memory_bytes: int | None = None
+    dhcp_client_ids: dict[int, bytes] = field(default_factory=dict)
 
-    def link(self, name: str | None) -> Link | None:
+    def link_named(self, name: str | None) -> Link | None:
         return next((link for link in self.links if link.ifname == name), None)
 
     def members_of(self, link: Link) -> list[Link]:
@@ -158,11 +158,11 @@ class RunningNetwork:
         """Return an interface and all interfaces below it, down to its NICs."""
         layers = [link]
         for layer in layers:  # it grows meanwhile
-            parent = self.link(layer.link) if layer.kind == "vlan" else None
+            parent = self.link_named(layer.link) if layer.kind == "vlan" else None
             layers += [each for each in (parent, *self.members_of(layer)) if each is not None and each not in layers]
         return layers
 
-    def find(self, address: IpAddress) -> tuple[Link, Address] | None:
+    def find_address(self, address: IpAddress) -> tuple[Link, Address] | None:
         """Return the interface that has an address, and the details of that address."""
         for link in self.links:
             for own in link.addr_info:
@@ -180,8 +180,8 @@ def is_made_from_mac(address: IpAddress, mac: str) -> bool:
 
 
 def parse_network(output: bytes) -> RunningNetwork:
-    """Parse the output of `NETWORK_ARGV`. Raises OutputError."""
-    parts = _SECTION.split(output.decode(errors="replace"))
+    """Parse the output of `READ_NETWORK_ARGV`. Raises OutputError."""
+    parts = _SECTION_RE.split(output.decode(errors="replace"))
     sections = dict(zip(parts[1::2], parts[2::2], strict=True))
 
     def listed(name: str, kind: type[T], *, may_lack: bool = False) -> tuple[T, ...]:
@@ -196,21 +196,26 @@ def parse_network(output: bytes) -> RunningNetwork:
         links = listed("links", Link)
         # A kernel may have no IPv6, or no policy routing. A table without routes prints nothing in old versions.
         routes = {version: listed(f"routes{version}", KernelRoute, may_lack=True) for version in (4, 6)}
-        rules = {version: listed(f"rules{version}", Rule, may_lack=True) for version in (4, 6)}
+        rules = {version: listed(f"rules{version}", RoutingRule, may_lack=True) for version in (4, 6)}
         client, _, address, port = sections["connection"].split()
         reply = listed("reply", KernelRoute, may_lack=True)
-        login = Login(_plain(client), _plain(address), int(port), reply[0].next_hop if reply else None)
+        login = SshLogin(
+            _parse_unmapped_address(client),
+            _parse_unmapped_address(address),
+            int(port),
+            reply[0].next_hop if reply else None,
+        )
     except (KeyError, ValueError, RecursionError, msgspec.MsgspecError) as error:
         raise OutputError("the network as JSON, from iproute2 4.15 or newer", output) from error
-    name_servers = _name_servers(sections.get("resolver", ""))
-    memory = _MEMORY.search(sections.get("memory", ""))
-    client_ids = {int(index): bytes.fromhex(id_) for index, id_ in _CLIENT_ID.findall(sections.get("leases", ""))}
+    name_servers = _parse_name_servers(sections.get("resolver", ""))
+    memory = _MEMORY_RE.search(sections.get("memory", ""))
+    client_ids = {int(index): bytes.fromhex(id_) for index, id_ in _CLIENT_ID_RE.findall(sections.get("leases", ""))}
     return RunningNetwork(
         links, routes, rules, name_servers, login, int(memory[1]) << 10 if memory else None, client_ids
     )
 
 
-def _plain(text: str) -> IpAddress:
+def _parse_unmapped_address(text: str) -> IpAddress:
     """Parse an address of the connection. A server that listens on one socket for both versions shows an IPv4 address
     as `::ffff:ADDRESS`."""
     address = ip_address(text.partition("%")[0])
@@ -219,11 +224,11 @@ def _plain(text: str) -> IpAddress:
     return address
 
 
-def _name_servers(text: str) -> tuple[IpAddress, ...]:
+def _parse_name_servers(text: str) -> tuple[IpAddress, ...]:
     """Return the name servers on other machines. A server on the machine itself, such as the stub of systemd-resolved,
     ends with the old system."""
     servers = []
-    for word in _NAME_SERVER.findall(text):
+    for word in _NAME_SERVER_RE.findall(text):
         with contextlib.suppress(ValueError):
             servers.append(ip_address(word))
     return tuple(each for each in dict.fromkeys(servers) if not each.is_loopback and not each.is_unspecified)

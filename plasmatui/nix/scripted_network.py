@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-APPLY: Final = r"""(config: let
+SCRIPTED_NIX_FUNCTION: Final = r"""(config: let
     net = config.networking;
     services = config.systemd.services;
     has = pattern: text: b.length (b.split pattern text) > 1;

@@ -15,10 +15,10 @@ import msgspec
 
 from plasmatui.text import clean_line
 
-NOT_LIVE: Final = "it cannot be activated live"
+CANNOT_ACTIVATE_LIVE_TEXT: Final = "it cannot be activated live"
 
 
-class Result(Enum):
+class SwitchResult(Enum):
     DONE = auto()
     UNITS_FAILED = auto()
     """The system is active, but not everything in it has started."""
@@ -35,7 +35,7 @@ class Result(Enum):
     FAILED = auto()
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class SwitchOutcome(msgspec.Struct, frozen=True):
     """The result of an activation.
 
     Attributes:
@@ -45,96 +45,117 @@ class Outcome(msgspec.Struct, frozen=True):
         warning: names the logged-in users whose own units have failed. Those say nothing about the system.
     """
 
-    result: Result
+    result: SwitchResult
     message: str = ""
     units: tuple[str, ...] = ()
     other_causes: tuple[str, ...] = ()
     unstarted: tuple[str, ...] = ()
     warning: str = ""
 
-    def is_excused(self, failed_before: Collection[str]) -> bool:
+    def has_only_known_failures(self, failed_before: Collection[str]) -> bool:
         """Whether `UNITS_FAILED` has only causes that were there before. False if no cause is named."""
         return bool(self.units) and not self.other_causes and set(self.units) <= set(failed_before)
 
 
-_START: Final = re.compile(r"^Starting .*(?:switch-to-configuration|plasmatui-update-)", re.MULTILINE)
-_BUSY: Final = re.compile(r"^Could not (?:acquire )?lock\b", re.MULTILINE)
-_REFUSED: Final = re.compile(
+_RUN_START_RE: Final = re.compile(r"^Starting .*(?:switch-to-configuration|plasmatui-update-)", re.MULTILINE)
+_LOCK_BUSY_RE: Final = re.compile(r"^Could not (?:acquire )?lock\b", re.MULTILINE)
+_REFUSED_RE: Final = re.compile(
     r"^(?:Pre-switch checks failed|Could not open lock|This is not a NixOS installation|Usage: \S*switch-to-conf"
     r"|Error: (?:\S+ must be run as the root user|Failed to (?:initialize logger|parse os-release|create /run/nixos)))",
     re.MULTILINE,
 )
-_BEGUN: Final = re.compile(r"^(?:stopping the following units|activating the configuration)", re.MULTILINE)
-_CHECK: Final = re.compile(r"Pre-switch check '([^']+)' failed")
-_INHIBITOR: Final = re.compile(r"^ *([\w.-]+) ?: (.{1,300} -> .+)$", re.MULTILINE)
-_UNITS: Final = re.compile(
+_ACTIVATION_BEGUN_RE: Final = re.compile(
+    r"^(?:stopping the following units|activating the configuration)", re.MULTILINE
+)
+_FAILED_CHECK_RE: Final = re.compile(r"Pre-switch check '([^']+)' failed")
+_INHIBITOR_RE: Final = re.compile(r"^ *([\w.-]+) ?: (.{1,300} -> .+)$", re.MULTILINE)
+_FAILED_UNITS_RE: Final = re.compile(
     r"^warning: the following units failed: (.+)"
     r"|^(?:Failed to (?:start|restart|reload|stop)|(?:A dependency job|Job) for) (\S+\.[a-z]+)(?=$|: | failed)",
     re.MULTILINE,
 )
-_OTHER: Final = re.compile(r"^(?:Failed to run activate script|Activation script snippet '.*' failed.*)$", re.MULTILINE)
-_USER: Final = re.compile(r"^warning: user activation for (.*) failed$", re.MULTILINE)
-_USER_UNIT: Final = re.compile(
+_SCRIPT_FAILED_RE: Final = re.compile(
+    r"^(?:Failed to run activate script|Activation script snippet '.*' failed.*)$", re.MULTILINE
+)
+_USER_ACTIVATION_FAILED_RE: Final = re.compile(r"^warning: user activation for (.*) failed$", re.MULTILINE)
+_USER_UNIT_FAILED_RE: Final = re.compile(
     r"^Failed to (?:\w+ user unit |restart (?=nixos-activation\.service))([^\s:]+).*", re.MULTILINE
 )
 
 
-def last_run(journal: str) -> str:
+def journal_of_last_run(journal: str) -> str:
     """Return the part of a unit's journal that belongs to its last start."""
-    return journal[max((found.start() for found in _START.finditer(journal)), default=0) :]
+    return journal[max((found.start() for found in _RUN_START_RE.finditer(journal)), default=0) :]
 
 
-def read_outcome(code: int, output: str) -> Outcome:
+def parse_switch_outcome(code: int, output: str) -> SwitchOutcome:
     """Return the result for an exit code, and the output of that run."""
     if code == 0:
-        return Outcome(Result.DONE)
-    if not _BEGUN.search(output):  # after that, such lines come from an activation script
-        if _BUSY.search(output):
-            return Outcome(Result.BUSY, "another activation is running on the node")
-        if "Pre-switch checks failed" in output and set(_CHECK.findall(output)) <= {"switchInhibitors"}:
-            changed = "; ".join(f"{name}: {values}" for name, values in _INHIBITOR.findall(output)[:4])
-            return Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}{f': {clean_line(changed, 200)}' if changed else ''}")
-        if _REFUSED.search(output):
-            return Outcome(Result.REFUSED)
+        return SwitchOutcome(SwitchResult.DONE)
+    if not _ACTIVATION_BEGUN_RE.search(output):  # after that, such lines come from an activation script
+        if _LOCK_BUSY_RE.search(output):
+            return SwitchOutcome(SwitchResult.BUSY, "another activation is running on the node")
+        if "Pre-switch checks failed" in output and set(_FAILED_CHECK_RE.findall(output)) <= {"switchInhibitors"}:
+            changed = "; ".join(f"{name}: {values}" for name, values in _INHIBITOR_RE.findall(output)[:4])
+            return SwitchOutcome(
+                SwitchResult.NEEDS_REBOOT,
+                f"{CANNOT_ACTIVATE_LIVE_TEXT}{f': {clean_line(changed, 200)}' if changed else ''}",
+            )
+        if _REFUSED_RE.search(output):
+            return SwitchOutcome(SwitchResult.REFUSED)
     if code == 100:
-        return Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}: it has a different init")
+        return SwitchOutcome(SwitchResult.NEEDS_REBOOT, f"{CANNOT_ACTIVATE_LIVE_TEXT}: it has a different init")
     if code != 4:
-        return Outcome(Result.FAILED)
-    found = _UNITS.findall(_USER_UNIT.sub("", output))
+        return SwitchOutcome(SwitchResult.FAILED)
+    found = _FAILED_UNITS_RE.findall(_USER_UNIT_FAILED_RE.sub("", output))
     named = (name.strip() for failed, job in found for name in (failed.split(",") if failed else [job]))
     units = tuple(dict.fromkeys(clean_line(name, 120) for name in named if name))
     listed = {name.strip() for failed, _ in found for name in failed.split(",")}
     unstarted = tuple(name for name in units if name not in listed)
-    others = tuple(dict.fromkeys(clean_line(line, 200) for line in _OTHER.findall(output)))
-    warning = _of_users(output)
+    others = tuple(dict.fromkeys(clean_line(line, 200) for line in _SCRIPT_FAILED_RE.findall(output)))
+    warning = _user_units_warning(output)
     if warning and not units and not others:
-        return Outcome(Result.DONE, warning=warning)
+        return SwitchOutcome(SwitchResult.DONE, warning=warning)
     causes = ", ".join((*units, *others)[:12]) or "it names none"
     message = f"the system is activated, but parts of it failed: {causes}"
-    return Outcome(Result.UNITS_FAILED, message, units, others, unstarted, warning)
+    return SwitchOutcome(SwitchResult.UNITS_FAILED, message, units, others, unstarted, warning)
 
 
-def _of_users(output: str) -> str:
-    names = dict.fromkeys((*(f"user {name}" for name in _USER.findall(output)), *_USER_UNIT.findall(output)))
+def _user_units_warning(output: str) -> str:
+    names = dict.fromkeys(
+        (
+            *(f"user {name}" for name in _USER_ACTIVATION_FAILED_RE.findall(output)),
+            *_USER_UNIT_FAILED_RE.findall(output),
+        )
+    )
     return f"Warning: units of logged-in users have failed ({clean_line(', '.join(names), 200)})" if names else ""
 
 
-JOBS_ARGV: Final = ("systemctl", "list-jobs", "--no-legend", "--full", "--no-pager")
+LIST_JOBS_ARGV: Final = ("systemctl", "list-jobs", "--no-legend", "--full", "--no-pager")
 
 
-def running_jobs(output: str) -> tuple[str, ...]:
-    """Return the units that systemd is starting or stopping, from the output of `JOBS_ARGV`."""
+def parse_running_jobs(output: str) -> tuple[str, ...]:
+    """Return the units that systemd is starting or stopping, from the output of `LIST_JOBS_ARGV`."""
     rows = (line.split() for line in output.splitlines())
     return tuple(clean_line(row[1], 120) for row in rows if row[3:] == ["running"])
 
 
-_BROKER: Final = "etc/systemd/system/dbus-broker.service"
+_DBUS_BROKER_UNIT_PATH: Final = "etc/systemd/system/dbus-broker.service"
 
-OTHER_BUS: Final = Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}: it has a different D-Bus implementation")
+DBUS_CHANGED_OUTCOME: Final = SwitchOutcome(
+    SwitchResult.NEEDS_REBOOT, f"{CANNOT_ACTIVATE_LIVE_TEXT}: it has a different D-Bus implementation"
+)
 
 
-def same_bus_argv(toplevel: str) -> tuple[str, ...]:
+def check_same_dbus_argv(toplevel: str) -> tuple[str, ...]:
     """Fail if only one of the active system and `toplevel` uses dbus-broker. Systems up to 25.11 do not record their
     D-Bus implementation, so nothing prevents its replacement while it runs."""
     script = 'test "$(ls -d "$1" "$2" | wc -l)" != 1'
-    return ("sh", "-c", script, "sh", f"/run/current-system/{_BROKER}", f"{toplevel}/{_BROKER}")
+    return (
+        "sh",
+        "-c",
+        script,
+        "sh",
+        f"/run/current-system/{_DBUS_BROKER_UNIT_PATH}",
+        f"{toplevel}/{_DBUS_BROKER_UNIT_PATH}",
+    )

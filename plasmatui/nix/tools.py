@@ -12,18 +12,18 @@ from typing import Final
 from plasmatui.base.proxies import mask_proxy_passwords
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
-from plasmatui.nix.evaluation_queue import HEAP, free_memory, has_room_for_heap
+from plasmatui.nix.evaluation_queue import INITIAL_HEAP_BYTES, free_memory, has_memory_for_heap
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
 
-NIX_OLDEST: Final = "2.8"
+MIN_NIX_VERSION: Final = "2.8"
 """The oldest version that is tested: Debian 12's, with which the lab builds, copies and installs."""
 
-NIX_FOR_NIXPKGS: Final = "2.18"
+MIN_NIX_VERSION_FOR_NIXPKGS: Final = "2.18"
 """What nixpkgs needs from 25.11 on (its `lib/minfeatures.nix`). Older releases evaluate with an older nix."""
 
-HINTS: Final = {
-    "nix": f"install Nix {NIX_FOR_NIXPKGS} or newer: https://nixos.org/download",
+INSTALL_HINTS: Final = {
+    "nix": f"install Nix {MIN_NIX_VERSION_FOR_NIXPKGS} or newer: https://nixos.org/download",
     "nixos-anywhere": "install it: nix profile install nixpkgs#nixos-anywhere",
 }
 
@@ -56,8 +56,8 @@ def nix_environment(inventory: Inventory, environ: Mapping[str, str] | None = No
     found = {**given, "PATH": tool_path(inventory, given)}
     if inventory.nix_path:
         found["NIX_PATH"] = inventory.nix_path
-    if has_room_for_heap(free_memory()):
-        found.setdefault("GC_INITIAL_HEAP_SIZE", str(HEAP))
+    if has_memory_for_heap(free_memory()):
+        found.setdefault("GC_INITIAL_HEAP_SIZE", str(INITIAL_HEAP_BYTES))
     if inventory.builders:
         lines = (
             found.get("NIX_CONFIG", ""),
@@ -77,7 +77,7 @@ def find_tool(name: str, inventory: Inventory, environ: Mapping[str, str] | None
     found = shutil.which(name, path=tool_path(inventory, environ))
     if found is None:
         where = f"neither in {inventory.tools} nor in PATH" if inventory.tools else "not in PATH"
-        hint = HINTS.get(name, f"install {name}")
+        hint = INSTALL_HINTS.get(name, f"install {name}")
         raise CommandError(
             "program-missing",
             f"{name} is {where} of this host; {hint}, or name its directory as `tools` in the inventory",

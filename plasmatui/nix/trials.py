@@ -12,7 +12,7 @@ from typing import Final
 ARM_DELAY: Final = 30
 """Seconds from arming until the rollback begins to wait for the trial's end. The trial must begin within this time."""
 
-TRIAL_LIMIT: Final = 900
+ACTIVATION_TIMEOUT: Final = 900
 """Seconds after which systemd ends an activation on the node."""
 
 
@@ -25,14 +25,18 @@ def activate_argv(unit: str, toplevel: str, action: str) -> tuple[str, ...]:
     """
     return (
         *("systemd-run", f"--unit={unit}", "--no-block", "--quiet", "--no-ask-password"),
-        *("--service-type=oneshot", "--property=RemainAfterExit=yes", f"--property=TimeoutStartSec={TRIAL_LIMIT}"),
-        *(_script(toplevel), action),
+        *(
+            "--service-type=oneshot",
+            "--property=RemainAfterExit=yes",
+            f"--property=TimeoutStartSec={ACTIVATION_TIMEOUT}",
+        ),
+        *(_switch_script_path(toplevel), action),
     )
 
 
-def back_argv(unit: str, trial: str, toplevel: str, confirm: int, new: str = "") -> tuple[str, ...]:
-    """Arm the rollback: unless it is disarmed, the node activates `toplevel` `confirm` seconds after the trial's
-    end.
+def arm_rollback_argv(unit: str, trial: str, toplevel: str, confirm_seconds: int, new: str = "") -> tuple[str, ...]:
+    """Arm the rollback: unless it is disarmed, the node activates `toplevel` `confirm_seconds` seconds after the
+    trial's end.
 
     A timer starts a service that systemd orders after the trial, so that it does not begin while the trial runs. The
     service sleeps before it rolls back, so the seconds count from the trial's end and not from the arming.
@@ -41,12 +45,12 @@ def back_argv(unit: str, trial: str, toplevel: str, confirm: int, new: str = "")
         unit: NAME.service of the rollback; its timer is NAME.timer. trial: NAME.service of the trial.
         new: the system on trial. If it is given, a third system that somebody has activated meanwhile is left alone.
     """
-    command: tuple[str, ...] = (_script(toplevel), "test")
+    command: tuple[str, ...] = (_switch_script_path(toplevel), "test")
     if new:
         # The directories are compared, because an optimised store hard-links equal files of different systems.
         ours = " || ".join(f"test /run/current-system -ef {shlex.quote(each)}" for each in (new, toplevel))
         command = ("/bin/sh", "-c", f"{ours} || exit 0; exec {shlex.join(command)}")
-    sleep = f"{toplevel}/sw/bin/sleep {confirm}"
+    sleep = f"{toplevel}/sw/bin/sleep {confirm_seconds}"
     return (
         *("systemd-run", f"--unit={unit}", f"--on-active={ARM_DELAY}", "--timer-property=AccuracySec=1s"),
         # Skip pre-switch checks: they must not keep the node in a broken system.
@@ -56,20 +60,20 @@ def back_argv(unit: str, trial: str, toplevel: str, confirm: int, new: str = "")
     )
 
 
-def disarm_argvs(unit: str) -> tuple[tuple[str, ...], ...]:
+def disarm_rollback_argvs(unit: str) -> tuple[tuple[str, ...], ...]:
     """Disarm the rollback. Commands for units that no longer exist may fail."""
     timer = f"{unit.removesuffix('.service')}.timer"
     return (("systemctl", "stop", timer), ("systemctl", "stop", unit), ("systemctl", "reset-failed", unit))
 
 
-def not_going_back_argv(unit: str) -> tuple[str, ...]:
+def check_not_rolling_back_argv(unit: str) -> tuple[str, ...]:
     """Fail while the rollback activates the old system; it must not be stopped then. If systemd does not answer, fail
     without any output."""
     script = 'state=$(systemctl show "$1" --property=SubState --value); echo "$state"; test "${state:-start}" != start'
     return ("sh", "-c", script, "sh", unit)
 
 
-def _script(toplevel: str) -> str:
+def _switch_script_path(toplevel: str) -> str:
     if not toplevel.startswith("/nix/store/"):
         raise ValueError(f"found {toplevel!r}, expected a store path")
     return f"{toplevel}/bin/switch-to-configuration"

@@ -14,32 +14,35 @@ from typing import Final
 
 from plasmatui.text import clean_line
 
-_UNITS: Final = "etc/systemd/system"
-_PATTERNS: Final = ("*.service", "*.service.d/*.conf")
-_RUNNING: Final = f"/run/current-system/{_UNITS}"
+_UNIT_SUBDIR: Final = "etc/systemd/system"
+_UNIT_FILE_GLOBS: Final = ("*.service", "*.service.d/*.conf")
+_RUNNING_UNIT_DIR: Final = f"/run/current-system/{_UNIT_SUBDIR}"
 
-RUNNING_ARGV: Final = (
+READ_RUNNING_UNITS_ARGV: Final = (
     "sh",
     "-c",
-    f"sha256sum {' '.join(f'{_RUNNING}/{each}' for each in _PATTERNS)}; "
+    f"sha256sum {' '.join(f'{_RUNNING_UNIT_DIR}/{each}' for each in _UNIT_FILE_GLOBS)}; "
     "systemctl list-units --type=service --state=active --plain --no-legend",
 )
 """Print the digests of the running system's unit files, and its active services."""
 
 
-def read_units(toplevel: str) -> dict[str, bytes]:
+def read_unit_files(toplevel: str) -> dict[str, bytes]:
     """Return the unit files of a system on this host, by their path below its unit directory."""
-    base = Path(toplevel, _UNITS)
-    paths = (path for pattern in _PATTERNS for path in base.glob(pattern))
+    base = Path(toplevel, _UNIT_SUBDIR)
+    paths = (path for pattern in _UNIT_FILE_GLOBS for path in base.glob(pattern))
     return {str(path.relative_to(base)): path.read_bytes() for path in paths if path.is_file()}
 
 
 def unit_changes(running: str, new: Mapping[str, bytes]) -> dict[str, list[str]]:
-    """Return services by "restart", "reload" and "stop". `running`: the output of `RUNNING_ARGV`."""
-    old = {path: digest for digest, path in re.findall(rf"^([0-9a-f]{{64}})  {_RUNNING}/(\S+)$", running, re.MULTILINE)}
+    """Return services by "restart", "reload" and "stop". `running`: the output of `READ_RUNNING_UNITS_ARGV`."""
+    old = {
+        path: digest
+        for digest, path in re.findall(rf"^([0-9a-f]{{64}})  {_RUNNING_UNIT_DIR}/(\S+)$", running, re.MULTILINE)
+    }
     found: dict[str, list[str]] = {}
     for unit in sorted(re.findall(r"^\s*(\S+\.service) +loaded ", running, re.MULTILINE)) if old and new else ():
-        before, after = _files(unit, old), _files(unit, new)
+        before, after = _files_of_unit(unit, old), _files_of_unit(unit, new)
         if not before or {path: old[path] for path in before} == {path: _digest(new[path]) for path in after}:
             continue
         text = b"\n".join(new[path] for path in after)
@@ -50,7 +53,7 @@ def unit_changes(running: str, new: Mapping[str, bytes]) -> dict[str, list[str]]
     return found
 
 
-def _files(unit: str, paths: Collection[str]) -> list[str]:
+def _files_of_unit(unit: str, paths: Collection[str]) -> list[str]:
     names = (unit, re.sub(r"@.*\.service$", "@.service", unit))
     return [path for path in paths if path.partition(".d/")[0] in names]
 

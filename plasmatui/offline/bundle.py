@@ -7,10 +7,16 @@ import time
 from pathlib import Path
 
 from plasmatui.engine.bundle.bundles import BundleContent, write_bundle
-from plasmatui.engine.bundle.diagnostics import with_stored
-from plasmatui.engine.bundle.evidence import BEFORE, DAY, operations_of, prints_of, withheld_from
+from plasmatui.engine.bundle.diagnostics import with_stored_diagnostics
+from plasmatui.engine.bundle.evidence import (
+    DEFAULT_SPAN_SECONDS,
+    LEAD_TIME_SECONDS,
+    collect_operations,
+    collect_step_outputs,
+    describe_withheld_parts,
+)
 from plasmatui.engine.bundle.redact import Redactor
-from plasmatui.engine.operations.step_logs import OperationLogs
+from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.trace import private_texts
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.sqlite import SqliteJournal
@@ -34,10 +40,10 @@ async def stored_bundle(
         if not found:
             return None
         nodes = tuple(row.node for row in found[0].nodes if row.node in inventory.nodes)
-        since = since or found[0].begin - BEFORE
-    since = since or time.time() - DAY
-    known_since = private_texts.load(paths.state)
-    operations = await operations_of(journal, nodes, since, known_since) if journal else ()
+        since = since or found[0].begin - LEAD_TIME_SECONDS
+    since = since or time.time() - DEFAULT_SPAN_SECONDS
+    known_since = private_texts.load_quotations(paths.state)
+    operations = await collect_operations(journal, nodes, since, known_since) if journal else ()
     content = BundleContent(
         nodes=tuple(inventory.nodes[node] for node in nodes),
         logs=(),
@@ -45,13 +51,13 @@ async def stored_bundle(
         timelines=(),
         events=(),
         operations=operations,
-        prints=tuple([each async for each in prints_of(OperationLogs(paths.operations), operations)]),
+        prints=tuple([each async for each in collect_step_outputs(StepLogs(paths.operations), operations)]),
         left_out=(
             f"logs, consoles, events and BMCs, which need the engine: {why}",
-            *withheld_from(operations, known_since),
+            *describe_withheld_parts(operations, known_since),
         ),
     )
-    content = with_stored(content, since, inventory, paths, known_since)
+    content = with_stored_diagnostics(content, since, inventory, paths, known_since)
     redactor = await asyncio.to_thread(Redactor, inventory)
     files = write_bundle(Path(request.directory), content, redactor)
-    return wire.BundleReply(request.directory, files, nodes, tuple(map(redactor.text, content.left_out)))
+    return wire.BundleReply(request.directory, files, nodes, tuple(map(redactor.redact_text, content.left_out)))

@@ -13,13 +13,13 @@ from plasmatui.bmc import protocol_detection
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
 from plasmatui.bmc.ipmi.controller import IpmiController
 from plasmatui.bmc.protocol_detection import RedfishService
-from plasmatui.bmc.redfish.certificates import Shown as Shown
-from plasmatui.bmc.redfish.certificates import fetch
+from plasmatui.bmc.redfish.certificates import PresentedCertificate as PresentedCertificate
+from plasmatui.bmc.redfish.certificates import fetch_certificate
 from plasmatui.bmc.redfish.controller import RedfishController
-from plasmatui.bmc.redfish.parse import HOST_INTERFACE, text
+from plasmatui.bmc.redfish.parse import HOST_INTERFACE_LABEL, text_at
 from plasmatui.bmc.redfish.readings import SeveralSystemsError
 from plasmatui.bmc.redfish.tls import TlsContexts
-from plasmatui.bmc.two_drivers import FINAL_ERRORS
+from plasmatui.bmc.two_drivers import NO_FALLBACK_ERRORS
 from plasmatui.inventory import values
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.inventory.inventory import Inventory
@@ -95,7 +95,7 @@ class Found:
     @property
     def tls(self) -> bool | str:
         """The TLS setting, as in the inventory."""
-        key = self.redfish.key if self.redfish else ""
+        key = self.redfish.tls_setting if self.redfish else ""
         return "legacy" if key == "tls: legacy" else key != "tls: false"
 
 
@@ -144,7 +144,9 @@ async def _redfish_address(place: Place, ports: Mapping[str, int]) -> str:
     """Return the address of a host name, if Redfish answers there. An iDRAC refuses unknown names with HTTP 400."""
     with contextlib.suppress(NetworkError):
         for address in await asyncio.to_thread(resolve, place.host) if place.named and place.driver != "ipmi" else ():
-            if address != place.host and await protocol_detection.redfish(address, place.port or ports["redfish"]):
+            if address != place.host and await protocol_detection.probe_redfish(
+                address, place.port or ports["redfish"]
+            ):
                 return address
     return ""
 
@@ -154,20 +156,20 @@ async def _probe(place: Place, ports: Mapping[str, int]) -> Found | None:
     host, at = place.host, place.port or ports["redfish"]
     ipmi_port = ports["ipmi"] if place.driver == "redfish" else place.port or ports["ipmi"]
     if place.driver == "ipmi":
-        return Found(host, True, None, ipmi_port) if await protocol_detection.ipmi(host, ipmi_port) else None
+        return Found(host, True, None, ipmi_port) if await protocol_detection.probe_ipmi(host, ipmi_port) else None
     ipmi, redfish, announced = await asyncio.gather(
-        protocol_detection.ipmi(host, ipmi_port),
-        protocol_detection.redfish(host, at),
-        protocol_detection.announced(host, ports["ssdp"]) if place.port is None else asyncio.sleep(0, None),
+        protocol_detection.probe_ipmi(host, ipmi_port),
+        protocol_detection.probe_redfish(host, at),
+        protocol_detection.find_port_by_ssdp(host, ports["ssdp"]) if place.port is None else asyncio.sleep(0, None),
     )
     if redfish is None and announced not in (None, at):
         at = announced
-        redfish = await protocol_detection.redfish(host, at)
-    if redfish is None or (place.needs_tls and redfish.key == "tls: false"):
+        redfish = await protocol_detection.probe_redfish(host, at)
+    if redfish is None or (place.needs_tls and redfish.tls_setting == "tls: false"):
         return Found(host, True, None, ipmi_port) if ipmi and not place.driver else None
     if not ipmi and ipmi_port != ports["ipmi"]:  # its console needs IPMI
-        ipmi = await protocol_detection.ipmi(host, ipmi_port := ports["ipmi"])
-    shown = await fetch(host, at) if redfish.key != "tls: false" else None
+        ipmi = await protocol_detection.probe_ipmi(host, ipmi_port := ports["ipmi"])
+    shown = await fetch_certificate(host, at) if redfish.tls_setting != "tls: false" else None
     pin = shown.fingerprint if shown and not shown.trusted else ""
     return replace(_described(Found(host, ipmi, redfish, at)), pin=pin, system=place.system, ipmi_port=ipmi_port)
 
@@ -181,11 +183,11 @@ def _described(found: Found) -> Found:
     own = root.get("Oem")
     parts = own if isinstance(own, Mapping) else {}
     named = [str(name) for name, value in parts.items() if isinstance(value, Mapping)]
-    serial = next((text(parts, name, key) for name in named for key in ("ServiceTag", "SerialNumber")), "")
+    serial = next((text_at(parts, name, key) for name in named for key in ("ServiceTag", "SerialNumber")), "")
     return Found(
         found.address, found.ipmi, found.redfish, found.port,
-        maker=PIKVM if _is_pikvm(root) else text(root, "Vendor") or (named[0][:40] if len(named) == 1 else ""),
-        model=text(root, "Product"),
+        maker=PIKVM if _is_pikvm(root) else text_at(root, "Vendor") or (named[0][:40] if len(named) == 1 else ""),
+        model=text_at(root, "Product"),
         serial=serial,
     )  # fmt: skip
 
@@ -198,7 +200,7 @@ def _is_pikvm(root: Mapping[str, object]) -> bool:
 
 async def certificates(
     inventory: Inventory, nodes: Sequence[str], heard: Callable[[int], None], told: Callable[[str], None]
-) -> dict[str, Shown]:
+) -> dict[str, PresentedCertificate]:
     """Return the certificates of the nodes' Redfish BMCs, as far as they answer.
 
     Args:
@@ -206,7 +208,7 @@ async def certificates(
     """
     from plasmatui.remote.tunnels import Tunnels  # asyncssh takes a fifth of a second
 
-    found: dict[str, Shown | None] = {}
+    found: dict[str, PresentedCertificate | None] = {}
     turns, tunnels = asyncio.Semaphore(AT_ONCE), Tunnels(inventory.ssh)
 
     async def one(node: str) -> None:
@@ -215,8 +217,8 @@ async def certificates(
         jump = jump_host(bmc, inventory.ssh)
         async with turns:
             try:
-                tunnel = await tunnels.path(jump, bmc.address, port) if jump else ""
-                found[node] = await fetch(bmc.address, port, tunnel)
+                tunnel = await tunnels.socket_path(jump, bmc.address, port) if jump else ""
+                found[node] = await fetch_certificate(bmc.address, port, tunnel)
             except CommandError as error:
                 found[node] = None
                 told(f"{node}: {error.message}")
@@ -256,7 +258,7 @@ async def log_on(
                 raise BmcError("unsupported", "it reports neither on nor off")
             return [described(each, await controller.inventory())]
         except SeveralSystemsError as error:
-            others = [replace(each, system=system) for system in error.ids[:MOST_SYSTEMS]]
+            others = [replace(each, system=system) for system in error.system_ids[:MOST_SYSTEMS]]
         except BmcError as error:
             surprises.bmc_failed(each.address, error.message)
             refused += error.id == "bmc-auth"
@@ -264,7 +266,7 @@ async def log_on(
             told(f"{each.label} does not report {what} by {each.driver}: {error}")
             # Where one address has several machines, nothing shows which of them IPMI would switch.
             has_ipmi = each.redfish and each.ipmi and not each.system and at_address[each.address] == 1
-            if works or error.id in FINAL_ERRORS or not has_ipmi:
+            if works or error.id in NO_FALLBACK_ERRORS or not has_ipmi:
                 return [replace(each, refused=error.id == "bmc-auth", failed=not works)]
             others = [replace(each, redfish=None, port=each.ipmi_port, pin="")]
         finally:
@@ -299,7 +301,7 @@ def described(found: Found, fields: Sequence[FruField]) -> Found:
     def of_system(*names: str) -> str:
         return next((each.value for each in fields if each.area == "System" and each.name.lower() in names), "")
 
-    to_bmc, macs = {each.area for each in fields if each.name == HOST_INTERFACE}, []
+    to_bmc, macs = {each.area for each in fields if each.name == HOST_INTERFACE_LABEL}, []
     for each in fields:
         if each.name == "MAC address" and each.area.startswith("NIC") and each.area not in to_bmc:
             with contextlib.suppress(ValueError):  # zeros, or an address of InfiniBand

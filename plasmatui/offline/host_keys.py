@@ -15,7 +15,7 @@ from plasmatui.remote.installed_keys import HostKeyFile
 
 def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
     with contextlib.suppress(NoHomeError):
-        if problem := HostKeyFile(engine_paths(inventory.path).known_hosts, inventory).problem():
+        if problem := HostKeyFile(engine_paths(inventory.path).known_hosts, inventory).site_file_problem():
             problems.warning(place_of(places, "nodes"), problem)
 
 

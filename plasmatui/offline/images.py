@@ -21,7 +21,14 @@ from plasmatui.base.files import link_atomic, write_atomic
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
-from plasmatui.nix.images import LOG, BuiltImage, ImageBuildError, build_image, flake_revision, image_profiles
+from plasmatui.nix.images import (
+    LOG_FILE_NAME,
+    BuiltImage,
+    ImageBuildError,
+    build_image,
+    image_profiles,
+    read_flake_metadata,
+)
 from plasmatui.nix.tools import find_tool, nix_environment
 from plasmatui.pxe.images.check import Image, check_image
 from plasmatui.pxe.images.publishing import locked
@@ -73,7 +80,7 @@ class Builder:
     env: dict[str, str]
     reference: str
     profiles: tuple[str, ...]
-    state: flake.Metadata
+    state: flake.FlakeMetadata
 
     async def build(
         self, profiles: Sequence[str], output: Path, on_progress: Callable[[str], Progress]
@@ -101,7 +108,9 @@ class Builder:
             image: Image | None, problem: str = "", message: str = "", lines: tuple[str, ...] = (), remedy: str = ""
         ) -> ProfileBuild:
             took = time.monotonic() - begin
-            return ProfileBuild(profile, directory, directory / LOG, took, image, problem, message, lines, remedy)
+            return ProfileBuild(
+                profile, directory, directory / LOG_FILE_NAME, took, image, problem, message, lines, remedy
+            )
 
         try:
             await asyncio.to_thread(directory.mkdir, parents=True, exist_ok=True)
@@ -138,10 +147,10 @@ async def open_builder(inventory: Inventory) -> Builder:
         BuildsError: no nix, no flake, or a flake without images.
     """
     try:
-        nix, reference = str(find_tool("nix", inventory)), flake.reference(inventory)
+        nix, reference = str(find_tool("nix", inventory)), flake.flake_reference(inventory)
         env = nix_environment(inventory)
         profiles = await image_profiles(nix, env, reference)
-        state = await flake_revision(nix, env, reference)
+        state = await read_flake_metadata(nix, env, reference)
     except CommandError as error:
         raise BuildsError(error.id, str(error)) from error
     except ImageBuildError as error:

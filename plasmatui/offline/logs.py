@@ -17,8 +17,8 @@ from plasmatui.base.textfile import open_lines
 from plasmatui.knowledge import log_formats
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.catalogue import Entry
-from plasmatui.nix.failures import LAST_LINES, is_known, lines_of
-from plasmatui.nix.fleet_output import FLEETS, kind_of, nodes_in
+from plasmatui.nix.failures import MAX_ANALYSED_LINES, is_explained_by_rule, last_clean_lines
+from plasmatui.nix.fleet_output import MULTI_NODE_TOOLS, detect_tool, nodes_in
 from plasmatui.replay import join_installations
 from plasmatui.units import first_few
 from plasmatui.watch.bundle.brought import gather
@@ -247,15 +247,17 @@ def _fragment(path: Path, rules: Rulebook | None) -> Recognised | None:
     """Return the format whose rules know a text. Where those of consoles and of nix both do, nix needs its `error:`."""
     like = likeness(path, rules)
     with open_lines(path) as lines:
-        last = lines_of("\n".join(line.rstrip("\n") for line in deque(lines, LAST_LINES)))
-    if (like < Likeness.COMMON or any(line.lstrip().startswith("error:") for line in last)) and is_known(last):
+        last = last_clean_lines("\n".join(line.rstrip("\n") for line in deque(lines, MAX_ANALYSED_LINES)))
+    if (like < Likeness.COMMON or any(line.lstrip().startswith("error:") for line in last)) and is_explained_by_rule(
+        last
+    ):
         return Recognised("nixos-rebuild")
     return Recognised(CONSOLE) if like >= Likeness.KNOWN else _UNKNOWN if like else None
 
 
 def _installation(path: Path) -> Recognised | None:
     with open_lines(path) as lines:
-        kind = kind_of(lines)
+        kind = detect_tool(lines)
     return Recognised(kind) if kind else None
 
 
@@ -282,5 +284,5 @@ def _with_installed(nodes: tuple[NodeIdentity, ...], files: Iterable[BundleFile]
     if nodes or alone is None:
         return nodes
     with open_lines(alone.path) as lines:
-        named = nodes_in(lines) if alone.format in FLEETS else ()
+        named = nodes_in(lines) if alone.format in MULTI_NODE_TOOLS else ()
     return tuple(map(NodeIdentity, named or (_bare(Path(alone.name)).name,)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from plasmatui.engine.trace.masking import exchange_of
+from plasmatui.engine.trace.masking import to_masked_exchange
 from plasmatui.model.exchange import Exchange
 from plasmatui.trace import recording
 
@@ -16,7 +16,7 @@ async def with_trace(work: Awaitable[T], show: Callable[[Exchange], None]) -> T:
     """Await `work`, and pass each exchange of this process to `show`, masked as the engine masks it."""
 
     def listener(record: recording.Record) -> None:
-        show(exchange_of(record))
+        show(to_masked_exchange(record))
 
     recording.subscribe(listener)
     try:

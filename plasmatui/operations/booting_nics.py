@@ -20,113 +20,121 @@ from plasmatui.pxe.installers.arrivals import Arrival
 if TYPE_CHECKING:
     from plasmatui.inventory.text.edit import Editor
 
-MAX_AGE: Final = 0.5
+MAX_READING_AGE: Final = 0.5
 """Seconds for which one reading of the arrivals serves all nodes."""
-ACTIVE: Final = 5.0
+LEARNING_IDLE_TIMEOUT: Final = 5.0
 """Seconds after its last poll for which a node counts as still looking for its NIC."""
-PAUSE_PER_NODE: Final = 0.05
-MAX_PAUSE: Final = 8.0
+EDIT_DELAY_PER_NODE: Final = 0.05
+MAX_EDIT_DELAY: Final = 8.0
 """Seconds between two edits. Each takes time in proportion to the inventory, and so does the pause after it."""
 
-_Amend = Callable[[Callable[["Editor"], None]], Awaitable[object]]
+_EditInventory = Callable[[Callable[["Editor"], None]], Awaitable[object]]
 
 
 @dataclass(frozen=True)
-class Evidence:
+class OwnerEvidence:
     """The nodes whose BMC or console says that a NIC is theirs, and a description of that."""
 
     owners: frozenset[str]
-    text: str
+    description: str
 
 
 @dataclass(frozen=True)
-class Reading:
+class ArrivalsReading:
     """The arrivals at one time.
 
     Attributes:
-        by_mac: all of them.
-        open: those that wait and belong to no node yet, with the evidence.
+        arrivals_by_mac: all of them.
+        unclaimed: those that wait and belong to no node yet, with the evidence.
     """
 
-    by_mac: Mapping[str, Arrival] = field(default_factory=dict)
-    open: Mapping[Arrival, Evidence] = field(default_factory=dict)
+    arrivals_by_mac: Mapping[str, Arrival] = field(default_factory=dict)
+    unclaimed: Mapping[Arrival, OwnerEvidence] = field(default_factory=dict)
 
 
 @dataclass
-class _Card:
+class _LearnedNic:
     mac: str
     address: str
     written: bool = False
 
 
-class Cards:
+class BootingNics:
     """Shares the readings of booting NICs among nodes, and batches their inventory edits. An engine has one."""
 
     def __init__(self) -> None:
-        self._reading = Reading()
+        self._reading = ArrivalsReading()
         self._read_at = self._edited_at = -math.inf
-        self._read_with: Inventory | None = None
-        self._polled: dict[str, float] = {}
-        self._unwritten: dict[str, _Card] = {}
-        self._writing: set[str] = set()
+        self._reading_inventory: Inventory | None = None
+        self._polled_at_by_node: dict[str, float] = {}
+        self._unwritten_by_node: dict[str, _LearnedNic] = {}
+        self._writing_nodes: set[str] = set()
         self._lock = asyncio.Lock()
 
-    def read(self, node: str, inventory: Inventory, read_again: Callable[[Inventory], Reading]) -> Reading:
+    def read_arrivals(
+        self, node: str, inventory: Inventory, read_again: Callable[[Inventory], ArrivalsReading]
+    ) -> ArrivalsReading:
         """Return the arrivals for a node that looks for its NIC."""
-        now = self._polled[node] = time.monotonic()
-        if now - self._read_at >= MAX_AGE or inventory is not self._read_with:
+        now = self._polled_at_by_node[node] = time.monotonic()
+        if now - self._read_at >= MAX_READING_AGE or inventory is not self._reading_inventory:
             self._reading = read_again(inventory)
-            self._read_at, self._read_with = now, inventory
+            self._read_at, self._reading_inventory = now, inventory
         return self._reading
 
-    def looks(self, node: str) -> bool:
+    def is_learning(self, node: str) -> bool:
         """Whether an operation is booting a node now, and so takes care of its NIC."""
-        return node in self._writing or time.monotonic() - self._polled.get(node, -math.inf) < ACTIVE
+        return (
+            node in self._writing_nodes
+            or time.monotonic() - self._polled_at_by_node.get(node, -math.inf) < LEARNING_IDLE_TIMEOUT
+        )
 
-    async def write(self, node: str, mac: str, address: str, inventory: Callable[[], Inventory], amend: _Amend) -> bool:
+    async def write_to_inventory(
+        self, node: str, mac: str, address: str, inventory: Callable[[], Inventory], edit_inventory: _EditInventory
+    ) -> bool:
         """Write a NIC into the inventory, in one edit with those that other nodes bring meanwhile.
 
         Return False if the edit failed. Any of its nodes may be the cause.
         """
-        card = self._unwritten[node] = _Card(mac, address)
-        self._writing.add(node)
+        nic = self._unwritten_by_node[node] = _LearnedNic(mac, address)
+        self._writing_nodes.add(node)
         try:
             async with self._lock:
-                if self._unwritten.get(node) is card:
-                    await self._write_all(inventory, amend)
+                if self._unwritten_by_node.get(node) is nic:
+                    await self._write_all(inventory, edit_inventory)
         finally:
-            self._unwritten.pop(node, None)
-            self._writing.discard(node)
-            self._polled[node] = time.monotonic()
-        return card.written
+            self._unwritten_by_node.pop(node, None)
+            self._writing_nodes.discard(node)
+            self._polled_at_by_node[node] = time.monotonic()
+        return nic.written
 
-    async def _write_all(self, inventory: Callable[[], Inventory], amend: _Amend) -> None:
-        pause = min(MAX_PAUSE, PAUSE_PER_NODE * len(inventory().nodes))
+    async def _write_all(self, inventory: Callable[[], Inventory], edit_inventory: _EditInventory) -> None:
+        pause = min(MAX_EDIT_DELAY, EDIT_DELAY_PER_NODE * len(inventory().nodes))
         await asyncio.sleep(max(0.0, self._edited_at + pause - time.monotonic()))
-        cards, self._unwritten = self._unwritten, {}
+        nics, self._unwritten_by_node = self._unwritten_by_node, {}
         before = inventory()
         with contextlib.suppress(EditError):
-            await amend(lambda editor: _edit(editor, before, cards))
-            for card in cards.values():
-                card.written = True
+            await edit_inventory(lambda editor: _write_nics(editor, before, nics))
+            for nic in nics.values():
+                nic.written = True
         self._edited_at = time.monotonic()
 
 
-def _edit(editor: Editor, inventory: Inventory, cards: Mapping[str, _Card]) -> None:
+def _write_nics(editor: Editor, inventory: Inventory, nics: Mapping[str, _LearnedNic]) -> None:
     """Fill all blank nodes in one step, because the editor loads the whole inventory after each."""
     blank: dict[str, dict[str, Value]] = {}
-    for name, card in cards.items():
+    for name, nic in nics.items():
         node = inventory.nodes[name]
-        if len(cards) > 1 and name in editor.nodes and not node.macs and not (card.address and node.provisioning_ip):
-            blank[name] = {key: value for key, value in (("mac", card.mac), ("provisioning_ip", card.address)) if value}
+        if len(nics) > 1 and name in editor.nodes and not node.macs and not (nic.address and node.provisioning_ip):
+            blank[name] = {key: value for key, value in (("mac", nic.mac), ("provisioning_ip", nic.address)) if value}
         else:
-            editor.boots_with(name, card.mac, card.address)
+            editor.boots_with(name, nic.mac, nic.address)
     if blank:
         editor.fill_nodes(blank)
 
 
 def __getattr__(name: str) -> object:
     """Keep the old paths of two names whose modules import this one."""
-    if name not in ("Site", "evidence_for"):
+    current_names = {"Site": "SiteAccess", "evidence_for": "evidence_for"}
+    if name not in current_names:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(importlib.import_module("plasmatui.operations.power.address_learning"), name)
+    return getattr(importlib.import_module("plasmatui.operations.power.address_learning"), current_names[name])

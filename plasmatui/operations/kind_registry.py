@@ -10,41 +10,43 @@ import pkgutil
 import plasmatui.operations
 from plasmatui.model.operation import OperationRecord, Order, UnknownOrder
 from plasmatui.model.orders import ORDERS
-from plasmatui.operations.kind import KINDS, Kind
+from plasmatui.operations.kind import KINDS_BY_ORDER_TYPE, OperationKind
 
 
 @functools.cache
-def _modules() -> tuple[str, ...]:
+def _operation_modules() -> tuple[str, ...]:
     """Return the names of all modules below `operations/`."""
     found = pkgutil.walk_packages(plasmatui.operations.__path__, "plasmatui.operations.")
     return tuple(module.name for module in found if not module.ispkg)
 
 
-def kind_for(order: type[Order]) -> Kind:
+def kind_of_order_type(order: type[Order]) -> OperationKind:
     """Return how operations of a type are planned and run. The module that does it is imported when it is first needed.
 
     Raises:
         LookupError: the type is declared but no module implements it.
     """
-    if order not in KINDS:
+    if order not in KINDS_BY_ORDER_TYPE:
         work = ORDERS[order].work
-        for name in _modules():
+        for name in _operation_modules():
             if name.replace("_", "").endswith("." + work.replace("_", "")):
                 importlib.import_module(name)
-        if order not in KINDS:
-            raise LookupError(f"{order.__name__} has no coroutine marked @does in operations/{work}.py")
-    return KINDS[order]
+        if order not in KINDS_BY_ORDER_TYPE:
+            raise LookupError(f"{order.__name__} has no coroutine marked @implements in operations/{work}.py")
+    return KINDS_BY_ORDER_TYPE[order]
 
 
-def kind_of(order: Order) -> Kind:
+def kind_of(order: Order) -> OperationKind:
     """Return how an operation is planned and run, given its options."""
-    kind = kind_for(type(order))
-    return kind if kind.varies is None else dataclasses.replace(kind, **kind.varies(order))
+    kind = kind_of_order_type(type(order))
+    return (
+        kind if kind.overrides_for_options is None else dataclasses.replace(kind, **kind.overrides_for_options(order))
+    )
 
 
-def level_of(order: Order) -> int:
+def confirmation_level_of(order: Order) -> int:
     """Return the confirmation level: 1 reversible, 2 disruptive, 3 destructive."""
-    level = kind_of(order).level
+    level = kind_of(order).confirmation_level
     return ORDERS[type(order)].level if level is None else level(order)
 
 
@@ -55,6 +57,6 @@ def order_of(record: OperationRecord) -> Order:
     return record.order
 
 
-def word_of(order: Order) -> str:
+def command_name_of(order: Order) -> str:
     """Return the kind's name as on the command line: "power", "install" ..."""
     return str(order.__struct_config__.tag)

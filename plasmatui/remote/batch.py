@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
-from plasmatui.remote.answers import NoAnswerError, has_gap, is_silent, until_answered
+from plasmatui.remote.answers import NoAnswerError, failed_without_reason, has_unexplained_failure, retry_until_answered
 from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.text import last_lines
 from plasmatui.trace import traced
@@ -19,52 +19,56 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 
-class Guard(tuple[str, ...]):
+class StopIfFails(tuple[str, ...]):
     """A program of a batch whose failure stops the batch: those after it are not run."""
 
     __slots__ = ()
 
 
-class Required(Guard):
+class MustSucceed(StopIfFails):
     """A program of a batch whose failure stops the batch, and is an error."""
 
     __slots__ = ()
 
 
-class Question(tuple[str, ...]):
+class MustAnswer(tuple[str, ...]):
     """A program of a batch that always prints something when it fails. If it does not, that is no answer, and an
     error."""
 
     __slots__ = ()
 
 
-async def ask_batch(
-    host: Host, programs: Sequence[Sequence[str]], *, limit: float, sudo: bool | None = None
+async def run_batch_with_retries(
+    host: Host, programs: Sequence[Sequence[str]], *, timeout: float, sudo: bool | None = None
 ) -> list[Completed]:
     """Run programs as `run_batch` does, and repeat all of them while there is no answer. They must be safe to run
     twice."""
 
-    async def question() -> list[Completed]:
-        results = await run_batch(host, programs, limit=limit, sudo=sudo)
-        return await run_batch(host, programs, limit=limit, sudo=sudo) if any(map(has_gap, results)) else results
+    async def attempt() -> list[Completed]:
+        results = await run_batch(host, programs, timeout=timeout, sudo=sudo)
+        return (
+            await run_batch(host, programs, timeout=timeout, sudo=sudo)
+            if any(map(has_unexplained_failure, results))
+            else results
+        )
 
-    return await until_answered(question)
+    return await retry_until_answered(attempt)
 
 
 async def run_batch(
-    host: Host, programs: Sequence[Sequence[str]], *, limit: float, sudo: bool | None = None
+    host: Host, programs: Sequence[Sequence[str]], *, timeout: float, sudo: bool | None = None
 ) -> list[Completed]:
-    """Run programs in order, whatever their exit status. Return their results, up to a `Guard` that has failed.
+    """Run programs in order, whatever their exit status. Return their results, up to a `StopIfFails` that has failed.
 
     Raises:
-        CommandFailedError: one that is `Required` has failed.
-        NoAnswerError: a `Question`, or one that is `Required`, has failed without any output.
+        CommandFailedError: one that is `MustSucceed` has failed.
+        NoAnswerError: a `MustAnswer`, or one that is `MustSucceed`, has failed without any output.
         CommandError: as `Host.run`. Any number of them may have run.
     """
     end = f"end-{secrets.token_hex(4)}"  # no journal line or file that is printed can know it
     script = "; ".join(
         f"{shlex.join(argv)}; s=$?; echo; echo {end} $s; echo {end} >&2"
-        + ("; test $s = 0 || exit 0" if isinstance(argv, Guard) else "")
+        + ("; test $s = 0 || exit 0" if isinstance(argv, StopIfFails) else "")
         for argv in programs
     )
     command = BatchScript(("sh", "-c", script))
@@ -72,7 +76,7 @@ async def run_batch(
     begun = len(programs)
     try:
         with sent.listening(None):  # the audit gets the programs, not the script around them
-            ran = await host.run(command, limit=limit, sudo=sudo, check=True)
+            ran = await host.run(command, timeout=timeout, sudo=sudo, check=True)
         parts = re.split(rf"\n{end} (\d{{1,3}})\n".encode(), ran.out)
         outputs = list(zip(parts[1::2], parts[::2], strict=False))
         begun = len(outputs)
@@ -86,12 +90,12 @@ async def run_batch(
         with traced.ssh(host.node, argv) as record:
             record.answered(result.status, result.out, result.err)
     for argv, result in zip(programs, results, strict=False):
-        if isinstance(argv, Question | Required) and is_silent(result):
+        if isinstance(argv, MustAnswer | MustSucceed) and failed_without_reason(result):
             raise NoAnswerError(host.node, argv, result)
     last = programs[len(results) - 1] if results and results[-1].status != 0 else ()
-    if isinstance(last, Required):
+    if isinstance(last, MustSucceed):
         failed = results[-1]
         raise CommandFailedError(host.node, last, failed.status, last_lines(failed.out + failed.err))
-    if len(results) != len(programs) and not isinstance(last, Guard):
+    if len(results) != len(programs) and not isinstance(last, StopIfFails):
         raise CommandError("command-failed", f"{host.node}: {len(results)} of {len(programs)} programs gave a result")
     return results

@@ -10,18 +10,18 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.model.busy import Blocker, BlockerKind
 from plasmatui.model.command import Completed
 from plasmatui.remote.answers import NoAnswerError
-from plasmatui.remote.batch import Required, ask_batch, run_batch
-from plasmatui.remote.command_scripts import ACTIVE_COMMAND
-from plasmatui.remote.node_command import TIMEOUT, UNIT, children_of, name_children
+from plasmatui.remote.batch import MustSucceed, run_batch, run_batch_with_retries
+from plasmatui.remote.command_scripts import ACTIVE_COMMAND_SCRIPT
+from plasmatui.remote.node_command import COMMAND_UNIT, QUERY_TIMEOUT, describe_children, parse_children
 from plasmatui.text import clean_line, decode
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-MOST_BLOCKERS: Final = 16
-LONGEST_TEXT: Final = 120
+MAX_BLOCKERS: Final = 16
+MAX_TEXT_CHARS: Final = 120
 
-LOCKS: Final = frozenset(
+UPGRADE_LOCK_FILES: Final = frozenset(
     (
         "/var/lib/dpkg/lock-frontend",
         "/var/lib/dpkg/lock",
@@ -34,10 +34,10 @@ LOCKS: Final = frozenset(
 """Locks that are held while the system is changed. apt's locks for lists and downloads are not listed: to break those
 harms nothing."""
 
-PID_FILES: Final = ("/run/zypp.pid", "/var/lib/dnf/rpmdb_lock.pid", "/run/yum.pid")
+PACKAGE_MANAGER_PID_FILES: Final = ("/run/zypp.pid", "/var/lib/dnf/rpmdb_lock.pid", "/run/yum.pid")
 """zypper, dnf 4 and yum lock by writing their process id. zypper holds rpm's lock only during each single package."""
 
-_OWNS_PID_FILE: Final = re.compile(r"zypp|dnf|yum", re.IGNORECASE)
+_PID_FILE_OWNER_RE: Final = re.compile(r"zypp|dnf|yum", re.IGNORECASE)
 """The programs that write those files. The id in a stale file may belong to any process now."""
 
 UPGRADE_UNITS: Final = (
@@ -51,39 +51,49 @@ UPGRADE_UNITS: Final = (
 """Units that run for one upgrade, and hold a lock only for a part of it. unattended-upgrades.service always runs."""
 
 # Not --json, which the busctl and lslocks of RHEL 8 and 7 lack.
-_LIST_INHIBITORS: Final = (
+_LIST_INHIBITORS_ARGV: Final = (
     *("busctl", "--system", "--auto-start=no", "call"),
     *("org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager", "ListInhibitors"),
 )
-_HAS_STORED_INHIBITOR: Final = ("grep", "-rqs", "^MODE=block", "/run/systemd/inhibit")
-_LIST_LOCKS: Final = ("lslocks", "--raw", "--noheadings", "--notruncate", "--output=MODE,PID,COMMAND,PATH")
-_SHOW_UNITS: Final = ("systemctl", "show", "--property=Id,SubState", *UPGRADE_UNITS)
-_SHOW_COMMAND: Final = ("sh", "-c", ACTIVE_COMMAND, "active-command", UNIT)
-_HAS_SYSTEMD: Final = ("test", "-d", "/run/systemd/system")
-_NAME_OF_OWNER: Final = 'cat "/proc/$(cat "$1")/comm"'
+_HAS_STORED_INHIBITOR_ARGV: Final = ("grep", "-rqs", "^MODE=block", "/run/systemd/inhibit")
+_LIST_LOCKS_ARGV: Final = ("lslocks", "--raw", "--noheadings", "--notruncate", "--output=MODE,PID,COMMAND,PATH")
+_SHOW_UPGRADE_UNITS_ARGV: Final = ("systemctl", "show", "--property=Id,SubState", *UPGRADE_UNITS)
+_ACTIVE_COMMAND_ARGV: Final = ("sh", "-c", ACTIVE_COMMAND_SCRIPT, "active-command", COMMAND_UNIT)
+_HAS_SYSTEMD_ARGV: Final = ("test", "-d", "/run/systemd/system")
+_PID_OWNER_NAME_SCRIPT: Final = 'cat "/proc/$(cat "$1")/comm"'
 
-_NOT_FOUND: Final = 127
-_AT_REST: Final = ("dead", "failed", "exited", "auto-restart", "auto-restart-queued")
+_COMMAND_NOT_FOUND_STATUS: Final = 127
+_IDLE_SUBSTATES: Final = ("dead", "failed", "exited", "auto-restart", "auto-restart-queued")
 
-_TEXT: Final = rb'"((?:[^"\\]|\\.)*)"'
-_INHIBITOR: Final = re.compile(rb" %b %b %b %b \d+ \d+" % (_TEXT, _TEXT, _TEXT, _TEXT))
+_QUOTED_STRING_PATTERN: Final = rb'"((?:[^"\\]|\\.)*)"'
+_INHIBITOR_RE: Final = re.compile(
+    rb" %b %b %b %b \d+ \d+"
+    % (_QUOTED_STRING_PATTERN, _QUOTED_STRING_PATTERN, _QUOTED_STRING_PATTERN, _QUOTED_STRING_PATTERN)
+)
 """What, who, why, mode, user and process (org.freedesktop.login1(5))."""
-_INHIBITORS: Final = re.compile(rb"^a\(ssssuu\) (\d{1,9})(.*)$", re.MULTILINE)
-_ESCAPE: Final = re.compile(rb"\\(?:x([0-9a-f]{2})|([0-3][0-7]{2})|(.))")
+_INHIBITOR_LIST_RE: Final = re.compile(rb"^a\(ssssuu\) (\d{1,9})(.*)$", re.MULTILINE)
+_ESCAPE_RE: Final = re.compile(rb"\\(?:x([0-9a-f]{2})|([0-3][0-7]{2})|(.))")
 
 
-async def read_blockers(host: Host, limit: float) -> tuple[Blocker, ...]:
+async def read_blockers(host: Host, timeout: float) -> tuple[Blocker, ...]:
     """Return what a restart of the node would break now. Only root sees the locks of other users, so sudo is used.
 
     Raises:
         CommandError: the node cannot be asked, or nothing is found, and a program that would know gives no answer.
     """
-    of_owners = (("sh", "-c", _NAME_OF_OWNER, "sh", path) for path in PID_FILES)
-    programs = (_LIST_INHIBITORS, _HAS_STORED_INHIBITOR, _LIST_LOCKS, _SHOW_UNITS, _SHOW_COMMAND, _HAS_SYSTEMD)
-    listed, stored, locks, units, command, systemd, *owners = await run_batch(
-        host, (*programs, *of_owners), limit=limit
+    of_owners = (("sh", "-c", _PID_OWNER_NAME_SCRIPT, "sh", path) for path in PACKAGE_MANAGER_PID_FILES)
+    programs = (
+        _LIST_INHIBITORS_ARGV,
+        _HAS_STORED_INHIBITOR_ARGV,
+        _LIST_LOCKS_ARGV,
+        _SHOW_UPGRADE_UNITS_ARGV,
+        _ACTIVE_COMMAND_ARGV,
+        _HAS_SYSTEMD_ARGV,
     )
-    inhibitors = _inhibitors(listed.out)
+    listed, stored, locks, units, command, systemd, *owners = await run_batch(
+        host, (*programs, *of_owners), timeout=timeout
+    )
+    inhibitors = _parse_inhibitors(listed.out)
     found = (
         *_command_blockers(command.out),
         *_running_upgrades(units.out),
@@ -92,40 +102,40 @@ async def read_blockers(host: Host, limit: float) -> tuple[Blocker, ...]:
         *(inhibitors or ()),
     )
     if found:  # systemd is away during its own upgrade, while dpkg holds its lock
-        return tuple(dict.fromkeys(found))[:MOST_BLOCKERS]
+        return tuple(dict.fromkeys(found))[:MAX_BLOCKERS]
     # Without logind or D-Bus, busctl fails. logind's own files tell that from a logind that is only away.
     if inhibitors is None and (listed.status == 0 or stored.status == 0):
-        raise NoAnswerError(host.node, _LIST_INHIBITORS, listed)
-    if locks.status not in (0, _NOT_FOUND):
-        raise NoAnswerError(host.node, _LIST_LOCKS, locks)
+        raise NoAnswerError(host.node, _LIST_INHIBITORS_ARGV, listed)
+    if locks.status not in (0, _COMMAND_NOT_FOUND_STATUS):
+        raise NoAnswerError(host.node, _LIST_LOCKS_ARGV, locks)
     if units.status != 0 and systemd.status == 0:
-        raise NoAnswerError(host.node, _SHOW_UNITS, units)
+        raise NoAnswerError(host.node, _SHOW_UPGRADE_UNITS_ARGV, units)
     if command.status != 0 and systemd.status == 0:
-        raise NoAnswerError(host.node, ("systemctl", "show", UNIT), command)
+        raise NoAnswerError(host.node, ("systemctl", "show", COMMAND_UNIT), command)
     return ()
 
 
 async def read_command_blockers(host: Host) -> tuple[Blocker, ...]:
     """Return only the blockers that come from `reboot --run`. Raises `CommandError`."""
-    (command,) = await ask_batch(host, (Required(_SHOW_COMMAND),), limit=TIMEOUT)
+    (command,) = await run_batch_with_retries(host, (MustSucceed(_ACTIVE_COMMAND_ARGV),), timeout=QUERY_TIMEOUT)
     return tuple(_command_blockers(command.out))
 
 
 def _command_blockers(output: bytes) -> Iterator[Blocker]:
     if b"running" in output.splitlines():
-        yield Blocker(BlockerKind.COMMAND, UNIT)
-    elif children := children_of(output):
-        yield Blocker(BlockerKind.LEFTOVER_PROCESSES, name_children(children))
+        yield Blocker(BlockerKind.COMMAND, COMMAND_UNIT)
+    elif children := parse_children(output):
+        yield Blocker(BlockerKind.LEFTOVER_PROCESSES, describe_children(children))
 
 
-def _inhibitors(output: bytes) -> list[Blocker] | None:
+def _parse_inhibitors(output: bytes) -> list[Blocker] | None:
     """Return the inhibitors that block a shutdown, or None if this is not logind's whole list."""
-    answer = _INHIBITORS.search(output)
-    rows = _INHIBITOR.findall(answer[2]) if answer else []
+    answer = _INHIBITOR_LIST_RE.search(output)
+    rows = _INHIBITOR_RE.findall(answer[2]) if answer else []
     if answer is None or len(rows) != int(answer[1]):
         return None
     return [
-        Blocker(BlockerKind.INHIBITOR, _text(who), _text(why))
+        Blocker(BlockerKind.INHIBITOR, _decode_escaped(who), _decode_escaped(why))
         for what, who, why, mode in rows
         if b"shutdown" in what.split(b":") and mode in (b"block", b"block-weak")
     ]
@@ -139,31 +149,31 @@ def _lock_holders(output: bytes) -> Iterator[Blocker]:
         if len(fields) != 4:
             continue
         mode, pid, command, path = fields
-        if mode == b"WRITE" and decode(path) in LOCKS and pid not in seen:
+        if mode == b"WRITE" and decode(path) in UPGRADE_LOCK_FILES and pid not in seen:
             seen.add(pid)
-            yield Blocker(BlockerKind.PACKAGE_MANAGER, _text(command) or "a process", f"holds {decode(path)}")
+            yield Blocker(BlockerKind.PACKAGE_MANAGER, _decode_escaped(command) or "a process", f"holds {decode(path)}")
 
 
 def _pid_file_owners(names: list[Completed]) -> Iterator[Blocker]:
-    for path, answer in zip(PID_FILES, names, strict=True):
-        name = clean_line(decode(answer.out), LONGEST_TEXT)
-        if answer.status == 0 and _OWNS_PID_FILE.match(name):
+    for path, answer in zip(PACKAGE_MANAGER_PID_FILES, names, strict=True):
+        name = clean_line(decode(answer.out), MAX_TEXT_CHARS)
+        if answer.status == 0 and _PID_FILE_OWNER_RE.match(name):
             yield Blocker(BlockerKind.PACKAGE_MANAGER, name, f"holds {path}")
 
 
 def _running_upgrades(output: bytes) -> Iterator[Blocker]:
     for block in decode(output).split("\n\n"):
         unit = dict(line.partition("=")[::2] for line in block.splitlines())
-        if "SubState" in unit and unit["SubState"] not in _AT_REST:
-            yield Blocker(BlockerKind.PACKAGE_MANAGER, clean_line(unit.get("Id", ""), LONGEST_TEXT), "is running")
+        if "SubState" in unit and unit["SubState"] not in _IDLE_SUBSTATES:
+            yield Blocker(BlockerKind.PACKAGE_MANAGER, clean_line(unit.get("Id", ""), MAX_TEXT_CHARS), "is running")
 
 
-def _text(escaped: bytes) -> str:
+def _decode_escaped(escaped: bytes) -> str:
     """Return clean text. busctl escapes bytes as C does, and lslocks in hexadecimal."""
-    return clean_line(decode(_ESCAPE.sub(_unescaped, escaped)), LONGEST_TEXT)
+    return clean_line(decode(_ESCAPE_RE.sub(_unescape_match, escaped)), MAX_TEXT_CHARS)
 
 
-def _unescaped(escape: re.Match[bytes]) -> bytes:
+def _unescape_match(escape: re.Match[bytes]) -> bytes:
     hexadecimal, octal, letter = escape.groups()
     if hexadecimal:
         return bytes([int(hexadecimal, 16)])

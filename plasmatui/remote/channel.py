@@ -15,56 +15,56 @@ import asyncssh
 from plasmatui.model.command import CommandError
 from plasmatui.text import clean_line
 
-Output = Callable[[bytes, bool], None]
+OutputCallback = Callable[[bytes, bool], None]
 """Receives a program's untrusted output in the order in which it arrives. True for standard error."""
 
-CLOSE_LIMIT: Final = 2.0
-TAIL: Final = 8192
+CLOSE_TIMEOUT: Final = 2.0
+TAIL_BYTES: Final = 8192
 """Bytes of output to keep for error messages."""
 
 
 @dataclass(frozen=True)
-class Feed:
-    """Input that arrives while a program runs. With `restarts_limit`, the time limit counts from the last chunk."""
+class LiveInput:
+    """Input that arrives while a program runs. With `restarts_timeout`, the time limit counts from the last chunk."""
 
-    pieces: AsyncIterator[bytes]
-    restarts_limit: bool = False
+    chunks: AsyncIterator[bytes]
+    restarts_timeout: bool = False
 
 
-class Running(asyncssh.SSHClientSession[bytes]):
+class RunningProgram(asyncssh.SSHClientSession[bytes]):
     """A running program. Receives bytes by callback, which is twelve times cheaper than asyncssh's streams."""
 
-    def __init__(self, where: str, output: Output) -> None:
+    def __init__(self, where: str, output: OutputCallback) -> None:
         self.channel: asyncssh.SSHClientChannel[bytes] | None = None
-        self._where = where
-        self._output = output
+        self._host_label = where
+        self._on_output = output
         self._tail: deque[bytes] = deque()
-        self._held = 0
-        self._status: int | None = None
+        self._tail_bytes = 0
+        self._exit_status: int | None = None
         self._writable = asyncio.Event()
         self._writable.set()
-        self._over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._finished: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def connection_made(self, chan: asyncssh.SSHClientChannel[bytes]) -> None:
         self.channel = chan
 
     def data_received(self, data: bytes, datatype: asyncssh.DataType) -> None:
-        self._tail.append(data[-TAIL:])
-        self._held += len(self._tail[-1])
-        while self._held - len(self._tail[0]) >= TAIL:
-            self._held -= len(self._tail.popleft())
+        self._tail.append(data[-TAIL_BYTES:])
+        self._tail_bytes += len(self._tail[-1])
+        while self._tail_bytes - len(self._tail[0]) >= TAIL_BYTES:
+            self._tail_bytes -= len(self._tail.popleft())
         try:
-            self._output(data, datatype == asyncssh.EXTENDED_DATA_STDERR)
-        except Exception as error:  # noqa: BLE001 - `ended` raises it; asyncssh would close the connection
-            if not self._over.done():
-                self._over.set_exception(error)
+            self._on_output(data, datatype == asyncssh.EXTENDED_DATA_STDERR)
+        except Exception as error:  # noqa: BLE001 - `wait_for_exit` raises it; asyncssh would close the connection
+            if not self._finished.done():
+                self._finished.set_exception(error)
 
     def exit_status_received(self, status: int) -> None:
-        self._status = status
+        self._exit_status = status
 
     def exit_signal_received(self, name: str, core_dumped: bool, msg: str, lang: str) -> None:
         number = getattr(signal, f"SIG{name}", signal.SIGKILL)
-        self._status = -int(number)
+        self._exit_status = -int(number)
 
     def pause_writing(self) -> None:
         self._writable.clear()
@@ -74,34 +74,34 @@ class Running(asyncssh.SSHClientSession[bytes]):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._writable.set()
-        if self._over.done():
+        if self._finished.done():
             return
-        if exc is None and self._status is not None:
-            self._over.set_result(None)
+        if exc is None and self._exit_status is not None:
+            self._finished.set_result(None)
             return
         why = clean_line(str(exc), 200) if exc is not None else ""
-        self._over.set_exception(
+        self._finished.set_exception(
             CommandError(
                 "ssh-lost",
-                f"ssh to {self._where}: {why or 'the connection was lost'} while a program ran there. The program may "
-                "still be running, so check the node before you try again",
+                f"ssh to {self._host_label}: {why or 'the connection was lost'} while a program ran there. The program "
+                "may still be running, so check the node before you try again",
             )
         )
 
-    async def ended(self) -> int:
+    async def wait_for_exit(self) -> int:
         """Return the exit status, or minus the signal's number if a signal ended the program.
 
         Raises:
             CommandError: id "ssh-lost": the connection broke first.
         """
-        await asyncio.shield(self._over)
-        assert self._status is not None
-        return self._status
+        await asyncio.shield(self._finished)
+        assert self._exit_status is not None
+        return self._exit_status
 
-    def tail(self) -> bytes:
-        return b"".join(self._tail)[-TAIL:]
+    def output_tail(self) -> bytes:
+        return b"".join(self._tail)[-TAIL_BYTES:]
 
-    def feed(self, data: bytes) -> None:
+    def send_whole_input(self, data: bytes) -> None:
         """Send the program its whole input. Does nothing if the program has already ended."""
         assert self.channel is not None
         with contextlib.suppress(OSError):
@@ -109,7 +109,7 @@ class Running(asyncssh.SSHClientSession[bytes]):
                 self.channel.write(data)
             self.channel.write_eof()
 
-    def feed_in_background(self, source: AsyncIterator[bytes], on_piece: Callable[[], None]) -> None:
+    def stream_input_in_background(self, source: AsyncIterator[bytes], on_piece: Callable[[], None]) -> None:
         """Send the program its input as it arrives. The program may end without having read it."""
 
         async def pieces() -> AsyncIterator[bytes]:
@@ -117,78 +117,78 @@ class Running(asyncssh.SSHClientSession[bytes]):
                 on_piece()
                 yield data
 
-        feeder = asyncio.create_task(self.pour(pieces()), name=f"feed a program on {self._where}")
-        self._over.add_done_callback(lambda _: feeder.cancel())
+        feeder = asyncio.create_task(self.stream_input(pieces()), name=f"feed a program on {self._host_label}")
+        self._finished.add_done_callback(lambda _: feeder.cancel())
 
-    async def pour(self, source: AsyncIterator[bytes]) -> None:
+    async def stream_input(self, source: AsyncIterator[bytes]) -> None:
         """Send the program its input in pieces, as fast as it reads them. Exceptions of `source` are passed on."""
         assert self.channel is not None
         async for data in source:
             await self._writable.wait()
-            if self._over.done() or self.channel.is_closing():
+            if self._finished.done() or self.channel.is_closing():
                 return
             with contextlib.suppress(OSError):
                 self.channel.write(data)
         with contextlib.suppress(OSError):
             self.channel.write_eof()
 
-    def hold(self) -> None:
+    def pause_output(self) -> None:
         """Pause reading the output: the SSH window fills, and the program blocks."""
         if self.channel is not None:
             self.channel.pause_reading()
 
-    def release(self) -> None:
+    def resume_output(self) -> None:
         if self.channel is not None:
             self.channel.resume_reading()
 
     def fail(self, error: Exception) -> None:
-        """Make `ended` raise this error, because the output could not be processed."""
-        if not self._over.done():
-            self._over.set_exception(error)
+        """Make `wait_for_exit` raise this error, because the output could not be processed."""
+        if not self._finished.done():
+            self._finished.set_exception(error)
 
     def terminate(self) -> None:
         """Ask the program to end. OpenSSH forwards signals only if it runs as a user other than root (session.c,
         `session_signal_req`)."""
-        if self.channel is not None and not self._over.done():
+        if self.channel is not None and not self._finished.done():
             with contextlib.suppress(OSError):
                 self.channel.terminate()
 
     async def close(self) -> None:
         """Close the channel. OpenSSH lets the program keep running after that (session.c,
         `session_close_by_channel`)."""
-        if not self._over.done():
-            self._over.cancel()
-        elif not self._over.cancelled():
-            self._over.exception()  # mark it as retrieved: it was reported, or nobody waits for it
+        if not self._finished.done():
+            self._finished.cancel()
+        elif not self._finished.cancelled():
+            self._finished.exception()  # mark it as retrieved: it was reported, or nobody waits for it
         if self.channel is None:
             return
         self.channel.close()
-        waiter = asyncio.create_task(self.channel.wait_closed(), name=f"close ssh channel to {self._where}")
-        _, late = await asyncio.wait({waiter}, timeout=CLOSE_LIMIT)
+        waiter = asyncio.create_task(self.channel.wait_closed(), name=f"close ssh channel to {self._host_label}")
+        _, late = await asyncio.wait({waiter}, timeout=CLOSE_TIMEOUT)
         for task in late:
             task.cancel()
 
 
-class Collected:
+class OutputCollector:
     """Keeps the beginning of standard output and the end of standard error, and counts the bytes that are dropped."""
 
-    def __init__(self, most: int) -> None:
-        self._most = most
+    def __init__(self, max_stdout_bytes: int) -> None:
+        self._max_stdout_bytes = max_stdout_bytes
         self._out = bytearray()
         self._err = bytearray()
-        self.left_out = 0
+        self.dropped_bytes = 0
 
     def __call__(self, data: bytes, error: bool) -> None:
         if error:
             self._err += data
-            over = len(self._err) - TAIL * 8
+            over = len(self._err) - TAIL_BYTES * 8
             if over > 0:
                 del self._err[:over]
         else:
-            room = self._most - len(self._out)
+            room = self._max_stdout_bytes - len(self._out)
             self._out += data[:room]
             over = len(data) - room
-        self.left_out += max(0, over)
+        self.dropped_bytes += max(0, over)
 
     @property
     def out(self) -> bytes:

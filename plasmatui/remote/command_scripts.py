@@ -13,25 +13,25 @@ Sources: systemd-run(1), systemd.scope(5), cgroups(7), dd(1p).
 
 from typing import Final
 
-FIRST_POSITION: Final = 10**15
+FIRST_OUTPUT_POSITION: Final = 10**15
 """The position of the first byte. All positions have equally many digits, so that a shell sorts the parts."""
 
-PART_SIZE: Final = 2_000_000
+OUTPUT_PART_BYTES: Final = 2_000_000
 """Bytes after which the next part begins. A part exceeds this by at most 512 KiB, and /run is in memory."""
 
-AFTER_GAP: Final = 64_000
+BYTES_AFTER_GAP: Final = 64_000
 """Bytes that a reading returns if it has missed output. So endless output costs the engine little."""
 
-MAX_BYTES: Final = 3 * PART_SIZE
+MAX_READ_BYTES: Final = 3 * OUTPUT_PART_BYTES
 """Bytes that one reading returns at most, which is more than the two parts have."""
 
-SAVE_LOGIN: Final = """
+SAVE_ENVIRONMENT_SCRIPT: Final = """
 unset "$2"; { export -p; echo "umask $(umask)"; } >"$1/environment" && pwd >"$1/directory"
 """
 """Stores the login's environment and working directory. Arguments: the directory, and a variable that the command must
 not inherit."""
 
-SUPERVISOR: Final = f"""
+SUPERVISOR_SCRIPT: Final = f"""
 cd "${{0%/*}}" || exit
 name=${{PWD##*/}}
 
@@ -55,12 +55,12 @@ supervise() {{
 }}
 
 collect() {{
-    position={FIRST_POSITION} former=none size=0
+    position={FIRST_OUTPUT_POSITION} former=none size=0
     while dd bs=65536 count=8 >>"output.$position" 2>/dev/null; do
         before=$size
         size=$(wc -c <"output.$position") || break
         [ "$size" -gt "$before" ] || return 0
-        if [ "$size" -ge {PART_SIZE} ]; then
+        if [ "$size" -ge {OUTPUT_PART_BYTES} ]; then
             rm -f "output.$former"
             former=$position position=$((position + size)) size=0
         fi
@@ -89,7 +89,7 @@ The command has a scope of its own, from which no child can escape by forking. I
 it can open /dev/stderr. Its own session keeps a `kill 0` away from this script. The collector has a scope too, because
 systemd cannot start the unit again while a process remains in it."""
 
-CHILDREN: Final = """
+LIST_CHILDREN_SCRIPT: Final = """
 cd "$1" 2>/dev/null && grep -qs '[0-9]' status && [ ! -e released ] || exit 0
 if [ -e script ]; then group=$2; else group=${1##*/}.scope; fi
 grep -lsF "/$group" /proc/[0-9]*/cgroup | head -n 100 | while IFS=/ read -r _ _ pid _; do
@@ -99,7 +99,7 @@ exit 0
 """
 """Prints `PID NAME` for each process that the command has left behind. Arguments: the directory, and the unit."""
 
-_ENTER_ACTIVE_DIRECTORY: Final = """
+_ENTER_ACTIVE_DIRECTORY_SCRIPT: Final = """
 supervisor=$(systemctl show --property=MainPID "$1") || exit
 process=/proc/${supervisor#MainPID=}
 cd -P "$process/cwd" 2>/dev/null || [ -e "$process/status" ] || exit 0
@@ -107,27 +107,27 @@ has_ended() { [ "${PWD%%-*}" = /run/plasmatui ] && grep -qs '[0-9]' status; }
 """
 """Finds the directory of whichever command the unit supervises, and exits if there is none."""
 
-ACTIVE_COMMAND: Final = f"""{_ENTER_ACTIVE_DIRECTORY}
+ACTIVE_COMMAND_SCRIPT: Final = f"""{_ENTER_ACTIVE_DIRECTORY_SCRIPT}
 has_ended || {{ echo running; exit 0; }}
 set -- "$PWD" "$1"
-{CHILDREN}"""
-"""Prints `running` while a command runs, and afterwards the same as `CHILDREN`. Argument: the unit."""
+{LIST_CHILDREN_SCRIPT}"""
+"""Prints `running` while a command runs, and afterwards the same as `LIST_CHILDREN_SCRIPT`. Argument: the unit."""
 
-FREE_UNIT: Final = f"""{_ENTER_ACTIVE_DIRECTORY}
+FREE_UNIT_SCRIPT: Final = f"""{_ENTER_ACTIVE_DIRECTORY_SCRIPT}
 has_ended || {{ echo 'an earlier command still runs' >&2; exit 1; }}
 touch released || exit
 while [ "$(systemctl show --property=LoadState "$1")" = LoadState=loaded ]; do sleep 0.2; done
 """
 """Ends the supervisor of a command that has exited, and leaves its children running. Argument: the unit."""
 
-OUTPUT: Final = f"""
+READ_OUTPUT_SCRIPT: Final = f"""
 cd "$1" 2>/dev/null || exit 0
 position=$2
 if [ -e script ]; then
     journalctl --sync
     echo "$position"
     journalctl --output=cat --all --quiet --identifier="${{1##*/}}" |
-        tail -c +$((position - {FIRST_POSITION} + 1)) | head -c {MAX_BYTES}
+        tail -c +$((position - {FIRST_OUTPUT_POSITION} + 1)) | head -c {MAX_READ_BYTES}
     exit 0
 fi
 # The collector may remove a part at any time, so both are opened first.
@@ -135,7 +135,7 @@ set -- output.*
 command exec 3<"$1" 4<"${{2:-/dev/null}}" || exit 0
 begin=${{1#output.}}
 end=$((begin + $(wc -c </dev/fd/3) + $(wc -c </dev/fd/4)))
-[ "$position" -ge "$begin" ] || position=$((end - {AFTER_GAP}))
+[ "$position" -ge "$begin" ] || position=$((end - {BYTES_AFTER_GAP}))
 echo "$position"
 {{ cat <&3; cat <&4; }} | tail -c +$((position - begin + 1)) | head -c $((end - position))
 """

@@ -22,18 +22,24 @@ from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
 from plasmatui.remote import host_key_settings, login_keys
-from plasmatui.remote.channel import CLOSE_LIMIT
-from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, Why, behind_proxy, explained
+from plasmatui.remote.channel import CLOSE_TIMEOUT
+from plasmatui.remote.connection_errors import (
+    AgentGoneError,
+    ConnectError,
+    ConnectFailure,
+    explain_connect_error,
+    explain_proxy_failure,
+)
 from plasmatui.remote.console_fingerprints import Fingerprint
-from plasmatui.remote.host_key_check import Judge, is_about_host_key
-from plasmatui.remote.host_key_policy import Strict, Trust
+from plasmatui.remote.host_key_check import HostKeyChecker, is_host_key_error
+from plasmatui.remote.host_key_policy import HostKeyPolicy, KnownKeysOnly
 from plasmatui.remote.installed_keys import HostKeyFile
-from plasmatui.remote.jump_hosts import Jump, Jumps, SshCall
+from plasmatui.remote.jump_hosts import JumpHost, JumpMasters, SshCall
 from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
-from plasmatui.remote.resolver import Resolver
+from plasmatui.remote.resolver import TargetResolver
 from plasmatui.remote.ssh_config import SshConfig
-from plasmatui.remote.target import NoAddressError, Role, Target
-from plasmatui.remote.transport import ProxyError, Transport, by_program, by_tcp
+from plasmatui.remote.target import NoAddressError, Role, SshTarget
+from plasmatui.remote.transport import ProxyError, Transport, connect_tcp, connect_via_program
 
 CONNECT_LIMIT: Final = 15.0
 """Seconds to establish a connection, without the time in the queue."""
@@ -41,15 +47,15 @@ KEEPALIVE: Final = 15.0
 """Seconds between two keepalive messages. A host that misses three counts as lost."""
 AT_ONCE: Final = 16
 """Maximum number of handshakes at the same time. More would block the event loop and not be faster."""
-THROUGH_JUMP: Final = 32
+MAX_PARALLEL_VIA_JUMP: Final = 32
 """Maximum number of connections that are opened through a jump host at the same time. It is higher than `AT_ONCE`,
 because hosts that do not answer count as well, until they time out."""
-COMPARISONS: Final = 4
+MAX_SSH_CROSS_CHECKS_PER_MINUTE: Final = 4
 """Failed logins in a minute that are tried again with ssh. Each may be one more failure in the server's eyes."""
-COMPARISON_AGE: Final = 300.0
+CROSS_CHECK_CACHE_SECONDS: Final = 300.0
 """Seconds for which the result of such a login is kept."""
 
-_DIFFERENCES: Final = (
+_DIFFERENCES_FROM_SSH_HINT: Final = (
     "plasmatui logs in only with key files and the agent, not by GSSAPI, PKCS#11 or a master connection"
 )
 
@@ -58,28 +64,29 @@ _DIFFERENCES: Final = (
 class Route:
     """How a host was reached. `host_key`: the accepted one (`TYPE BASE64`). `jump`: the last jump host."""
 
-    target: Target
+    target: SshTarget
     host_key: str
-    jump: Jump | None
+    jump: JumpHost | None
 
 
 @dataclass(frozen=True)
-class Opened:
+class OpenConnection:
     """A connection after its login."""
 
     connection: asyncssh.SSHClientConnection
     route: Route
-    judge: Judge
+    host_key_checker: HostKeyChecker
 
 
-class Opener:
+class ConnectionOpener:
     """Opens connections for the whole engine.
 
     Args:
-        host_keys: the engine's own host-key file. offers: the directory in which clients offer their SSH agents.
+        host_keys: the engine's own host-key file. agent_offers_dir: the directory in which clients offer their SSH
+            agents.
 
     Attributes:
-        greeting: nodes whose sshd has answered, while the login is under way.
+        nodes_logging_in: nodes whose sshd has answered, while the login is under way.
     """
 
     def __init__(
@@ -88,41 +95,41 @@ class Opener:
         host_keys: HostKeyFile | None = None,
         *,
         known_hosts: Sequence[Path] | None = None,
-        connect_limit: float = CONNECT_LIMIT,
-        offers: Path | None = None,
+        connect_timeout: float = CONNECT_LIMIT,
+        agent_offers_dir: Path | None = None,
         runs_installer: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self._host_keys = host_keys
         self._ssh = ssh
-        self._files = known_hosts
-        self._offers = offers
+        self._known_hosts_files = known_hosts
+        self._agent_offers_dir = agent_offers_dir
         self._runs_installer = runs_installer
-        self._limit = connect_limit
-        self._resolver = Resolver(SshConfig(ssh.config))
+        self._connect_timeout = connect_timeout
+        self._resolver = TargetResolver(SshConfig(ssh.config))
         self._known_hosts: dict[tuple[Path, ...], KnownHosts] = {}
-        self._shared: dict[Target, Opened] = {}
-        self._sharing: dict[Target, asyncio.Lock] = {}
-        self._turns = asyncio.Semaphore(AT_ONCE)
-        self._jump_turns = asyncio.Semaphore(THROUGH_JUMP)
-        self._jumps = Jumps(self._call, connect_limit)
-        self._comparing = asyncio.Lock()
-        self._compared: dict[Target, tuple[float, bool]] = {}
-        self._comparisons: deque[float] = deque(maxlen=COMPARISONS)
-        self.greeting: set[str] = set()
+        self._shared_connections: dict[SshTarget, OpenConnection] = {}
+        self._shared_connection_locks: dict[SshTarget, asyncio.Lock] = {}
+        self._handshake_slots = asyncio.Semaphore(AT_ONCE)
+        self._jump_slots = asyncio.Semaphore(MAX_PARALLEL_VIA_JUMP)
+        self._jump_masters = JumpMasters(self._ssh_call_for, connect_timeout)
+        self._cross_check_lock = asyncio.Lock()
+        self._cross_check_results: dict[SshTarget, tuple[float, bool]] = {}
+        self._cross_check_times: deque[float] = deque(maxlen=MAX_SSH_CROSS_CHECKS_PER_MINUTE)
+        self.nodes_logging_in: set[str] = set()
 
-    async def resolve(self, target: Target) -> Target:
+    async def resolve(self, target: SshTarget) -> SshTarget:
         """Return the target completed from the settings of ssh. The other methods take only such targets.
 
         Raises:
             CommandError: id "ssh-refused": a node has no address, and nothing shows that `ssh NODE` is in use.
         """
         found = await self._resolver.resolve(target)
-        nameless = "address" in target.unset and target.role is not Role.OTHER
-        if nameless and not await self._resolver.is_named(target) and not self.knows(found):
+        nameless = "address" in target.defaulted_fields and target.role is not Role.OTHER
+        if nameless and not await self._resolver.has_host_block(target) and not self.knows_host_key(found):
             raise NoAddressError(target.node, target.role, found.settings.problem)
         return found
 
-    async def open(self, target: Target, trust: Trust, remembered: str) -> Opened:
+    async def open(self, target: SshTarget, trust: HostKeyPolicy, remembered: str) -> OpenConnection:
         """Connect and log in. `remembered`: the key that `AcceptNew` accepted earlier, "" for none.
 
         Raises:
@@ -134,127 +141,139 @@ class Opener:
         except ConnectError as error:
             if target.settings.problem:
                 note = f"the settings of ssh were not used: {target.settings.problem}"
-            elif await self._ssh_gets_in(target, error):
-                note = f"`ssh {target.name}` can log in, but plasmatui cannot: {_DIFFERENCES}"
+            elif await self._can_openssh_log_in(target, error):
+                note = f"`ssh {target.config_host}` can log in, but plasmatui cannot: {_DIFFERENCES_FROM_SSH_HINT}"
             else:
                 raise
             raise ConnectError(error.id, f"{error.message} ({note})", error.why, lasting=error.lasting) from error
 
-    async def jump(self, target: Target) -> Jump:
+    async def open_jump_host(self, target: SshTarget) -> JumpHost:
         """Log in to a jump host, unless a master connection to it is open. Raises `ConnectError`."""
         self.adopt_agent()
-        return await self._jumps.open(target)
+        return await self._jump_masters.open(target)
 
-    async def shared(self, target: Target) -> Opened:
+    async def shared_connection(self, target: SshTarget) -> OpenConnection:
         """Return the one connection to a host that is not a node, whose host key must be known. Raises as `open`."""
-        async with self._sharing.setdefault(target, asyncio.Lock()):
-            if target not in self._shared or self._shared[target].connection.is_closed():
-                self._shared[target] = await self.open(target, Strict(), "")
-            return self._shared[target]
+        async with self._shared_connection_locks.setdefault(target, asyncio.Lock()):
+            if target not in self._shared_connections or self._shared_connections[target].connection.is_closed():
+                self._shared_connections[target] = await self.open(target, KnownKeysOnly(), "")
+            return self._shared_connections[target]
 
-    async def offered(self, target: Target) -> Fingerprint:
+    async def read_host_fingerprint(self, target: SshTarget) -> Fingerprint:
         """Return the fingerprint of the host key at an address. It is not trusted yet: a person must compare it.
 
         Raises:
             CommandError: "ssh-refused": nothing answers.
         """
-        key = await self._host_key(target)
+        key = await self._fetch_host_key(target)
         return Fingerprint(key.get_fingerprint("sha256"), key.get_algorithm())
 
-    def knows(self, target: Target) -> bool:
+    def knows_host_key(self, target: SshTarget) -> bool:
         """Whether a host key or an authority is known for a target. Raises CommandError if a file cannot be read."""
-        return bool(target.settings.rules.command) or any(self._judge(target, Strict(), "", "").known[:2])
+        return bool(target.settings.host_key_rules.known_hosts_command) or any(
+            self._make_host_key_checker(target, KnownKeysOnly(), "", "").known_hosts[:2]
+        )
 
     def adopt_agent(self) -> None:
         """Take the user's new SSH agent if ours has ended."""
-        if self._offers is not None:
-            agents.adopt(self._offers)
+        if self._agent_offers_dir is not None:
+            agents.adopt(self._agent_offers_dir)
 
-    def needs_agent(self, target: Target) -> bool:
+    def needs_agent(self, target: SshTarget) -> bool:
         """Whether only the agent of a user's login has keys for a target: it has no key file that can be read."""
         self.adopt_agent()
         return (
-            not target.settings.agent
-            and agents.answers(login_keys.agent_of(target))
+            not target.settings.identity_agent
+            and agents.answers(login_keys.agent_socket_of(target))
             and not login_keys.has_key_file(target)
         )
 
     async def close(self) -> None:
         """Close the shared connections."""
-        connections = [opened.connection for opened in self._shared.values()]
-        self._shared.clear()
+        connections = [opened.connection for opened in self._shared_connections.values()]
+        self._shared_connections.clear()
         for connection in connections:
             connection.close()
         if waits := [asyncio.create_task(each.wait_closed(), name="close ssh connection") for each in connections]:
-            for task in (await asyncio.wait(waits, timeout=CLOSE_LIMIT))[1]:
+            for task in (await asyncio.wait(waits, timeout=CLOSE_TIMEOUT))[1]:
                 task.cancel()
-        await self._jumps.close()
+        await self._jump_masters.close()
 
-    def log_in_by(self, ssh: Ssh) -> None:
+    def apply_ssh_settings(self, ssh: Ssh) -> None:
         """Use other settings and host-key files from now on. Running programs continue."""
         if ssh.config != self._ssh.config:
-            self._resolver = Resolver(SshConfig(ssh.config))
+            self._resolver = TargetResolver(SshConfig(ssh.config))
         self._ssh = ssh
 
-    async def _open(self, target: Target, trust: Trust, remembered: str) -> Opened:
+    async def _open(self, target: SshTarget, trust: HostKeyPolicy, remembered: str) -> OpenConnection:
         self.adopt_agent()
-        login_keys.check_own_key(target)  # even if the host is down
+        login_keys.check_inventory_key(target)  # even if the host is down
         more = None
-        if target.settings.rules.command and isinstance(trust, Strict):
-            key = await self._host_key(target) if host_key_settings.asks_about_key(target) else None
-            more = await host_key_settings.from_command(target, key)
-        transport, jump = await self._reach(target)
-        self.greeting.add(target.node)
+        if target.settings.host_key_rules.known_hosts_command and isinstance(trust, KnownKeysOnly):
+            key = await self._fetch_host_key(target) if host_key_settings.command_needs_host_key(target) else None
+            more = await host_key_settings.run_known_hosts_command(target, key)
+        transport, jump = await self._open_transport(target)
+        self.nodes_logging_in.add(target.node)
         try:
-            async with self._turns:
-                judge = self._judge(target, trust, remembered, transport.peer, more)
-                connection, key = await self._log_in(target, judge, transport)
+            async with self._handshake_slots:
+                checker = self._make_host_key_checker(target, trust, remembered, transport.peer_ip, more)
+                connection, key = await self._log_in(target, checker, transport)
         except BaseException:
             transport.close()
             raise
         finally:
-            self.greeting.discard(target.node)
-        return Opened(connection, Route(target, " ".join(key.export_public_key().decode().split()[:2]), jump), judge)
+            self.nodes_logging_in.discard(target.node)
+        return OpenConnection(
+            connection, Route(target, " ".join(key.export_public_key().decode().split()[:2]), jump), checker
+        )
 
-    async def _reach(self, target: Target) -> tuple[Transport, Jump | None]:
+    async def _open_transport(self, target: SshTarget) -> tuple[Transport, JumpHost | None]:
         try:
-            if target.via is not None:
-                return await self._through(target, target.via)
-            if target.settings.command:
-                async with self._jump_turns, asyncio.timeout(self._limit):
-                    return await by_program(target.settings.command), None
-            async with asyncio.timeout(self._limit):
-                return await by_tcp(target.address, target.port), None
+            if target.last_jump is not None:
+                return await self._open_via_jump(target, target.last_jump)
+            if target.settings.proxy_command:
+                async with self._jump_slots, asyncio.timeout(self._connect_timeout):
+                    return await connect_via_program(target.settings.proxy_command), None
+            async with asyncio.timeout(self._connect_timeout):
+                return await connect_tcp(target.address, target.port), None
         except ProxyError as error:
-            raise behind_proxy(str(target), str(error)) from error
+            raise explain_proxy_failure(str(target), str(error)) from error
         except (OSError, TimeoutError) as error:
-            raise explained(error, str(target), "", self._limit) from error
+            raise explain_connect_error(error, str(target), "", self._connect_timeout) from error
 
-    async def _through(self, target: Target, via: Target, *, again: bool = True) -> tuple[Transport, Jump]:
+    async def _open_via_jump(
+        self, target: SshTarget, via: SshTarget, *, may_retry: bool = True
+    ) -> tuple[Transport, JumpHost]:
         try:
-            jump = await self.jump(via)
+            jump = await self.open_jump_host(via)
         except AgentGoneError:
             raise
         except ConnectError as error:
-            raise ConnectError(error.id, f"{target}: {error.message}", Why.JUMP, lasting=error.lasting) from error
+            raise ConnectError(
+                error.id, f"{target}: {error.message}", ConnectFailure.JUMP, lasting=error.lasting
+            ) from error
         try:
-            async with self._jump_turns, asyncio.timeout(self._limit):
-                return await by_program(jump.command(target.address, target.port)), jump
+            async with self._jump_slots, asyncio.timeout(self._connect_timeout):
+                return await connect_via_program(jump.forward_command(target.address, target.port)), jump
         except ProxyError as error:
-            failure = behind_proxy(str(target), str(error))
-        if failure.why is not Why.DROPPED:
-            raise behind_proxy(str(target), f"open failed: {reason}") if (reason := jump.last_failure()) else failure
-        if not again:
+            failure = explain_proxy_failure(str(target), str(error))
+        if failure.why is not ConnectFailure.DROPPED:
+            raise (
+                explain_proxy_failure(str(target), f"open failed: {reason}")
+                if (reason := jump.last_failure())
+                else failure
+            )
+        if not may_retry:
             raise failure
-        return await self._through(target, via, again=False)  # the master connection may just have broken
+        return await self._open_via_jump(target, via, may_retry=False)  # the master connection may just have broken
 
-    async def _host_key(self, target: Target) -> asyncssh.SSHKey:
-        transport, _ = await self._reach(target)
+    async def _fetch_host_key(self, target: SshTarget) -> asyncssh.SSHKey:
+        transport, _ = await self._open_transport(target)
         try:
-            async with asyncio.timeout(self._limit):
+            async with asyncio.timeout(self._connect_timeout):
                 key = await asyncssh.get_server_host_key(target.address, target.port, config=None, sock=transport.sock)
         except (asyncssh.Error, OSError, TimeoutError) as error:
-            raise explained(error, str(target), "", self._limit) from error
+            raise explain_connect_error(error, str(target), "", self._connect_timeout) from error
         finally:
             transport.close()
         if key is None:
@@ -262,23 +281,23 @@ class Opener:
         return key
 
     async def _log_in(
-        self, target: Target, judge: Judge, transport: Transport
+        self, target: SshTarget, checker: HostKeyChecker, transport: Transport
     ) -> tuple[asyncssh.SSHClientConnection, asyncssh.SSHKey]:
-        judge.on_lost = transport.end_program
-        options = _algorithms(target, judge)
+        checker.on_connection_lost = transport.kill_proxy
+        options = _algorithm_options(target, checker)
         try:
-            async with asyncio.timeout(self._limit), login_keys.keys_of(target) as keys:
+            async with asyncio.timeout(self._connect_timeout), login_keys.open_login_keys(target) as keys:
                 connection = await asyncssh.connect(
                     target.address,
                     target.port,
                     sock=transport.sock,
                     config=None,  # the target has all that ssh's settings say
-                    client_factory=lambda: judge,
+                    client_factory=lambda: checker,
                     username=target.user,
                     client_keys=keys or None,
                     agent_path=None,
-                    known_hosts=judge.known,
-                    host_key_alias=judge.name,
+                    known_hosts=checker.known_hosts,
+                    host_key_alias=checker.known_hosts_name,
                     x509_trusted_certs=None,
                     preferred_auth="publickey",
                     keepalive_interval=KEEPALIVE,
@@ -286,59 +305,83 @@ class Opener:
                     **options,
                 )
         except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
-            if is_about_host_key(error):
-                raise judge.refusal() from error
+            if is_host_key_error(error):
+                raise checker.refusal_error() from error
             ended = isinstance(error, ConnectionError | asyncssh.ConnectionLost | asyncssh.KeyExchangeFailed)
-            if ended and judge.may_lack_algorithm:
+            if ended and checker.may_lack_algorithm:
                 text = "sshd ended the connection; it may have no key of a type that HostKeyAlgorithms allows"
-                raise ConnectError("ssh-refused", f"ssh to {target}: {text}", Why.DROPPED) from error
-            agent = login_keys.agent_of(target)
+                raise ConnectError("ssh-refused", f"ssh to {target}: {text}", ConnectFailure.DROPPED) from error
+            agent = login_keys.agent_socket_of(target)
             if isinstance(error, asyncssh.PermissionDenied) and agent and not target.key and not agents.answers(agent):
                 raise AgentGoneError(str(target), agent) from error
-            raise explained(error, str(target), login_keys.describe(target), self._limit) from error
+            raise explain_connect_error(
+                error, str(target), login_keys.describe_login(target), self._connect_timeout
+            ) from error
         try:
-            return connection, judge.accepted(connection)
+            return connection, checker.accepted_key(connection)
         except ConnectError:
             connection.abort()
             raise
 
-    async def _ssh_gets_in(self, target: Target, error: ConnectError) -> bool:
+    async def _can_openssh_log_in(self, target: SshTarget, error: ConnectError) -> bool:
         """Whether ssh logs in where we did not. Asked seldom, and only where the two may differ."""
         if (
-            error.why not in (Why.DENIED, Why.UNKNOWN_KEY, Why.PROTOCOL)
+            error.why not in (ConnectFailure.DENIED, ConnectFailure.UNKNOWN_KEY, ConnectFailure.PROTOCOL)
             or isinstance(error, AgentGoneError)
             or target.role is Role.INSTALLER
-            or target.only_key
+            or target.exclusive_key
             or not target.settings.user  # ssh was not asked for its settings, because there are none
         ):
             return False
-        async with self._comparing:
+        async with self._cross_check_lock:
             now = asyncio.get_running_loop().time()
-            self._compared = {each: seen for each, seen in self._compared.items() if now - seen[0] < COMPARISON_AGE}
-            busy = len(self._comparisons) == COMPARISONS and now - self._comparisons[0] < 60
-            if target not in self._compared and not busy:
-                self._comparisons.append(now)
+            self._cross_check_results = {
+                each: seen
+                for each, seen in self._cross_check_results.items()
+                if now - seen[0] < CROSS_CHECK_CACHE_SECONDS
+            }
+            busy = (
+                len(self._cross_check_times) == MAX_SSH_CROSS_CHECKS_PER_MINUTE
+                and now - self._cross_check_times[0] < 60
+            )
+            if target not in self._cross_check_results and not busy:
+                self._cross_check_times.append(now)
                 works = False
                 with contextlib.suppress(OSError, TimeoutError, ConnectError):
-                    proxy = (await self.jump(target.via)).command(target.address, target.port) if target.via else ""
-                    works = await self._call(target, proxy).succeeds(command=("true",), seconds=self._limit)
-                self._compared[target] = now, works
-            return self._compared.get(target, (now, False))[1]
+                    proxy = (
+                        (await self.open_jump_host(target.last_jump)).forward_command(target.address, target.port)
+                        if target.last_jump
+                        else ""
+                    )
+                    works = await self._ssh_call_for(target, proxy).succeeds(
+                        command=("true",), seconds=self._connect_timeout
+                    )
+                self._cross_check_results[target] = now, works
+            return self._cross_check_results.get(target, (now, False))[1]
 
-    def _call(self, target: Target, proxy: str) -> SshCall:
-        return SshCall.to(target, self._resolver.config.file_arguments(), self._files_of(target), proxy)
+    def _ssh_call_for(self, target: SshTarget, proxy: str) -> SshCall:
+        return SshCall.for_target(
+            target, self._resolver.config.file_arguments(), self._known_hosts_files_of(target), proxy
+        )
 
-    def _files_of(self, target: Target) -> tuple[Path, ...]:
-        usual = default_known_hosts(self._ssh) if self._files is None else self._files
-        return (*usual, *map(Path, target.settings.known_hosts))
+    def _known_hosts_files_of(self, target: SshTarget) -> tuple[Path, ...]:
+        usual = default_known_hosts(self._ssh) if self._known_hosts_files is None else self._known_hosts_files
+        return (*usual, *map(Path, target.settings.extra_known_hosts))
 
-    def _judge(
-        self, target: Target, trust: Trust, remembered: str, peer: str, more: asyncssh.SSHKnownHosts | None = None
-    ) -> Judge:
-        if not isinstance(trust, Strict):
-            return Judge(target, trust, (asyncssh.import_public_key(remembered),) if remembered else ())
-        installed = self._host_keys.keys(target.known_as) if self._host_keys and target.role is not Role.OTHER else ()
-        files = self._files_of(target)
+    def _make_host_key_checker(
+        self,
+        target: SshTarget,
+        trust: HostKeyPolicy,
+        remembered: str,
+        peer: str,
+        more: asyncssh.SSHKnownHosts | None = None,
+    ) -> HostKeyChecker:
+        if not isinstance(trust, KnownKeysOnly):
+            return HostKeyChecker(target, trust, (asyncssh.import_public_key(remembered),) if remembered else ())
+        installed = (
+            self._host_keys.keys_of(target.host_key_name) if self._host_keys and target.role is not Role.OTHER else ()
+        )
+        files = self._known_hosts_files_of(target)
         sources = (self._known_hosts.setdefault(files, KnownHosts(files)).read(), *([more] if more else ()))
         port = None if target.port == DEFAULT_SSH_PORT else target.port
 
@@ -347,20 +390,22 @@ class Opener:
             return [[each for part in parts for each in part] for parts in zip(*found, strict=True)]
 
         # The name that ssh looks up comes first. A site's file may list the node as the inventory names it instead.
-        names = {target.settings.alias: None, target.address: port, target.name: port}
+        names = {target.settings.host_key_alias: None, target.address: port, target.config_host: port}
         matches = [(name, match(name, peer * (name == target.address), at)) for name, at in names.items() if name]
         name, system = next((each for each in matches if any(each[1][:3])), matches[0])
         # For systems that we installed, the engine's file is right: another file may still have the old key.
-        judge = Judge(target, trust, [asyncssh.import_public_key(key) for key in installed] or system[0], system[1:])
-        judge.name = name.lower()
-        judge.in_installer = target.role is Role.SYSTEM and self._runs_installer(target.node)
+        checker = HostKeyChecker(
+            target, trust, [asyncssh.import_public_key(key) for key in installed] or system[0], system[1:]
+        )
+        checker.known_hosts_name = name.lower()
+        checker.runs_installer = target.role is Role.SYSTEM and self._runs_installer(target.node)
         # ssh does not check a loopback address either: there it may be a tunnel to any host.
-        if target.settings.rules.check_ip and peer and not installed and not ip_address(peer).is_loopback:
-            judge.keys_of_ip = match(peer, "", port)[0]
-        return judge
+        if target.settings.host_key_rules.check_ip and peer and not installed and not ip_address(peer).is_loopback:
+            checker.keys_known_for_ip = match(peer, "", port)[0]
+        return checker
 
 
-def _algorithms(target: Target, judge: Judge) -> dict[str, Any]:
+def _algorithm_options(target: SshTarget, checker: HostKeyChecker) -> dict[str, Any]:
     """Return the options of asyncssh that keep to the algorithms which ssh's settings allow."""
     settings, options = target.settings, {}
     for option, keyword, allowed, supported in (
@@ -370,15 +415,15 @@ def _algorithms(target: Target, judge: Judge) -> dict[str, Any]:
     ):
         if allowed:
             options[option] = keyword, [name for name in allowed if name.encode() in supported]
-    options["server_host_key_algs"] = "HostKeyAlgorithms", judge.algorithms
+    options["server_host_key_algs"] = "HostKeyAlgorithms", checker.algorithms
     for keyword, names in options.values():
         if not names:
             text = f"ssh to {target}: plasmatui has none of the algorithms that {keyword} allows"
-            raise ConnectError("ssh-refused", text, Why.PROTOCOL, lasting=True)
+            raise ConnectError("ssh-refused", text, ConnectFailure.PROTOCOL, lasting=True)
     return {option: names for option, (_, names) in options.items()}
 
 
-async def is_gone(connection: asyncssh.SSHClientConnection) -> bool:
+async def is_connection_broken(connection: asyncssh.SSHClientConnection) -> bool:
     """Whether a connection is broken after an error. asyncssh reports it one turn of the event loop later."""
     await asyncio.sleep(0)
     return connection.is_closed()

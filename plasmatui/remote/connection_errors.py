@@ -11,10 +11,10 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.parts import Defect
 from plasmatui.text import clean_line
 
-_CHECK_SSHD = "Check that sshd runs there and can be reached"
+_CHECK_SSHD_HINT = "Check that sshd runs there and can be reached"
 
 
-class Why(enum.StrEnum):
+class ConnectFailure(enum.StrEnum):
     """Reasons why a connection failed."""
 
     REFUSED = "refused"  # the machine answers, sshd does not
@@ -33,7 +33,7 @@ class Why(enum.StrEnum):
 class ConnectError(CommandError):
     """The connection failed. `why` gives the kind of reason, for callers that wait until it has passed."""
 
-    def __init__(self, id: str, message: str, why: Why, *, lasting: bool = False) -> None:  # noqa: A002
+    def __init__(self, id: str, message: str, why: ConnectFailure, *, lasting: bool = False) -> None:  # noqa: A002
         super().__init__(id, message, lasting=lasting)
         self.why = why
 
@@ -46,7 +46,7 @@ class AgentGoneError(ConnectError):
             "ssh-refused",
             f"ssh to {where}: the SSH agent at {clean_line(agent, 120)} is gone, as after a logout. Run any plasmatui "
             "command in a login that has an agent, and the engine will use that agent. Or set `ssh.key`",
-            Why.DENIED,
+            ConnectFailure.DENIED,
         )
 
 
@@ -54,52 +54,56 @@ def login_defect(error: CommandError) -> Defect | None:
     """Return what is wrong on the node, if a failed login shows it. A missing agent is a fault of this host."""
     if not isinstance(error, ConnectError) or isinstance(error, AgentGoneError):
         return None
-    return {Why.DENIED: Defect.KEY_REFUSED, Why.HOST_KEY: Defect.HOST_KEY_CHANGED}.get(error.why)
+    return {ConnectFailure.DENIED: Defect.KEY_REFUSED, ConnectFailure.HOST_KEY: Defect.HOST_KEY_CHANGED}.get(error.why)
 
 
-def explained(error: Exception, where: str, login: str, limit: float) -> ConnectError:
+def explain_connect_error(error: Exception, where: str, login: str, timeout: float) -> ConnectError:
     """Return the error for an exception raised while connecting. Host keys are checked elsewhere.
 
     Args:
-        where: the host, in words. login: the user and key that were used, in words. limit: seconds.
+        where: the host, in words. login: the user and key that were used, in words. timeout: seconds.
     """
-    said = clean_line(str(error), 200)
+    detail = clean_line(str(error), 200)
     if isinstance(error, TimeoutError):
-        return _refused(where, f"no answer within {limit:g} s", Why.SILENT)
+        return _make_connect_error(where, f"no answer within {timeout:g} s", ConnectFailure.SILENT)
     if isinstance(error, asyncssh.PermissionDenied):
         remedy = "Add the public key to authorized_keys there"
-        return _refused(where, f"{login} is not accepted", Why.DENIED, remedy, lasting=True)
+        return _make_connect_error(where, f"{login} is not accepted", ConnectFailure.DENIED, remedy, lasting=True)
     if isinstance(error, socket.gaierror):
-        return _refused(where, f"its name cannot be resolved: {said}", Why.NAME)
-    if "Too many authentication failures" in said:
+        return _make_connect_error(where, f"its name cannot be resolved: {detail}", ConnectFailure.NAME)
+    if "Too many authentication failures" in detail:
         remedy = "Name the right key as `IdentityFile` or `ssh.key`, or add it to authorized_keys there"
-        return _refused(where, "sshd gave up before all keys were tried", Why.DENIED, remedy, lasting=True)
+        return _make_connect_error(
+            where, "sshd gave up before all keys were tried", ConnectFailure.DENIED, remedy, lasting=True
+        )
     if isinstance(error, ConnectionRefusedError):
-        return _refused(where, "connection refused", Why.REFUSED, _CHECK_SSHD)
+        return _make_connect_error(where, "connection refused", ConnectFailure.REFUSED, _CHECK_SSHD_HINT)
     if isinstance(error, ConnectionError | asyncssh.ConnectionLost):
-        return _refused(
+        return _make_connect_error(
             where,
-            f"sshd there ended the connection before the login ({said or 'connection lost'})",
-            Why.DROPPED,
+            f"sshd there ended the connection before the login ({detail or 'connection lost'})",
+            ConnectFailure.DROPPED,
             "Check its log: sshd refuses a host for a minute after failed logins (PerSourcePenalties), and when too "
             "many log in at once (MaxStartups)",
         )
     if isinstance(error, OSError):
-        why = Why.SILENT if "timed out" in said else Why.UNREACHABLE
-        return _refused(where, error.strerror or said, why, _CHECK_SSHD)
-    return _refused(where, said, Why.PROTOCOL, _CHECK_SSHD)
+        why = ConnectFailure.SILENT if "timed out" in detail else ConnectFailure.UNREACHABLE
+        return _make_connect_error(where, error.strerror or detail, why, _CHECK_SSHD_HINT)
+    return _make_connect_error(where, detail, ConnectFailure.PROTOCOL, _CHECK_SSHD_HINT)
 
 
-def behind_proxy(where: str, output: str) -> ConnectError:
+def explain_proxy_failure(where: str, output: str) -> ConnectError:
     """Return the error for a host that `ssh -W` or a `ProxyCommand` did not reach. `output`: its last line."""
     text = clean_line(output, 200) or "the connection ended before the login"
     if "open failed" not in text and "refused by peer" not in text:  # the jump host did not get as far as to try
-        return _refused(where, f"the jump host or proxy failed: {text}", Why.DROPPED)
-    why = Why.REFUSED if "Connection refused" in text else Why.UNREACHABLE
-    return _refused(where, text, why, f"{_CHECK_SSHD} from the jump host")
+        return _make_connect_error(where, f"the jump host or proxy failed: {text}", ConnectFailure.DROPPED)
+    why = ConnectFailure.REFUSED if "Connection refused" in text else ConnectFailure.UNREACHABLE
+    return _make_connect_error(where, text, why, f"{_CHECK_SSHD_HINT} from the jump host")
 
 
-def _refused(where: str, what: str, why: Why, remedy: str = "", *, lasting: bool = False) -> ConnectError:
+def _make_connect_error(
+    where: str, what: str, why: ConnectFailure, remedy: str = "", *, lasting: bool = False
+) -> ConnectError:
     fault = f"ssh to {where}: {what}"
     error = ConnectError("ssh-refused", f"{fault}. {remedy}" if remedy else fault, why, lasting=lasting)
     error.fault = fault

@@ -17,35 +17,35 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.command import CommandError
-from plasmatui.remote.isolated_queries import ask_apart, output_of
+from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.remote.shutdowns import last_entry_argv
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-FOLDERS: Final = ("/sys/fs/pstore", "/var/lib/systemd/pstore")
+PSTORE_DIRS: Final = ("/sys/fs/pstore", "/var/lib/systemd/pstore")
 MAX_RECORDS: Final = 48
-MAX_BYTES: Final = 16 * 1024
+MAX_RECORD_BYTES: Final = 16 * 1024
 """Bytes to read of each record, from its end. By default, an oops and its panic are 15 EFI records of under 2 KiB
 each."""
 
-DUMP_SECONDS: Final = 30.0
+MAX_DUMP_SECONDS: Final = 30.0
 """The longest time that writing all parts of a dump may take. OVMF without KVM needs a second."""
 
-ROUNDING: Final = 2.0
-UNSYNCED: Final = 300.0
+CLOCK_TOLERANCE_SECONDS: Final = 2.0
+UNSYNCED_JOURNAL_SECONDS: Final = 300.0
 """Seconds of its journal that a crash may lose (SyncIntervalSec in journald.conf(5))."""
 
-CARD_RESET: Final = 0x20
+WDIOF_CARDRESET: Final = 0x20
 """WDIOF_CARDRESET: the watchdog has caused the last reset (Documentation/watchdog/watchdog-api.rst)."""
 
 _BOOT_STATUS_ARGV: Final = ("sh", "-c", "cat /sys/class/watchdog/*/bootstatus")  # only opening its device arms one
-_FIND_ARGV: Final = ("find", *FOLDERS, "-maxdepth", "3", "-type", "f", "-name", "dmesg-*")
-_LISTED: Final = re.compile(r"(?<![^\0])(\d{1,12})\.\d+ (/[\w/.-]{1,200})\0", re.ASCII)
-_HEADER: Final = re.compile(r"(Panic|Oops)#(\d{1,9}) Part(\d{1,9})\n")
+_FIND_ARGV: Final = ("find", *PSTORE_DIRS, "-maxdepth", "3", "-type", "f", "-name", "dmesg-*")
+_FIND_ENTRY_RE: Final = re.compile(r"(?<![^\0])(\d{1,12})\.\d+ (/[\w/.-]{1,200})\0", re.ASCII)
+_RECORD_HEADER_RE: Final = re.compile(r"(Panic|Oops)#(\d{1,9}) Part(\d{1,9})\n")
 
 
-class Dump(msgspec.Struct, frozen=True):
+class CrashDump(msgspec.Struct, frozen=True):
     """The end of a kernel's log. `at`: seconds on the clock of its boot. A kernel may run on after an oops."""
 
     at: float
@@ -53,15 +53,15 @@ class Dump(msgspec.Struct, frozen=True):
     log: str
 
 
-class Traces(msgspec.Struct, frozen=True):
+class CrashTraces(msgspec.Struct, frozen=True):
     """What the end of a node's previous boot has left behind. `uptime`: of the present boot, 0 if it is unknown."""
 
-    dump: Dump | None = None
+    dump: CrashDump | None = None
     was_reset_by_watchdog: bool = False
     uptime: float = 0.0
 
 
-async def ask_traces(host: Host, boot_id: str, seen_ago: float, known_dump: float) -> Traces:
+async def read_crash_traces(host: Host, boot_id: str, seen_ago: float, known_dump: float) -> CrashTraces:
     """Return the traces of the boot `boot_id`, which still ran `seen_ago` seconds ago.
 
     Args:
@@ -71,67 +71,76 @@ async def ask_traces(host: Host, boot_id: str, seen_ago: float, known_dump: floa
         CommandError: the connection fails.
     """
     questions = (("date", "+%s"), ("cat", "/proc/uptime"), last_entry_argv(boot_id), _BOOT_STATUS_ARGV)
-    clock, uptime, last_entry, boot_status = map(output_of, await ask_apart(host, questions))
+    clock, uptime, last_entry, boot_status = map(output_of, await run_isolated_queries(host, questions))
     # Its clock may be wrong, and may have been another in that boot. So only ages count, on either of the two.
-    periods = [(now - seen_ago - ROUNDING, now + ROUNDING) for now in _numbers(r"^(\d{1,12})$", clock)]
-    for microseconds in _numbers(r'"__REALTIME_TIMESTAMP" ?: ?"(\d{1,18})"', last_entry):
-        periods.append((microseconds / 1e6 - ROUNDING, microseconds / 1e6 + UNSYNCED + seen_ago))
+    periods = [
+        (now - seen_ago - CLOCK_TOLERANCE_SECONDS, now + CLOCK_TOLERANCE_SECONDS)
+        for now in _find_numbers(r"^(\d{1,12})$", clock)
+    ]
+    for microseconds in _find_numbers(r'"__REALTIME_TIMESTAMP" ?: ?"(\d{1,18})"', last_entry):
+        periods.append(
+            (microseconds / 1e6 - CLOCK_TOLERANCE_SECONDS, microseconds / 1e6 + UNSYNCED_JOURNAL_SECONDS + seen_ago)
+        )
     try:
-        dump = await _ask_dump(host, periods, known_dump) if periods else None
+        dump = await _read_dump(host, periods, known_dump) if periods else None
     except CommandError as error:
         if error.id != "command-failed":  # as with a list that is too long
             raise
         dump = None
-    return Traces(dump, _shows_reset(boot_status), max(_numbers(r"^(\d{1,12})\.", uptime), default=0.0))
+    return CrashTraces(
+        dump, _shows_watchdog_reset(boot_status), max(_find_numbers(r"^(\d{1,12})\.", uptime), default=0.0)
+    )
 
 
-async def ask_watchdog_reset(host: Host) -> bool:
+async def read_watchdog_reset(host: Host) -> bool:
     """Whether a watchdog reports that it has ended the previous boot. Many never do. Raises `CommandError`."""
-    (boot_status,) = await ask_apart(host, [_BOOT_STATUS_ARGV])
-    return _shows_reset(output_of(boot_status))
+    (boot_status,) = await run_isolated_queries(host, [_BOOT_STATUS_ARGV])
+    return _shows_watchdog_reset(output_of(boot_status))
 
 
-def _shows_reset(boot_status: str) -> bool:
-    return any(int(status) & CARD_RESET for status in _numbers(r"^(\d{1,9})$", boot_status))
+def _shows_watchdog_reset(boot_status: str) -> bool:
+    return any(int(status) & WDIOF_CARDRESET for status in _find_numbers(r"^(\d{1,9})$", boot_status))
 
 
-def _numbers(pattern: str, output: str) -> list[float]:
+def _find_numbers(pattern: str, output: str) -> list[float]:
     return [float(digits) for digits in re.findall(pattern, output, re.MULTILINE | re.ASCII)]
 
 
-async def _ask_dump(host: Host, periods: Sequence[tuple[float, float]], known_dump: float) -> Dump | None:
+async def _read_dump(host: Host, periods: Sequence[tuple[float, float]], known_dump: float) -> CrashDump | None:
     earliest = max(0.0, min(begin for begin, _ in periods))
-    (listing,) = await ask_apart(host, [(*_FIND_ARGV, "-newermt", f"@{earliest:.0f}", "-printf", r"%T@ %p\0")])
-    times = {path: float(seconds) for seconds, path in _LISTED.findall(output_of(listing))}
+    (listing,) = await run_isolated_queries(
+        host, [(*_FIND_ARGV, "-newermt", f"@{earliest:.0f}", "-printf", r"%T@ %p\0")]
+    )
+    times = {path: float(seconds) for seconds, path in _FIND_ENTRY_RE.findall(output_of(listing))}
     times = {path: at for path, at in times.items() if any(begin <= at <= end for begin, end in periods)}
-    times = {path: at for path, at in times.items() if abs(at - known_dump) > DUMP_SECONDS}
+    times = {path: at for path, at in times.items() if abs(at - known_dump) > MAX_DUMP_SECONDS}
     if not times:
         return None
     newest = max(times.values())
     # A record may be in both folders. The names sort as the records were written, so part 1 is never cut off.
-    by_name = {posixpath.basename(path): path for path, at in times.items() if newest - at <= DUMP_SECONDS}
+    by_name = {posixpath.basename(path): path for path, at in times.items() if newest - at <= MAX_DUMP_SECONDS}
     paths = [by_name[name] for name in sorted(by_name)[:MAX_RECORDS]]
     # Two programs for all files: a node that has just booted is busy.
-    programs = (("head", "-v", "-c", "32", *paths), ("tail", "-v", "-c", str(MAX_BYTES), *paths))
-    headers, ends = (_by_file(output_of(each)) for each in await ask_apart(host, programs))
-    return _last_dump(newest, headers, ends)
+    programs = (("head", "-v", "-c", "32", *paths), ("tail", "-v", "-c", str(MAX_RECORD_BYTES), *paths))
+    headers, ends = (_split_by_file(output_of(each)) for each in await run_isolated_queries(host, programs))
+    return _assemble_last_dump(newest, headers, ends)
 
 
-def _by_file(output: str) -> dict[str, str]:
+def _split_by_file(output: str) -> dict[str, str]:
     _, *pieces = re.split(r"(?m)^==> (\S+) <==\n", output)
     return dict(zip(pieces[::2], pieces[1::2], strict=True))
 
 
-def _last_dump(at: float, headers: Mapping[str, str], ends: Mapping[str, str]) -> Dump | None:
+def _assemble_last_dump(at: float, headers: Mapping[str, str], ends: Mapping[str, str]) -> CrashDump | None:
     """Return the last panic, or else the last oops, joined from its parts. A record that the kernel could not
     decompress has no header. That of a shutdown has another reason."""
     dumps: dict[tuple[bool, int], dict[int, str]] = {}
     for path, header in headers.items():
-        if found := _HEADER.match(header):
+        if found := _RECORD_HEADER_RE.match(header):
             reason, count, part = found.groups()
             dumps.setdefault((reason == "Panic", int(count)), {})[int(part)] = ends.get(path, "")
     if not dumps:
         return None
     last = max(dumps)
     parts = dumps[last]
-    return Dump(at, is_panic=last[0], log="\n".join(parts[part] for part in sorted(parts, reverse=True)))
+    return CrashDump(at, is_panic=last[0], log="\n".join(parts[part] for part in sorted(parts, reverse=True)))

@@ -12,16 +12,16 @@ import asyncssh
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connection_errors import explained
+from plasmatui.remote.connection_errors import explain_connect_error
 from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
 from plasmatui.text import clean_line
 
-CONNECT_LIMIT: Final = 30.0
+CONNECT_TIMEOUT: Final = 30.0
 """Seconds for a login. BMCs need long for the cryptography."""
-KEEPALIVE: Final = 60.0
-_BREAK: Final = 500
+KEEPALIVE_INTERVAL: Final = 60.0
+_SERIAL_BREAK_MS: Final = 500
 """Length of a serial break in milliseconds (RFC 4335)."""
-_LEGACY: Final = {
+_LEGACY_ALGORITHMS: Final = {
     "kex_algs": "+diffie-hellman-group-exchange-sha1,diffie-hellman-group1-sha1",
     "encryption_algs": "+aes256-cbc,aes192-cbc,aes128-cbc,3des-cbc",
     "mac_algs": "+hmac-sha1-96,hmac-md5",
@@ -30,34 +30,34 @@ _LEGACY: Final = {
 
 
 @dataclass(frozen=True)
-class Login:
+class DeviceLogin:
     """Address and credentials of a login.
 
     Attributes:
         host_key: True: it must be in the known_hosts files; "SHA256:...": only this key; False: any key.
-        legacy: also offer old algorithms.
+        allows_legacy_algorithms: also offer old algorithms.
     """
 
     address: str
     port: int
     user: str
     host_key: str | bool = True
-    legacy: bool = False
+    allows_legacy_algorithms: bool = False
 
     def __str__(self) -> str:
         return f"{self.user}@{self.address}{'' if self.port == DEFAULT_SSH_PORT else f':{self.port}'}"
 
 
-class _Client(asyncssh.SSHClient):
+class _HostKeyValidator(asyncssh.SSHClient):
     """Checks a host key that is not among the known ones."""
 
     def __init__(self, wanted: str | bool) -> None:
-        self.shown = ""
-        self._wanted = wanted
+        self.presented_fingerprint = ""
+        self._expected_host_key = wanted
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        self.shown = key.get_fingerprint("sha256")
-        return self._wanted is False or self._wanted == self.shown
+        self.presented_fingerprint = key.get_fingerprint("sha256")
+        return self._expected_host_key is False or self._expected_host_key == self.presented_fingerprint
 
 
 class RemoteShell(asyncssh.SSHClientSession[bytes]):
@@ -80,7 +80,7 @@ class RemoteShell(asyncssh.SSHClientSession[bytes]):
 
     def send_break(self) -> None:
         if self.channel is not None and not self.channel.is_closing():
-            self.channel.send_break(_BREAK)
+            self.channel.send_break(_SERIAL_BREAK_MS)
 
     async def close(self) -> None:
         if self.connection is not None:
@@ -88,23 +88,23 @@ class RemoteShell(asyncssh.SSHClientSession[bytes]):
 
 
 async def open_shell(
-    login: Login, ssh: Ssh, password: str, on_data: Callable[[bytes], None], on_end: Callable[[str], None]
+    login: DeviceLogin, ssh: Ssh, password: str, on_data: Callable[[bytes], None], on_end: Callable[[str], None]
 ) -> RemoteShell:
     """Log in with the password, or with the keys of `ssh` if there is no password.
 
     Raises:
         CommandError: "ssh-refused": the login failed, or the host key is not trusted.
     """
-    client = _Client(login.host_key)
+    client = _HostKeyValidator(login.host_key)
     known: Any = ((),) * 7
     if login.host_key is True:
         port = None if login.port == DEFAULT_SSH_PORT else login.port
         known = KnownHosts(default_known_hosts(ssh)).read().match(login.address, "", port)
-    more: dict[str, Any] = dict(_LEGACY) if login.legacy else {}
+    more: dict[str, Any] = dict(_LEGACY_ALGORITHMS) if login.allows_legacy_algorithms else {}
     if password:
         more |= {"password": password, "client_keys": None, "preferred_auth": "password,keyboard-interactive"}
     elif ssh.key:
-        more["client_keys"] = _keys(ssh)
+        more["client_keys"] = _client_key_files(ssh)
     shell = RemoteShell(on_data, on_end)
     try:
         shell.connection = await asyncssh.connect(
@@ -115,9 +115,9 @@ async def open_shell(
             username=login.user,
             known_hosts=known,
             x509_trusted_certs=None,
-            connect_timeout=CONNECT_LIMIT,
-            login_timeout=CONNECT_LIMIT,
-            keepalive_interval=KEEPALIVE,
+            connect_timeout=CONNECT_TIMEOUT,
+            login_timeout=CONNECT_TIMEOUT,
+            keepalive_interval=KEEPALIVE_INTERVAL,
             keepalive_count_max=2,
             **more,
         )
@@ -126,27 +126,30 @@ async def open_shell(
         )
     except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
         await shell.close()
-        raise _refused(error, login, client, bool(password)) from error
+        raise _explain_login_error(error, login, client, bool(password)) from error
     return shell
 
 
-def _keys(ssh: Ssh) -> list[str]:
+def _client_key_files(ssh: Ssh) -> list[str]:
     return [os.path.expanduser(ssh.key)]
 
 
-def _refused(error: Exception, login: Login, client: _Client, by_password: bool) -> CommandError:
-    said = clean_line(str(error), 300)
+def _explain_login_error(
+    error: Exception, login: DeviceLogin, client: _HostKeyValidator, by_password: bool
+) -> CommandError:
+    detail = clean_line(str(error), 300)
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
         what = "does not match host_key in the inventory" if isinstance(login.host_key, str) else "is unknown"
         return CommandError(
             "ssh-refused",
-            f"its host key {client.shown} {what}. Compare it with the BMC's web page, then set it as host_key",
+            f"its host key {client.presented_fingerprint} {what}. Compare it with the "
+            "BMC's web page, then set it as host_key",
         )
-    if isinstance(error, asyncssh.KeyExchangeFailed) and not login.legacy:
+    if isinstance(error, asyncssh.KeyExchangeFailed) and not login.allows_legacy_algorithms:
         return CommandError(
             "ssh-refused",
-            f"its SSH is too old. If you trust its network, allow old algorithms with `legacy: true` ({said})",
+            f"its SSH is too old. If you trust its network, allow old algorithms with `legacy: true` ({detail})",
         )
     if isinstance(error, asyncssh.PermissionDenied) and by_password:
         return CommandError("ssh-refused", f"it refuses the password of {login.user}")
-    return explained(error, str(login), f"no password, and the key for user {login.user}", CONNECT_LIMIT)
+    return explain_connect_error(error, str(login), f"no password, and the key for user {login.user}", CONNECT_TIMEOUT)

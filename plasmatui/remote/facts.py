@@ -11,82 +11,88 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import BOOT_ID, Identity, SystemFacts, SystemKind
 from plasmatui.paths import lock
-from plasmatui.remote.answers import errors_of, script, until_answered
-from plasmatui.remote.retrying import ask
+from plasmatui.remote.answers import multi_query_argv, retry_until_answered, script_errors_of
+from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-TIMEOUT: Final = 60.0
-MAX_BYTES: Final = 1024 * 1024
+QUERY_TIMEOUT: Final = 60.0
+MAX_OUTPUT_BYTES: Final = 1024 * 1024
 
-_PROFILES: Final = "/nix/var/nix/profiles"
-_PROFILE: Final = f"{_PROFILES}/system"
-_BOOTED, _RUNNING = "/run/booted-system", "/run/current-system"
-_HOSTNAME: Final = "/proc/sys/kernel/hostname"
-_RELEASE: Final = "/etc/os-release"
-_DMI: Final = "/sys/class/dmi/id"  # only root can read UUID and serial number
-_PARAMETERS: Final = (f"{_BOOTED}/kernel-params", f"{_PROFILE}/kernel-params")
-_FILES: Final = (
-    *(BOOT_ID, _HOSTNAME, _RELEASE, f"{_RUNNING}/nixos-version", *_PARAMETERS),
-    *(f"{_DMI}/product_uuid", f"{_DMI}/product_serial", f"{_DMI}/product_name"),
+_PROFILES_DIR: Final = "/nix/var/nix/profiles"
+_SYSTEM_PROFILE: Final = f"{_PROFILES_DIR}/system"
+_BOOTED_SYSTEM, _CURRENT_SYSTEM = "/run/booted-system", "/run/current-system"
+_HOSTNAME_FILE: Final = "/proc/sys/kernel/hostname"
+_OS_RELEASE_FILE: Final = "/etc/os-release"
+_DMI_DIR: Final = "/sys/class/dmi/id"  # only root can read UUID and serial number
+_KERNEL_PARAMS_FILES: Final = (f"{_BOOTED_SYSTEM}/kernel-params", f"{_SYSTEM_PROFILE}/kernel-params")
+_FILES_TO_READ: Final = (
+    *(BOOT_ID, _HOSTNAME_FILE, _OS_RELEASE_FILE, f"{_CURRENT_SYSTEM}/nixos-version", *_KERNEL_PARAMS_FILES),
+    *(f"{_DMI_DIR}/product_uuid", f"{_DMI_DIR}/product_serial", f"{_DMI_DIR}/product_name"),
     # A bond gives all its ports one address; each port's own is the second file.
     *("/sys/class/net/*/address", "/sys/class/net/*/bonding_slave/perm_hwaddr"),
 )
-_PATHS: Final = (
-    *(f"{system}/init" for system in (_RUNNING, _BOOTED, _PROFILE)),
-    *(f"{system}/{part}" for part in ("kernel", "initrd", "kernel-modules") for system in (_BOOTED, _PROFILE)),
+_PATHS_TO_RESOLVE: Final = (
+    *(f"{system}/init" for system in (_CURRENT_SYSTEM, _BOOTED_SYSTEM, _SYSTEM_PROFILE)),
+    *(
+        f"{system}/{part}"
+        for part in ("kernel", "initrd", "kernel-modules")
+        for system in (_BOOTED_SYSTEM, _SYSTEM_PROFILE)
+    ),
 )
-_LINKS: Final = r"-type l -printf '%p\t%T@\t%l\n'"
-_QUESTIONS: Final = (
-    f"grep -sH . {' '.join(_FILES)} | grep .",  # the first fails if any file is missing
-    f"realpath --canonicalize-missing -- {' '.join(_PATHS)}",
-    f"find {_PROFILES} -maxdepth 2 {_LINKS}",
-    f"find {_PROFILE}/specialisation/ -maxdepth 1 {_LINKS}",
-    f"find {_BOOTED}/specialisation/ -maxdepth 1 {_LINKS}",
+_FIND_LINKS_OPTIONS: Final = r"-type l -printf '%p\t%T@\t%l\n'"
+_QUERIES: Final = (
+    f"grep -sH . {' '.join(_FILES_TO_READ)} | grep .",  # the first fails if any file is missing
+    f"realpath --canonicalize-missing -- {' '.join(_PATHS_TO_RESOLVE)}",
+    f"find {_PROFILES_DIR} -maxdepth 2 {_FIND_LINKS_OPTIONS}",
+    f"find {_SYSTEM_PROFILE}/specialisation/ -maxdepth 1 {_FIND_LINKS_OPTIONS}",
+    f"find {_BOOTED_SYSTEM}/specialisation/ -maxdepth 1 {_FIND_LINKS_OPTIONS}",
     "nixos-version --json",
 )
-FACTS_ARGV: Final = script(*_QUESTIONS)
-_MAC: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
+FACTS_ARGV: Final = multi_query_argv(*_QUERIES)
+_MAC_RE: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
-_REFUSING: Final[weakref.WeakSet[Host]] = weakref.WeakSet()
+_HOSTS_REFUSING_SUDO: Final[weakref.WeakSet[Host]] = weakref.WeakSet()
 """Hosts whose sudo has refused. They are not asked again: each refusal is logged there, or mailed to an admin."""
 
-Links = dict[str, tuple[float, str]]
+Symlinks = dict[str, tuple[float, str]]
 """Time and target of symbolic links, by path."""
 
 
 def sudo_for_reading(host: Host) -> bool | None:
     """Return the argument `sudo` for a query that is worth asking without root, too. `read_facts` finds it out."""
-    return False if host in _REFUSING else None
+    return False if host in _HOSTS_REFUSING_SUDO else None
 
 
-async def read_facts(host: Host, *, quiet: bool = False) -> tuple[Identity, SystemFacts]:
+async def read_facts(host: Host, *, require_quiet_shell: bool = False) -> tuple[Identity, SystemFacts]:
     """Return the identity and the system of the machine that answers. Only root may read the UUID, so sudo is used
-    where the node has it. `quiet`: a login shell that prints text is an error.
+    where the node has it. `require_quiet_shell`: a login shell that prints text is an error.
 
     Raises:
         CommandError: it cannot be reached, or its answer is not understood.
     """
     try:
-        ran = await ask(host, FACTS_ARGV, limit=TIMEOUT, sudo=sudo_for_reading(host), most=MAX_BYTES)
+        ran = await run_with_retries(
+            host, FACTS_ARGV, timeout=QUERY_TIMEOUT, sudo=sudo_for_reading(host), most=MAX_OUTPUT_BYTES
+        )
     except CommandError as error:
         if error.id != "sudo-refused":
             raise
-        _REFUSING.add(host)
-        return await read_facts(host, quiet=quiet)
-    if quiet and ran.out and not ran.out.startswith(BOOT_ID.encode()):
-        await until_answered(host.boot_id)  # its error names that cause
-    return facts_of(host.node, ran)
+        _HOSTS_REFUSING_SUDO.add(host)
+        return await read_facts(host, require_quiet_shell=require_quiet_shell)
+    if require_quiet_shell and ran.out and not ran.out.startswith(BOOT_ID.encode()):
+        await retry_until_answered(host.read_boot_id)  # its error names that cause
+    return facts_from_result(host.node, ran)
 
 
-def facts_of(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
+def facts_from_result(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
     """Return the identity and the system from the result of `FACTS_ARGV`."""
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
-        shown = clean_line(errors_of(ran) or output, 120)
+        shown = clean_line(script_errors_of(ran) or output, 120)
         origin = surprises.not_understood(ran.out, "a part is missing")
         raise CommandError("command-failed", f"{node}: what it runs cannot be read: {shown or 'no output'}{origin}")
     return found
@@ -95,38 +101,40 @@ def facts_of(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
 def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
     """Parse the output of `FACTS_ARGV`. Return None if a part is missing."""
     sections = [part.splitlines() for part in re.split(r"^--$\n?", output, flags=re.MULTILINE)]
-    if len(sections) != len(_QUESTIONS):
+    if len(sections) != len(_QUERIES):
         return None
     files: dict[str, list[str]] = {}
     for line in sections[0]:
         path, _, text = line.partition(":")
-        files.setdefault(path, []).append(text if path in _PARAMETERS else clean_line(text.strip(), 200))
+        files.setdefault(path, []).append(text if path in _KERNEL_PARAMS_FILES else clean_line(text.strip(), 200))
     first = {path: lines[0] for path, lines in files.items()}
-    macs = {text for path, text in first.items() if path.startswith("/sys/class/net/") and _MAC.fullmatch(text)}
+    macs = {text for path, text in first.items() if path.startswith("/sys/class/net/") and _MAC_RE.fullmatch(text)}
     identity = Identity(
         "ssh",
         at,
-        uuid=first.get(f"{_DMI}/product_uuid", "").lower(),
-        serial=first.get(f"{_DMI}/product_serial", ""),
+        uuid=first.get(f"{_DMI_DIR}/product_uuid", "").lower(),
+        serial=first.get(f"{_DMI_DIR}/product_serial", ""),
         macs=tuple(sorted(macs - {"00:00:00:00:00:00"})),
-        hostname=first.get(_HOSTNAME, ""),
-        model=first.get(f"{_DMI}/product_name", ""),
+        hostname=first.get(_HOSTNAME_FILE, ""),
+        model=first.get(f"{_DMI_DIR}/product_name", ""),
         own_host=first.get(BOOT_ID) == lock.boot_id(),
     )
-    release = {key: value.strip("\"'") for key, _, value in (line.partition("=") for line in files.get(_RELEASE, ()))}
+    release = {
+        key: value.strip("\"'") for key, _, value in (line.partition("=") for line in files.get(_OS_RELEASE_FILE, ()))
+    }
     name, boot_id = release.get("PRETTY_NAME") or release.get("ID", ""), first.get(BOOT_ID, "")
     if release.get("VARIANT_ID") == "installer":
         return identity, SystemFacts(at, SystemKind.INSTALLER, name, boot_id)
     # Systems derived from NixOS have other names in os-release, so the layout decides.
     paths = [clean_line(line, 300) for line in sections[1]]
-    if len(paths) != len(_PATHS) or not (running := system_of(paths[0])):
+    if len(paths) != len(_PATHS_TO_RESOLVE) or not (running := toplevel_of_init(paths[0])):
         return identity, SystemFacts(at, SystemKind.OTHER, name, boot_id)
-    booted, profile = system_of(paths[1]), system_of(paths[2])
+    booted, profile = toplevel_of_init(paths[1]), toplevel_of_init(paths[2])
     links = parse_links(sections[2])
-    specialisation, base = _specialisation(running, (profile, sections[3]), (booted, sections[4]))
-    own_profile = _in_newer_profile(base, links)
-    differs = paths[3::2] != paths[4::2] or first.get(_PARAMETERS[0]) != first.get(_PARAMETERS[1])
-    number = re.search(r"-(\d+)-link$", links.get(_PROFILE, (0.0, ""))[1])
+    specialisation, base = _find_specialisation(running, (profile, sections[3]), (booted, sections[4]))
+    own_profile = _is_in_newer_profile(base, links)
+    differs = paths[3::2] != paths[4::2] or first.get(_KERNEL_PARAMS_FILES[0]) != first.get(_KERNEL_PARAMS_FILES[1])
+    number = re.search(r"-(\d+)-link$", links.get(_SYSTEM_PROFILE, (0.0, ""))[1])
     return identity, SystemFacts(
         at,
         SystemKind.NIXOS,
@@ -139,25 +147,25 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
         generation=int(number[1][:9]) if number else 0,
         specialisation=specialisation,
         base=base,
-        version=first.get(f"{_RUNNING}/nixos-version", ""),
-        revision=_revision(sections[5]),
+        version=first.get(f"{_CURRENT_SYSTEM}/nixos-version", ""),
+        revision=_parse_revision(sections[5]),
         # A container has nothing to reboot into: it has no booted system, or one without a link to a kernel.
         reboot_needed=bool(booted and profile) and paths[3] != f"{booted}/kernel" and not own_profile and differs,
     )
 
 
-def system_of(init: str) -> str:
+def toplevel_of_init(init: str) -> str:
     """Return the system that contains a resolved path of `init`, or "" if it is not in the Nix store."""
     return init.removesuffix("/init") if re.fullmatch(r"/nix/store/[^/\s]+/init", init) else ""
 
 
-def parse_links(lines: list[str]) -> Links:
+def parse_links(lines: list[str]) -> Symlinks:
     """Parse lines of `find -printf '%p\\t%T@\\t%l\\n'`."""
     found = (re.fullmatch(r"([^\t]+)\t(\d+(?:\.\d+)?)\t([^\t]+)", line) for line in lines)
     return {each[1]: (float(each[2]), each[3]) for each in found if each is not None}
 
 
-def _specialisation(running: str, *parents: tuple[str, list[str]]) -> tuple[str, str]:
+def _find_specialisation(running: str, *parents: tuple[str, list[str]]) -> tuple[str, str]:
     for parent, lines in parents:
         for path, (_, target) in parse_links(lines).items():
             if target == running != parent:
@@ -165,7 +173,7 @@ def _specialisation(running: str, *parents: tuple[str, list[str]]) -> tuple[str,
     return "", running
 
 
-def _in_newer_profile(system: str, links: Links) -> bool:
+def _is_in_newer_profile(system: str, links: Symlinks) -> bool:
     """Whether a system is the current one of a profile that was set later than the system profile."""
 
     def current(profile: str) -> tuple[float, str]:
@@ -173,10 +181,10 @@ def _in_newer_profile(system: str, links: Links) -> bool:
         return links.get(f"{profile.rpartition('/')[0]}/{name}", (0.0, ""))
 
     others = (current(path) for path in links if "/system-profiles/" in path and not path.endswith("-link"))
-    return any(target == system and time_ >= current(_PROFILE)[0] for time_, target in others)
+    return any(target == system and time_ >= current(_SYSTEM_PROFILE)[0] for time_, target in others)
 
 
-def _revision(lines: list[str]) -> str:
+def _parse_revision(lines: list[str]) -> str:
     try:
         return clean_line(str(json.loads("".join(lines)).get("configurationRevision") or ""), 80)
     except (ValueError, AttributeError, RecursionError):

@@ -10,19 +10,19 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.answers import Journal
-from plasmatui.remote.unit_endings import ENDED_BADLY, ending_matches
-from plasmatui.remote.unit_journal import MAX_LINES, JournalReader, shown_line
+from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID, run_end_matches
+from plasmatui.remote.unit_journal import MAX_LINES, JournalReader, displayable_line
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-ENTRIES: Final = 200
+MAX_ENTRIES_SEARCHED: Final = 200
 """Entries that are searched for a run's messages. The next run may have added many."""
 
-LATE_OUTPUT: Final = 1
+LATE_OUTPUT_SECONDS: Final = 1
 """Seconds by which journald may record a program's last output after systemd's message about its end."""
 
-_AS_JSON: Final = (
+_JSON_OPTIONS: Final = (
     "--output=json",
     "--output-fields=MESSAGE,MESSAGE_ID,SYSLOG_IDENTIFIER,INVOCATION_ID,_SYSTEMD_INVOCATION_ID",
     "--all",
@@ -32,7 +32,7 @@ _AS_JSON: Final = (
 )
 
 
-class _Entry(msgspec.Struct, frozen=True):
+class _JournalEntry(msgspec.Struct, frozen=True):
     """An entry of systemd.journal-fields(7). A message that is not printable UTF-8 comes as a list of its bytes."""
 
     microseconds: int = msgspec.field(name="__REALTIME_TIMESTAMP")
@@ -55,7 +55,7 @@ class _Entry(msgspec.Struct, frozen=True):
         return [line.rstrip().rpartition("\r")[2] for line in text.split("\n") if line.strip()]
 
 
-_DECODER: Final = msgspec.json.Decoder(_Entry, strict=False)
+_ENTRY_DECODER: Final = msgspec.json.Decoder(_JournalEntry, strict=False)
 
 
 async def read_failed_runs(host: Host, units: Sequence[str], lines: int) -> Journal:
@@ -66,33 +66,33 @@ async def read_failed_runs(host: Host, units: Sequence[str], lines: int) -> Jour
     found = []
     for unit in shown:
         prefix = f"{unit.removesuffix('.service')}: " if len(units) > 1 else ""
-        messages = _last_messages(await _read_evidence(reader, unit), lines // len(shown))
-        found += [shown_line(prefix + message) for message in messages]
+        messages = _last_messages(await _read_failure_entries(reader, unit), lines // len(shown))
+        found += [displayable_line(prefix + message) for message in messages]
     return Journal(shown, tuple(found), reader.problem)
 
 
-async def _read_evidence(reader: JournalReader, unit: str) -> list[_Entry]:
+async def _read_failure_entries(reader: JournalReader, unit: str) -> list[_JournalEntry]:
     """Return the output of the last run that has ended, if it has failed. Otherwise return systemd's own entries."""
-    endings = await _read_entries(reader, 1, ending_matches(unit))
-    if not endings or endings[-1].message_id != ENDED_BADLY:
-        return await _read_entries(reader, ENTRIES, ("_PID=1", f"UNIT={unit}"))
-    until = math.ceil(endings[-1].microseconds / 1e6) + LATE_OUTPUT
-    entries = await _read_entries(reader, ENTRIES, (f"--unit={unit}", f"--until=@{until}"))
+    endings = await _read_entries(reader, 1, run_end_matches(unit))
+    if not endings or endings[-1].message_id != UNIT_FAILURE_MESSAGE_ID:
+        return await _read_entries(reader, MAX_ENTRIES_SEARCHED, ("_PID=1", f"UNIT={unit}"))
+    until = math.ceil(endings[-1].microseconds / 1e6) + LATE_OUTPUT_SECONDS
+    entries = await _read_entries(reader, MAX_ENTRIES_SEARCHED, (f"--unit={unit}", f"--until=@{until}"))
     of_run = list(_entries_of_run(entries, endings[-1].about_run))
     return [entry for entry in of_run if entry.lines and not entry.is_from_systemd] or of_run or endings
 
 
-async def _read_entries(reader: JournalReader, count: int, selection: Sequence[str]) -> list[_Entry]:
+async def _read_entries(reader: JournalReader, count: int, selection: Sequence[str]) -> list[_JournalEntry]:
     """Return the newest entries of this boot, the oldest first."""
-    lines = await reader.read(lambda entries: ("journalctl", *_AS_JSON, f"--lines={entries}", *selection), count)
+    lines = await reader.read(lambda entries: ("journalctl", *_JSON_OPTIONS, f"--lines={entries}", *selection), count)
     entries = []
     for line in reversed(lines):
         with contextlib.suppress(msgspec.DecodeError, RecursionError):
-            entries.append(_DECODER.decode(line))
+            entries.append(_ENTRY_DECODER.decode(line))
     return entries
 
 
-def _entries_of_run(entries: Iterable[_Entry], run: str) -> Iterator[_Entry]:
+def _entries_of_run(entries: Iterable[_JournalEntry], run: str) -> Iterator[_JournalEntry]:
     """Yield the entries that belong to a run. The output of a program that exits at once often lacks the id of its run,
     since journald looks that up too late. It belongs to the same run as the entry before it."""
     current = run
@@ -102,7 +102,7 @@ def _entries_of_run(entries: Iterable[_Entry], run: str) -> Iterator[_Entry]:
             yield entry
 
 
-def _last_messages(entries: Iterable[_Entry], count: int) -> list[str]:
+def _last_messages(entries: Iterable[_JournalEntry], count: int) -> list[str]:
     lines = [line for entry in entries for line in entry.lines]
     newest_first = list(dict.fromkeys(reversed(lines)))
     return newest_first[:count][::-1]

@@ -14,12 +14,12 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-OLD: Final = 96
-"""Exit status of a command that the node refused, together with the message `SAID`."""
+STALE_TOKEN_STATUS: Final = 96
+"""Exit status of a command that the node refused, together with the message `STALE_TOKEN_MESSAGE`."""
 
-SAID: Final = b"plasmatui: refused, this node has seen a newer order"
+STALE_TOKEN_MESSAGE: Final = b"plasmatui: refused, this node has seen a newer order"
 
-_SCRIPT: Final = """
+_FENCE_SCRIPT: Final = """
 f=/var/lib/plasmatui/fence; t=$1; shift
 can=$({ command -v flock && mkdir -p "${f%/*}" && : >>"$f"; } >/dev/null 2>&1 && echo 1)
 [ -n "$can" ] || exec "$@"
@@ -35,25 +35,25 @@ fi
 [ "$last" -le "$t" ] || no
 "$@" 9>&-
 exit $?
-""".replace("@SAID@", SAID.decode()).replace("@OLD@", str(OLD))
+""".replace("@SAID@", STALE_TOKEN_MESSAGE.decode()).replace("@OLD@", str(STALE_TOKEN_STATUS))
 
-_token: ContextVar[tuple[str, int]] = ContextVar("token", default=("", 0))
+_current_token: ContextVar[tuple[str, int]] = ContextVar("token", default=("", 0))
 
 
 @contextmanager
-def fenced(node: str, token: int) -> Iterator[None]:
+def with_fencing_token(node: str, token: int) -> Iterator[None]:
     """Send a token with the enclosed commands that run as root on this node. The node refuses them if it has seen a
     higher one."""
-    before = _token.set((node, token))
+    before = _current_token.set((node, token))
     try:
         yield
     finally:
-        _token.reset(before)
+        _current_token.reset(before)
 
 
-def guarded(node: str, argv: Sequence[str]) -> tuple[str, ...]:
-    """Wrap a command so that it runs only if its token is valid. Outside `fenced`, return it unchanged."""
-    name, token = _token.get()
+def wrap_in_fence(node: str, argv: Sequence[str]) -> tuple[str, ...]:
+    """Wrap a command so that it runs only if its token is valid. Outside `with_fencing_token`, return it unchanged."""
+    name, token = _current_token.get()
     if name != node or not token:
         return tuple(argv)
-    return ("sh", "-c", _SCRIPT, "sh", str(token), *argv)
+    return ("sh", "-c", _FENCE_SCRIPT, "sh", str(token), *argv)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 # `cat` cannot detect a broken connection, so the size shows whether the file is complete.
-_PUT: Final = (
+_PUT_SCRIPT: Final = (
     'umask 077; trap \'rm -f -- "$1"\' EXIT; cat >"$1" && [ "$(wc -c <"$1")" -eq "$4" ] && chmod -- "$2" "$1" && '
     'mv -f -- "$1" "$3"'
 )
@@ -18,7 +18,7 @@ def put_argv(path: str, mode: int, size: int, token: str) -> list[str]:
     """Return a command that writes its input of `size` bytes to `path` atomically, through a private temporary file
     beside it."""
     beside = f"{path}.{token}.part"
-    return ["sh", "-c", _PUT, "sh", beside, f"{mode:04o}", path, str(size)]
+    return ["sh", "-c", _PUT_SCRIPT, "sh", beside, f"{mode:04o}", path, str(size)]
 
 
 def get_argv(path: str) -> list[str]:

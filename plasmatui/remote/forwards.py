@@ -16,20 +16,20 @@ import asyncssh
 
 from plasmatui.model.command import CommandError
 from plasmatui.remote.hosts import Hosts
-from plasmatui.remote.target import Target
+from plasmatui.remote.target import SshTarget
 from plasmatui.remote.transport import Transport
 from plasmatui.text import clean_line, last_lines
 
-_CHUNK: Final = 64 * 1024
+_CHUNK_BYTES: Final = 64 * 1024
 _OPEN_TIMEOUT: Final = 30.0
 
 _Reader: TypeAlias = asyncio.StreamReader | asyncssh.SSHReader[bytes]
 _Writer: TypeAlias = asyncio.StreamWriter | asyncssh.SSHWriter[bytes]
-Connect: TypeAlias = Callable[[], contextlib.AbstractAsyncContextManager[tuple[_Reader, _Writer]]]
+OpenFarEnd: TypeAlias = Callable[[], contextlib.AbstractAsyncContextManager[tuple[_Reader, _Writer]]]
 
 
 @contextlib.asynccontextmanager
-async def through_login(hosts: Hosts, node: str, address: str, port: int) -> AsyncIterator[tuple[_Reader, _Writer]]:
+async def connect_from_node(hosts: Hosts, node: str, address: str, port: int) -> AsyncIterator[tuple[_Reader, _Writer]]:
     """Connect from a node itself. Raises CommandError and OSError."""
     connection = await hosts.system(node).connection()
     try:
@@ -46,14 +46,16 @@ async def through_login(hosts: Hosts, node: str, address: str, port: int) -> Asy
 
 
 @contextlib.asynccontextmanager
-async def through_jump(hosts: Hosts, via: Target, address: str, port: int) -> AsyncIterator[tuple[_Reader, _Writer]]:
+async def connect_from_jump_host(
+    hosts: Hosts, via: SshTarget, address: str, port: int
+) -> AsyncIterator[tuple[_Reader, _Writer]]:
     """Connect from a jump host. `ssh -W` reports no success, so a failure is raised only at the end."""
-    jump = await hosts.jump(via)
+    jump = await hosts.open_jump_host(via)
     ours, theirs = socket.socketpair()
     with contextlib.closing(Transport(ours)) as transport, tempfile.TemporaryFile() as errors:
         with theirs:
-            transport.process = subprocess.Popen(  # noqa: ASYNC220 - as in `transport.by_program`
-                jump.ssh.argv("-W", f"[{address}]:{port}"),
+            transport.proxy_process = subprocess.Popen(  # noqa: ASYNC220 - as in `transport.connect_via_program`
+                jump.ssh_call.argv("-W", f"[{address}]:{port}"),
                 stdin=theirs.fileno(),
                 stdout=theirs.fileno(),
                 stderr=errors,
@@ -65,16 +67,16 @@ async def through_jump(hosts: Hosts, via: Target, address: str, port: int) -> As
         finally:
             writer.transport.abort()
         errors.seek(0)
-        if lines := last_lines(errors.read(_CHUNK), 1):
+        if lines := last_lines(errors.read(_CHUNK_BYTES), 1):
             raise OSError(f"through the jump host {via}: {clean_line(jump.last_failure() or lines[0], 80)}")
 
 
-class Forward:
-    """Relays each connection to the socket at `path`. `failure`: why the far end was last not reached."""
+class PortForward:
+    """Relays each connection to the socket at `socket_path`. `last_error`: why the far end was last not reached."""
 
-    def __init__(self, path: str, connect: Connect) -> None:
-        self.path = path
-        self.failure: OSError | None = None
+    def __init__(self, path: str, connect: OpenFarEnd) -> None:
+        self.socket_path = path
+        self.last_error: OSError | None = None
         self._connect = connect
         self._relays: set[asyncio.Task[None]] = set()
         self._listener = socket.create_server(path, family=socket.AF_UNIX)
@@ -93,7 +95,7 @@ class Forward:
             client, _ = self._listener.accept()
         except OSError:
             return
-        relay = asyncio.create_task(self._relay(client), name=f"relay {self.path}")
+        relay = asyncio.create_task(self._relay(client), name=f"relay {self.socket_path}")
         self._relays.add(relay)
         relay.add_done_callback(self._relays.discard)
 
@@ -101,39 +103,42 @@ class Forward:
         reader, writer = await asyncio.open_unix_connection(sock=client)
         try:
             async with self._connect() as (far_reader, far_writer), asyncio.TaskGroup() as group:
-                copies = [group.create_task(_copy(reader, far_writer)), group.create_task(_copy(far_reader, writer))]
+                copies = [
+                    group.create_task(_copy_stream(reader, far_writer)),
+                    group.create_task(_copy_stream(far_reader, writer)),
+                ]
                 await asyncio.wait(copies, return_when=asyncio.FIRST_COMPLETED)
                 for copy in copies:
                     copy.cancel()
         except OSError as error:
-            self.failure = error
+            self.last_error = error
         except (CommandError, asyncssh.Error) as error:
             # Without its cause: a refused SSH connection does not show that the service is down.
-            self.failure = OSError(clean_line(str(error), 200))
+            self.last_error = OSError(clean_line(str(error), 200))
         finally:
             writer.close()
 
 
-async def _copy(reader: _Reader, writer: _Writer) -> None:
+async def _copy_stream(reader: _Reader, writer: _Writer) -> None:
     with contextlib.suppress(OSError, asyncssh.Error):
-        while data := await reader.read(_CHUNK):
+        while data := await reader.read(_CHUNK_BYTES):
             writer.write(data)
             await writer.drain()
 
 
-class Forwards:
+class PortForwards:
     """The forwards of an engine. Call `close` at the end."""
 
     def __init__(self) -> None:
         self._directory: Path | None = None
-        self._forwards: dict[Hashable, Forward] = {}
+        self._forwards: dict[Hashable, PortForward] = {}
 
-    def get(self, key: Hashable, connect: Connect) -> Forward:
+    def get_or_create(self, key: Hashable, connect: OpenFarEnd) -> PortForward:
         """Return the forward with this key, and create it if needed. Raises OSError."""
         if self._directory is None:
             self._directory = Path(tempfile.mkdtemp(prefix="plasmatui-"))
         if key not in self._forwards:
-            self._forwards[key] = Forward(str(self._directory / str(len(self._forwards))), connect)
+            self._forwards[key] = PortForward(str(self._directory / str(len(self._forwards))), connect)
         return self._forwards[key]
 
     async def close(self) -> None:

@@ -20,51 +20,51 @@ from plasmatui.base.routing import source_towards
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
 from plasmatui.model.facts import BOOT_ID as BOOT_ID  # released under this module
 from plasmatui.remote import files
-from plasmatui.remote.answers import until_answered
-from plasmatui.remote.channel import Collected, Feed, Output, Running
-from plasmatui.remote.connecting import Opener, Route, is_gone
-from plasmatui.remote.connection_errors import ConnectError, Why
-from plasmatui.remote.fence import OLD, SAID, guarded
-from plasmatui.remote.host_key_policy import AcceptNew, Trust
-from plasmatui.remote.output_stream import Sink, Taker
-from plasmatui.remote.shared_connection import Link
+from plasmatui.remote.answers import retry_until_answered
+from plasmatui.remote.channel import LiveInput, OutputCallback, OutputCollector, RunningProgram
+from plasmatui.remote.connecting import ConnectionOpener, Route, is_connection_broken
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.fence import STALE_TOKEN_MESSAGE, STALE_TOKEN_STATUS, wrap_in_fence
+from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy
+from plasmatui.remote.output_stream import OutputRelay, OutputSink
+from plasmatui.remote.shared_connection import SharedConnection
 from plasmatui.remote.ssh_wrapper import write_wrapper
-from plasmatui.remote.sudo import refusal, sudo_prefix
-from plasmatui.remote.target import Target
+from plasmatui.remote.sudo import sudo_prefix, sudo_refusal
+from plasmatui.remote.target import SshTarget
 from plasmatui.remote.tracing import traced_program
-from plasmatui.remote.waiting import OnTry, wait_down, wait_up
+from plasmatui.remote.waiting import AttemptCallback, wait_until_down, wait_until_up
 from plasmatui.text import clean_line, decode, last_lines
 from plasmatui.trace import traced
 from plasmatui.trace.recording import withheld
 
-MOST_OUTPUT: Final = 16 * 1024 * 1024
+MAX_OUTPUT_BYTES: Final = 16 * 1024 * 1024
 """Maximum bytes of standard output that `Host.run` keeps."""
 
-_UUID: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-_DENIED: Final = re.compile(rb"denied|authentication required|not permitted")
+_UUID_RE: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_PERMISSION_DENIED_RE: Final = re.compile(rb"denied|authentication required|not permitted")
 
-CHANNELS: Final = 8
+MAX_CHANNELS: Final = 8
 """Maximum number of programs over one connection. OpenSSH allows ten sessions (MaxSessions), and ending a program
 needs one."""
 
-SHORT: Final = 15.0
+QUICK_COMMAND_TIMEOUT: Final = 15.0
 """Seconds for a command that should answer at once."""
 
-MARK: Final = "PLASMATUI_RUN"
+RUN_MARKER_VARIABLE: Final = "PLASMATUI_RUN"
 """Environment variable of every started program, used to find it and its children again."""
 
-_CROWDED: Final = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
+_SESSION_RETRY_DELAYS: Final = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 """Seconds between attempts to open a session that the server refuses. Nothing was started, so retries are safe."""
 
-_END: Final = (
+_KILL_SCRIPT: Final = (
     'found() { grep -la "$1" /proc/[0-9]*/environ 2>/dev/null; }; '
     'for signal in TERM KILL; do n=0; while [ "$n" -lt "$2" ]; do all=$(found "$1"); [ -n "$all" ] || exit 0; '
     'if [ "$n" -eq 0 ]; then for e in $all; do p=${e#/proc/}; kill -s "$signal" "${p%/environ}" 2>/dev/null; done; fi; '
     "sleep 0.2 || sleep 1; n=$((n + 1)); done; done; exit 1"
 )
 """Send TERM to all processes with `$1` in their environment, then KILL if some are left after `$2` checks."""
-_END_TRIES: Final = 15  # attempts of 0.2 s for each of the two signals
-_END_LIMIT: Final = 10.0
+_KILL_CHECKS: Final = 15  # attempts of 0.2 s for each of the two signals
+_KILL_TIMEOUT: Final = 10.0
 
 
 class Host:
@@ -76,22 +76,22 @@ class Host:
 
     Attributes:
         trust: the host-key policy.
-        other_port: tried if nothing answers on the target's port, because sshd is being moved there; 0: none.
+        fallback_port: tried if nothing answers on the target's port, because sshd is being moved there; 0: none.
     """
 
-    def __init__(self, target: Target, trust: Trust, opener: Opener) -> None:
+    def __init__(self, target: SshTarget, trust: HostKeyPolicy, opener: ConnectionOpener) -> None:
         self.trust = trust
-        self.other_port = 0
-        self._declared = self._target = target
+        self.fallback_port = 0
+        self._declared_target = self._target = target
         self._opener = opener
-        self._opening = asyncio.Lock()
-        self._link: Link | None = None
+        self._connect_lock = asyncio.Lock()
+        self._shared_connection: SharedConnection | None = None
         self._route: Route | None = None
-        self._gone = ""
-        self._has_sudo: bool | None = None  # only for `Target.sudo_optional`; None: not tried
+        self._closed_reason = ""
+        self._has_sudo: bool | None = None  # only for `SshTarget.sudo_optional`; None: not tried
 
     @property
-    def target(self) -> Target:
+    def target(self) -> SshTarget:
         """Address, port and login of the system. The settings of ssh are in it from the first connection on."""
         return self._target
 
@@ -104,37 +104,37 @@ class Host:
         """The host key (`TYPE BASE64`) that was last accepted; "" before the first connection."""
         return self._route.host_key if self._route else ""
 
-    async def wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
+    async def write_ssh_wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
         """Connect, and write an `ssh` for other programs that takes the same route (`write_wrapper`). Raises as
         `run`."""
-        await until_answered(self.boot_id)
+        await retry_until_answered(self.read_boot_id)
         assert self._route is not None
         self._opener.adopt_agent()
         await asyncio.to_thread(write_wrapper, directory, self._route, path, later_port)
 
     @property
-    def connected(self) -> bool:
-        return self._link is not None and not self._link.connection.is_closed()
+    def is_connected(self) -> bool:
+        return self._shared_connection is not None and not self._shared_connection.connection.is_closed()
 
     @property
-    def vanished(self) -> bool:
+    def has_stopped_answering(self) -> bool:
         """Whether it has stopped answering on its last connection. A system that shuts down closes that first."""
-        return self._link is not None and self._link.judge.timed_out
+        return self._shared_connection is not None and self._shared_connection.host_key_checker.keepalive_timed_out
 
     @property
-    def alive(self) -> bool:
+    def is_sshd_answering(self) -> bool:
         """Whether its sshd answers: there is a connection, or a login is under way."""
-        return self.connected or self.node in self._opener.greeting
+        return self.is_connected or self.node in self._opener.nodes_logging_in
 
     async def run(
         self,
         argv: Sequence[str],
         *,
-        limit: float,
+        timeout: float,
         input: bytes = b"",  # noqa: A002 - as subprocess calls it
         sudo: bool | None = None,
         check: bool = False,
-        most: int = MOST_OUTPUT,
+        most: int = MAX_OUTPUT_BYTES,
     ) -> Completed:
         """Run a program and wait until it ends.
 
@@ -142,7 +142,7 @@ class Host:
         the program is ended as far as possible.
 
         Args:
-            limit: seconds for the program. Connecting and the wait for a free channel have their own timeouts.
+            timeout: seconds for the program. Connecting and the wait for a free channel have their own timeouts.
             sudo: run it with sudo; None: as the inventory says. Never used if the user is root.
             most: bytes of standard output to keep, from its beginning. Of standard error, the last 64 KiB are kept.
 
@@ -152,68 +152,70 @@ class Host:
                 may still be running; "ssh-timeout": the time was up; "sudo-refused"; "refused": another engine
                 has taken the node.
         """
-        kept = Collected(most)
-        running, status = await self._run(argv, kept, limit, input, sudo)
-        self._refuse_sudo(argv, sudo, status, kept.err)
+        kept = OutputCollector(most)
+        running, status = await self._run(argv, kept, timeout, input, sudo)
+        self._raise_if_sudo_refused(argv, sudo, status, kept.err)
         if check and status != 0:
-            raise CommandFailedError(self.node, argv, status, last_lines(running.tail()))
-        return Completed(status, kept.out, kept.err, kept.left_out)
+            raise CommandFailedError(self.node, argv, status, last_lines(running.output_tail()))
+        return Completed(status, kept.out, kept.err, kept.dropped_bytes)
 
-    async def stream(
+    async def run_streaming(
         self,
         argv: Sequence[str],
-        output: Output,
+        output: OutputCallback,
         *,
-        limit: float,
-        input: bytes | Feed = b"",  # noqa: A002
+        timeout: float,
+        input: bytes | LiveInput = b"",  # noqa: A002
         sudo: bool | None = None,
         check: bool = False,
     ) -> Completed:
         """Run a program as `run` does, but pass the program's output to `output` as it arrives: bytes, and whether they
         are standard error. The result's `err` holds the last 8 KiB of both. The `input` may come later."""
-        kept = Collected(0)
+        kept = OutputCollector(0)
 
         def both(data: bytes, error: bool) -> None:
             kept(data, error)
             output(data, error)
 
-        running, status = await self._run(argv, both, limit, input, sudo)
-        self._refuse_sudo(argv, sudo, status, kept.err)
+        running, status = await self._run(argv, both, timeout, input, sudo)
+        self._raise_if_sudo_refused(argv, sudo, status, kept.err)
         if check and status != 0:
-            raise CommandFailedError(self.node, argv, status, last_lines(running.tail()))
-        return Completed(status, err=running.tail())
+            raise CommandFailedError(self.node, argv, status, last_lines(running.output_tail()))
+        return Completed(status, err=running.output_tail())
 
-    async def receive(self, argv: Sequence[str], sink: Sink, *, limit: float, sudo: bool | None = None) -> Completed:
+    async def run_into_sink(
+        self, argv: Sequence[str], sink: OutputSink, *, timeout: float, sudo: bool | None = None
+    ) -> Completed:
         """Run a program as `run` does, but pass standard output to `sink`, which is awaited: a slow sink slows the
         program down.
 
         Raises: as `run`, and whatever `sink` raises; the program is ended then.
         """
-        taker = Taker(sink)
-        work = asyncio.create_task(taker.work(), name=f"take output of {self.node}")
+        relay = OutputRelay(sink)
+        work = asyncio.create_task(relay.feed_sink(), name=f"take output of {self.node}")
         try:
-            _, status = await self._run(argv, taker, limit, b"", sudo)
-            taker.close()
+            _, status = await self._run(argv, relay, timeout, b"", sudo)
+            relay.close()
             await work
         finally:
             work.cancel()
             await asyncio.gather(work, return_exceptions=True)
-        self._refuse_sudo(argv, sudo, status, taker.err)
-        return Completed(status, err=taker.err)
+        self._raise_if_sudo_refused(argv, sudo, status, relay.err)
+        return Completed(status, err=relay.err)
 
-    async def send(
-        self, argv: Sequence[str], source: AsyncIterator[bytes], *, limit: float, sudo: bool | None = None
+    async def run_from_source(
+        self, argv: Sequence[str], source: AsyncIterator[bytes], *, timeout: float, sudo: bool | None = None
     ) -> Completed:
         """Run a program as `run` does, but read the input from `source`, as fast as the program accepts it.
 
         Raises: as `run`, and whatever `source` raises; the program is ended then.
         """
-        kept = Collected(MOST_OUTPUT)
-        _, status = await self._run(argv, kept, limit, source, sudo)
-        self._refuse_sudo(argv, sudo, status, kept.err)
-        return Completed(status, kept.out, kept.err, kept.left_out)
+        kept = OutputCollector(MAX_OUTPUT_BYTES)
+        _, status = await self._run(argv, kept, timeout, source, sudo)
+        self._raise_if_sudo_refused(argv, sudo, status, kept.err)
+        return Completed(status, kept.out, kept.err, kept.dropped_bytes)
 
-    async def run_in_background(self, argv: Sequence[str], output: Output, first_input: bytes = b"") -> None:
+    async def run_in_background(self, argv: Sequence[str], output: OutputCallback, first_input: bytes = b"") -> None:
         """Run a program that only reads, without sudo and without a time limit. Its input stays open after
         `first_input`, and it must end when that input does.
 
@@ -223,11 +225,15 @@ class Host:
         Raises:
             CommandError: it was cut off.
         """
-        if self._link is not None and self.connected:
+        if self._shared_connection is not None and self.is_connected:
             command = for_login_shell(("exec", *argv))  # otherwise dash stays behind, and keeps the home directory busy
-            await self._link.run_in_background(command, Running(str(self._target), output), first_input)
+            await self._shared_connection.run_in_background(
+                command, RunningProgram(str(self._target), output), first_input
+            )
 
-    async def put(self, data: bytes | Path, path: str, *, mode: int, limit: float, sudo: bool | None = None) -> None:
+    async def write_file(
+        self, data: bytes | Path, path: str, *, mode: int, timeout: float, sudo: bool | None = None
+    ) -> None:
         """Write a file on the host atomically. Nobody else can read it before its mode is set.
 
         Args:
@@ -241,112 +247,118 @@ class Host:
         content = data if isinstance(data, bytes) else await asyncio.to_thread(data.read_bytes)
         argv = files.put_argv(path, mode, len(content), secrets.token_hex(4))
         with withheld(f"upload of {path}"):
-            done = await self.run(argv, limit=limit, input=content, sudo=sudo)
+            done = await self.run(argv, timeout=timeout, input=content, sudo=sudo)
         if done.status != 0:
             lines = last_lines(done.err) or ("not all of it arrived",)
             raise CommandFailedError(self.node, ["write", path], done.status, lines)
 
-    async def get(self, path: str, *, limit: float, sudo: bool | None = None, most: int = MOST_OUTPUT) -> bytes:
+    async def read_file(
+        self, path: str, *, timeout: float, sudo: bool | None = None, max_bytes: int = MAX_OUTPUT_BYTES
+    ) -> bytes:
         """Return the content of a file on the host.
 
         Raises:
             CommandFailedError: it cannot be read.
-            CommandError: as `run`; id "command-failed": the file has more than `most` bytes.
+            CommandError: as `run`; id "command-failed": the file has more than `max_bytes` bytes.
         """
         with withheld(f"download of {path}"):
-            done = await self.run(files.get_argv(path), limit=limit, sudo=sudo, check=True, most=most)
-        if done.left_out and len(done.out) >= most:
-            raise CommandError("command-failed", f"{self.node}: {clean_line(path, 200)} has more than {most} bytes")
+            done = await self.run(files.get_argv(path), timeout=timeout, sudo=sudo, check=True, most=max_bytes)
+        if done.left_out and len(done.out) >= max_bytes:
+            raise CommandError(
+                "command-failed", f"{self.node}: {clean_line(path, 200)} has more than {max_bytes} bytes"
+            )
         return done.out
 
-    async def boot_id(self, *, limit: float = SHORT) -> str:
+    async def read_boot_id(self, *, timeout: float = QUICK_COMMAND_TIMEOUT) -> str:
         """Return the kernel's id of the current boot. A changed id proves that the machine has rebooted.
 
         Raises:
             CommandError: as `run`.
         """
-        done = await self.run(["cat", BOOT_ID], limit=limit, sudo=False, check=True)
+        done = await self.run(["cat", BOOT_ID], timeout=timeout, sudo=False, check=True)
         found = decode(done.out).strip()
-        if (noise := _UUID.sub("", found).strip()) and noise != found:
+        if (noise := _UUID_RE.sub("", found).strip()) and noise != found:
             raise CommandError(
                 "command-failed",
                 f"{self.node}: the login shell of {self._target.user} prints {clean_line(noise, 60)!r}, which breaks "
                 "commands and copies. Let its startup files, such as ~/.bashrc, print only in interactive shells",
             )
-        if not _UUID.fullmatch(found):
+        if not _UUID_RE.fullmatch(found):
             raise CommandError("command-failed", f"{self.node}: found {clean_line(found, 60)!r} in {BOOT_ID}")
         return found
 
     async def connection(self) -> asyncssh.SSHClientConnection:
         """Return the shared connection, for a forwarded port. Raises as `run`."""
-        return (await self._connected()).connection
+        return (await self._ensure_connected()).connection
 
     async def check_sudo(self) -> None:
         """Check that sudo works, if it is used. Raises as `run`, with "sudo-refused" also for an optional sudo."""
-        await self._connected()  # only then is it known who logs in
+        await self._ensure_connected()  # only then is it known who logs in
         if self._target.user != "root" and self._target.sudo:
-            await until_answered(self._try_sudo)
+            await retry_until_answered(self._try_sudo)
 
     async def _try_sudo(self) -> None:
         try:
             with sent.listening(None):
-                await self.run(("true",), limit=SHORT, sudo=True, check=True)
+                await self.run(("true",), timeout=QUICK_COMMAND_TIMEOUT, sudo=True, check=True)
         except CommandError as error:
             self._has_sudo = False if error.id == "sudo-refused" else None
             raise
         self._has_sudo = True
 
-    async def wait_up(self, limit: float, *, other_than: str = "", on_try: OnTry | None = None) -> str:
-        """Wait until a command answers. Return the boot id. See `waiting.wait_up`."""
-        return await wait_up(self, limit, other_than, on_try)
+    async def wait_until_up(
+        self, timeout: float, *, other_than: str = "", on_try: AttemptCallback | None = None
+    ) -> str:
+        """Wait until a command answers. Return the boot id. See `waiting.wait_until_up`."""
+        return await wait_until_up(self, timeout, other_than, on_try)
 
-    async def wait_down(self, limit: float, *, on_try: OnTry | None = None) -> str:
-        """Wait until nothing answers any more. Return what shows that. See `waiting.wait_down`."""
-        return await wait_down(self, limit, on_try)
+    async def wait_until_down(self, timeout: float, *, on_try: AttemptCallback | None = None) -> str:
+        """Wait until nothing answers any more. Return what shows that. See `waiting.wait_until_down`."""
+        return await wait_until_down(self, timeout, on_try)
 
-    async def drop(self) -> None:
+    async def abort_connection(self) -> None:
         """Close the connection at once, with everything that runs over it. The next program opens a new one."""
-        link, self._link = self._link, None
+        link, self._shared_connection = self._shared_connection, None
         if link is not None:
             link.connection.abort()
-            await link.closed()
+            await link.wait_closed()
 
-    def disconnect(self) -> None:
+    def disconnect_when_idle(self) -> None:
         """Close the connection when its last program has ended. The next program opens a new one."""
-        self._retire()
+        self._retire_connection()
 
     def disconnect_if_rerouted(self) -> None:
-        """Call `disconnect` if this host's address has changed. Keepalives take a minute to notice that."""
-        if self._link is None:
+        """Call `disconnect_when_idle` if this host's address has changed. Keepalives take a minute to notice that."""
+        if self._shared_connection is None:
             return
-        own, peer = map(self._link.connection.get_extra_info, ("sockname", "peername"))
+        own, peer = map(self._shared_connection.connection.get_extra_info, ("sockname", "peername"))
         source = source_towards(peer[0]) if peer else None
         if source is not None and str(source) != own[0]:
-            self._retire()
+            self._retire_connection()
 
-    def move(self, target: Target) -> None:
+    def set_target(self, target: SshTarget) -> None:
         """Connect to another address from now on. Running programs continue over the old connection, which closes
         after them."""
-        if target != self._declared:
-            self._declared = self._target = target
-            self._retire()
+        if target != self._declared_target:
+            self._declared_target = self._target = target
+            self._retire_connection()
 
-    async def shut(self, why: str) -> None:
+    async def close_permanently(self, why: str) -> None:
         """Close the connection at once, and refuse new ones with this reason."""
-        self._gone = why
-        await self.drop()
+        self._closed_reason = why
+        await self.abort_connection()
 
-    def leave(self, why: str) -> None:
+    def refuse_new_connections(self, why: str) -> None:
         """Refuse new connections with this reason. Running programs continue."""
-        self._gone = why
-        self._retire()
+        self._closed_reason = why
+        self._retire_connection()
 
-    def _retire(self) -> None:
-        link, self._link = self._link, None
+    def _retire_connection(self) -> None:
+        link, self._shared_connection = self._shared_connection, None
         if link is not None:
-            link.retire()
+            link.close_when_idle()
 
-    def _prefix(self, sudo: bool | None) -> tuple[str, ...]:
+    def _sudo_prefix(self, sudo: bool | None) -> tuple[str, ...]:
         target = self._target
         if sudo is None:
             sudo = bool(target.sudo) and (self._has_sudo is True or not target.sudo_optional)
@@ -355,67 +367,74 @@ class Host:
     async def _run(
         self,
         argv: Sequence[str],
-        output: Output,
-        limit: float,
-        data: bytes | Feed | AsyncIterator[bytes],
+        output: OutputCallback,
+        timeout: float,
+        data: bytes | LiveInput | AsyncIterator[bytes],
         sudo: bool | None,
-    ) -> tuple[Running, int]:
-        if sudo is None and self._has_sudo is None and self._declared.sudo and self._declared.sudo_optional:
+    ) -> tuple[RunningProgram, int]:
+        if (
+            sudo is None
+            and self._has_sudo is None
+            and self._declared_target.sudo
+            and self._declared_target.sudo_optional
+        ):
             try:  # only once, since each refusal is logged on the node, or mailed to an admin
                 await self._try_sudo()
             except CommandError as error:
                 if error.id != "sudo-refused":
                     raise
         try:
-            return await self._run_once(argv, output, limit, data, sudo)
+            return await self._run_once(argv, output, timeout, data, sudo)
         except _NotStartedError as error:
             if not error.connection_gone:
                 raise
-            return await self._run_once(argv, output, limit, data, sudo)  # the old connection was already broken
+            return await self._run_once(argv, output, timeout, data, sudo)  # the old connection was already broken
 
     async def _run_once(
         self,
         argv: Sequence[str],
-        output: Output,
-        limit: float,
-        data: bytes | Feed | AsyncIterator[bytes],
+        output: OutputCallback,
+        timeout: float,
+        data: bytes | LiveInput | AsyncIterator[bytes],
         sudo: bool | None,
-    ) -> tuple[Running, int]:
-        mark = f"{MARK}={secrets.token_hex(8)}"
-        link = await self._connected()  # only now is it known who logs in
-        prefix = self._prefix(sudo)
-        asked = guarded(self.node, argv) if prefix or self._target.user == "root" else tuple(argv)
+    ) -> tuple[RunningProgram, int]:
+        mark = f"{RUN_MARKER_VARIABLE}={secrets.token_hex(8)}"
+        link = await self._ensure_connected()  # only now is it known who logs in
+        prefix = self._sudo_prefix(sudo)
+        asked = wrap_in_fence(self.node, argv) if prefix or self._target.user == "root" else tuple(argv)
         async with (
-            link.channel(f"{self.node}: {shown(argv)}", limit),
+            link.reserve_channel(f"{self.node}: {shown(argv)}", timeout),
             traced_program(self.node, argv, output, has_input=data != b"") as record,
         ):
             sent.note((*prefix, *argv), host=self.node)
-            running = Running(str(self._target), output)
-            if isinstance(output, Taker):
-                output.begin(running)
+            running = RunningProgram(str(self._target), output)
+            if isinstance(output, OutputRelay):
+                output.attach_program(running)
             try:
-                async with asyncio.timeout(limit) as deadline:
-                    await self._start(link, running, for_login_shell([*prefix, "env", mark, *asked]))
+                async with asyncio.timeout(timeout) as deadline:
+                    await self._start_session(link, running, for_login_shell([*prefix, "env", mark, *asked]))
                     if isinstance(data, bytes):
-                        running.feed(data)
-                    elif isinstance(data, Feed):
-                        running.feed_in_background(data.pieces, partial(_after_piece, data, deadline, limit))
+                        running.send_whole_input(data)
+                    elif isinstance(data, LiveInput):
+                        running.stream_input_in_background(
+                            data.chunks, partial(_extend_deadline, data, deadline, timeout)
+                        )
                     else:
-                        await running.pour(data)
-                    status = record.status = await running.ended()
+                        await running.stream_input(data)
+                    status = record.status = await running.wait_for_exit()
             except TimeoutError as error:
-                over = await self._end(link, running, prefix, mark)
-                raise ProgramTimeoutError(self.node, argv, limit, over) from error
+                over = await self._kill_program(link, running, prefix, mark)
+                raise ProgramTimeoutError(self.node, argv, timeout, over) from error
             except asyncio.CancelledError as cancelled:
-                over = await self._ended_despite_cancel(link, running, prefix, mark)
+                over = await self._kill_despite_cancel(link, running, prefix, mark)
                 raise asyncio.CancelledError(f"{self.node}: {shown(argv)}: {over}") from cancelled
             except CommandError:
                 await running.close()
                 raise
             except Exception:  # raised by the output or input callback
-                await self._end(link, running, prefix, mark)
+                await self._kill_program(link, running, prefix, mark)
                 raise
-            if status == OLD and SAID in running.tail():
+            if status == STALE_TOKEN_STATUS and STALE_TOKEN_MESSAGE in running.output_tail():
                 raise CommandError(
                     "refused",
                     f"{self.node}: {shown(argv)} was refused there, because another engine has taken over the node. "
@@ -424,34 +443,38 @@ class Host:
                 )
             return running, status
 
-    async def _start(self, link: Link, running: Running, command: str) -> None:
+    async def _start_session(self, link: SharedConnection, running: RunningProgram, command: str) -> None:
         try:
-            for pause in _CROWDED:
+            for pause in _SESSION_RETRY_DELAYS:
                 try:
                     await link.connection.create_session(lambda: running, command, encoding=None)
                     return
                 except asyncssh.ChannelOpenError:
                     if running.channel is not None or link.connection.is_closed():
                         raise
-                    link.make_room()
+                    link.end_background_programs()
                     await asyncio.sleep(pause)  # the server may still count ended sessions
             await link.connection.create_session(lambda: running, command, encoding=None)
         except (asyncssh.Error, OSError) as error:
             why = f"ssh to {self._target}: {clean_line(str(error), 200)}"
             if running.channel is None:
-                raise _NotStartedError(f"{why}; nothing was started there", await is_gone(link.connection)) from error
+                raise _NotStartedError(
+                    f"{why}; nothing was started there", await is_connection_broken(link.connection)
+                ) from error
             raise CommandError("ssh-lost", f"{why}; it is unknown whether the program was started there") from error
 
-    async def _end(self, link: Link, running: Running, prefix: Sequence[str], mark: str) -> str:
+    async def _kill_program(
+        self, link: SharedConnection, running: RunningProgram, prefix: Sequence[str], mark: str
+    ) -> str:
         """End a program and everything that it started. Return a text that says whether this is known to have
         worked."""
         running.terminate()
-        killer = Running(str(self._target), lambda data, error: None)
-        argv = [*prefix, "sh", "-c", _END, "sh", mark, str(_END_TRIES)]
+        killer = RunningProgram(str(self._target), lambda data, error: None)
+        argv = [*prefix, "sh", "-c", _KILL_SCRIPT, "sh", mark, str(_KILL_CHECKS)]
         try:
-            async with asyncio.timeout(_END_LIMIT):
-                await self._start(link, killer, for_login_shell(argv))
-                if await killer.ended() == 0:
+            async with asyncio.timeout(_KILL_TIMEOUT):
+                await self._start_session(link, killer, for_login_shell(argv))
+                if await killer.wait_for_exit() == 0:
                     return "it was ended there"
         except (CommandError, asyncssh.Error, OSError):  # TimeoutError is an OSError
             pass
@@ -459,54 +482,57 @@ class Host:
             await asyncio.gather(killer.close(), running.close())
         return "the program was asked to end, but may still be running there"
 
-    async def _ended_despite_cancel(self, link: Link, running: Running, prefix: Sequence[str], mark: str) -> str:
+    async def _kill_despite_cancel(
+        self, link: SharedConnection, running: RunningProgram, prefix: Sequence[str], mark: str
+    ) -> str:
         ending = asyncio.create_task(
-            self._end(link, running, prefix, mark), name=f"end a program on {self._target.node}"
+            self._kill_program(link, running, prefix, mark), name=f"end a program on {self._target.node}"
         )
         while not ending.done():
             with contextlib.suppress(asyncio.CancelledError):  # a second cancel must not interrupt ending the program
                 await asyncio.shield(ending)
         return ending.result()
 
-    async def _connected(self) -> Link:
-        async with self._opening:
-            if self._link is not None and not self._link.connection.is_closed():
-                return self._link
-            if self._gone:
-                raise CommandError("ssh-refused", f"ssh to {self._target}: {self._gone}", lasting=True)
-            declared = self._declared
+    async def _ensure_connected(self) -> SharedConnection:
+        async with self._connect_lock:
+            if self._shared_connection is not None and not self._shared_connection.connection.is_closed():
+                return self._shared_connection
+            if self._closed_reason:
+                raise CommandError("ssh-refused", f"ssh to {self._target}: {self._closed_reason}", lasting=True)
+            declared = self._declared_target
             with traced.login("ssh", self.node):
                 target = await self._opener.resolve(declared)
                 remembered = self.host_key if isinstance(self.trust, AcceptNew) else ""
                 try:
                     opened = await self._opener.open(target, self.trust, remembered)
                 except ConnectError as error:
-                    if self.other_port in (0, target.port) or error.why not in (
-                        Why.REFUSED,
-                        Why.SILENT,
-                        Why.UNREACHABLE,
+                    if self.fallback_port in (0, target.port) or error.why not in (
+                        ConnectFailure.REFUSED,
+                        ConnectFailure.SILENT,
+                        ConnectFailure.UNREACHABLE,
                     ):
                         raise
-                    target = dataclasses.replace(target, port=self.other_port)
+                    target = dataclasses.replace(target, port=self.fallback_port)
                     opened = await self._opener.open(target, self.trust, remembered)
             self._route = opened.route
-            self._link = Link(opened, CHANNELS)
-            if declared != self._declared or self._gone:  # `move`, `leave` or `shut` was called meanwhile
-                link, self._link = self._link, None
-                link.retire()
+            self._shared_connection = SharedConnection(opened, MAX_CHANNELS)
+            # `set_target`, `refuse_new_connections` or `close_permanently` was called meanwhile.
+            if declared != self._declared_target or self._closed_reason:
+                link, self._shared_connection = self._shared_connection, None
+                link.close_when_idle()
                 raise CommandError("ssh-lost", f"ssh to {target}: the inventory changed meanwhile; try again")
             self._target = target
-            return self._link
+            return self._shared_connection
 
-    def _refuse_sudo(self, argv: Sequence[str], sudo: bool | None, status: int, errors: bytes) -> None:
+    def _raise_if_sudo_refused(self, argv: Sequence[str], sudo: bool | None, status: int, errors: bytes) -> None:
         """Raise an error if sudo refused, as opposed to a program that failed."""
-        if status != 0 and self._has_sudo is False and sudo is None and _DENIED.search(errors):
+        if status != 0 and self._has_sudo is False and sudo is None and _PERMISSION_DENIED_RE.search(errors):
             self._has_sudo = None  # somebody may allow sudo before the next attempt
-        elif (prefix := self._prefix(sudo)) and (said := refusal(status, errors, prefix[0])):
+        elif (prefix := self._sudo_prefix(sudo)) and (reason := sudo_refusal(status, errors, prefix[0])):
             what = "a command as root" if argv[0] in ("sh", "true") else shown(argv)
             raise CommandError(
                 "sudo-refused",
-                f"{self.node}: {what} did not run: {said}. Allow {self._target.user} to use {prefix[0]} without a "
+                f"{self.node}: {what} did not run: {reason}. Allow {self._target.user} to use {prefix[0]} without a "
                 "password on the node (NOPASSWD: ALL), or set `ssh.user` to root",
                 lasting=True,
             )
@@ -520,7 +546,7 @@ class _NotStartedError(CommandError):
         self.connection_gone = connection_gone
 
 
-def _after_piece(feed: Feed, deadline: asyncio.Timeout, limit: float) -> None:
-    if feed.restarts_limit:
+def _extend_deadline(feed: LiveInput, deadline: asyncio.Timeout, timeout: float) -> None:
+    if feed.restarts_timeout:
         with contextlib.suppress(RuntimeError):  # the program is being ended already
-            deadline.reschedule(asyncio.get_running_loop().time() + limit)
+            deadline.reschedule(asyncio.get_running_loop().time() + timeout)

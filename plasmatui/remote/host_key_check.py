@@ -8,14 +8,14 @@ from typing import Any, Final
 import asyncssh
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
-from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.console_fingerprints import Fingerprint
-from plasmatui.remote.host_key_policy import AcceptNew, Pinned, Strict, Trust
-from plasmatui.remote.host_key_settings import Presented, forbidden
-from plasmatui.remote.target import Role, Target
+from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
+from plasmatui.remote.host_key_settings import PresentedHostKey, why_forbidden
+from plasmatui.remote.target import Role, SshTarget
 from plasmatui.text import clean_line
 
-_PLAIN: Final = (
+_SIGNATURE_ALGORITHMS: Final = (
     ("ssh-ed25519", "ssh-ed25519"),
     ("ecdsa-sha2-nistp256", "ecdsa-sha2-nistp256"),
     ("ecdsa-sha2-nistp384", "ecdsa-sha2-nistp384"),
@@ -25,179 +25,198 @@ _PLAIN: Final = (
 )
 """Signature algorithms with their key types (RFC 8709, 5656, 8332), best first."""
 
-_CHECK: Final = "validate_server_host_key"
+_ASYNCSSH_VALIDATE_METHOD: Final = "validate_server_host_key"
 
-_OLD: Final = ("ssh-rsa",)
+_LEGACY_ALGORITHMS: Final = ("ssh-rsa",)
 """Offered only if `HostKeyAlgorithms` names it."""
 
-_ALLOW: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow a login without that check"
-_NOTHING_ELSE: Final = ((),) * 6
+_ACCEPT_NEW_HINT: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow a login without that check"
+_NO_OTHER_KNOWN_ENTRIES: Final = ((),) * 6
 
 
-def is_about_host_key(error: Exception) -> bool:
+def is_host_key_error(error: Exception) -> bool:
     """Whether a connection failed because of the server's host key."""
     return isinstance(error, asyncssh.HostKeyNotVerifiable) or (
         isinstance(error, asyncssh.KeyExchangeFailed) and "host key" in str(error)
     )
 
 
-def algorithms(known: Collection[str]) -> list[str]:
+def algorithms_to_offer(known: Collection[str]) -> list[str]:
     """Return the signature algorithms to offer: those of the given key types first, then all others. Otherwise a
     server that has only keys of other types would close the connection without saying why."""
-    return [name for name, _ in sorted(_PLAIN, key=lambda pair: pair[1] not in known)]
+    return [name for name, _ in sorted(_SIGNATURE_ALGORITHMS, key=lambda pair: pair[1] not in known)]
 
 
-class Judge(asyncssh.SSHClient):
+class HostKeyChecker(asyncssh.SSHClient):
     """Checks the host key of one connection.
 
     Attributes:
-        known: for asyncssh's `known_hosts`: trusted keys, then authorities, revoked keys and certificates.
+        known_hosts: for asyncssh's `known_hosts`: trusted keys, then authorities, revoked keys and certificates.
         algorithms: signature algorithms to offer.
-        name: the host's name in known_hosts, which its certificate must have.
-        keys_of_ip: those that are known for its address, if ssh would compare them (`CheckHostIP`).
-        in_installer: the machine is known to run an installer in place of the system that is wanted.
-        on_lost: called when the connection has ended.
-        timed_out: it has ended because the host stopped answering keepalives.
+        known_hosts_name: the host's name in known_hosts, which its certificate must have.
+        keys_known_for_ip: those that are known for its address, if ssh would compare them (`CheckHostIP`).
+        runs_installer: the machine is known to run an installer in place of the system that is wanted.
+        on_connection_lost: called when the connection has ended.
+        keepalive_timed_out: it has ended because the host stopped answering keepalives.
     """
 
     def __init__(
-        self, target: Target, trust: Trust, keys: Sequence[asyncssh.SSHKey], others: Sequence[Any] = _NOTHING_ELSE
+        self,
+        target: SshTarget,
+        trust: HostKeyPolicy,
+        keys: Sequence[asyncssh.SSHKey],
+        others: Sequence[Any] = _NO_OTHER_KNOWN_ENTRIES,
     ) -> None:
-        self.known = (keys, *others)
-        self.name = target.address
-        self.keys_of_ip: Sequence[asyncssh.SSHKey] = ()
-        self.on_lost: Callable[[], None] = lambda: None
-        self.timed_out = False
-        self.in_installer = False
+        self.known_hosts = (keys, *others)
+        self.known_hosts_name = target.address
+        self.keys_known_for_ip: Sequence[asyncssh.SSHKey] = ()
+        self.on_connection_lost: Callable[[], None] = lambda: None
+        self.keepalive_timed_out = False
+        self.runs_installer = False
         self._target = target
         self._trust = trust
-        self._offered: asyncssh.SSHKey | None = None
-        self._forbidden = self._bad_certificate = ""
-        self._accepted: asyncssh.SSHKey | None = None
-        pinned = {pin.algorithm for pin in trust.fingerprints} if isinstance(trust, Pinned) else set()
-        plain = algorithms(pinned | {key.get_algorithm() for key in keys})
-        allowed = target.settings.rules.algorithms
-        plain += [name for name in _OLD if name in allowed]
+        self._presented_key: asyncssh.SSHKey | None = None
+        self._why_forbidden = self._certificate_problem = ""
+        self._accepted_key: asyncssh.SSHKey | None = None
+        pinned = {pin.algorithm for pin in trust.fingerprints} if isinstance(trust, PinnedKeys) else set()
+        plain = algorithms_to_offer(pinned | {key.get_algorithm() for key in keys})
+        allowed = target.settings.host_key_rules.algorithms
+        plain += [name for name in _LEGACY_ALGORITHMS if name in allowed]
         signed = [f"{name}-cert-v01@openssh.com" for name in plain] if others[0] else []
         self.algorithms = [name for name in (*signed, *plain) if not allowed or name in allowed]
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
         """Wrap asyncssh's check of the host key, because its callbacks show no certificate. That method is not part of
-        asyncssh's stable API: 2.25 added an argument, and `accepted` does without it."""
-        check = getattr(conn, _CHECK, None)
+        asyncssh's stable API: 2.25 added an argument, and `accepted_key` does without it."""
+        check = getattr(conn, _ASYNCSSH_VALIDATE_METHOD, None)
 
         def validate(blob: bytes, *more: object, **named: object) -> asyncssh.SSHKey:
             assert check is not None
             return self._validate(blob, lambda: check(blob, *more, **named))
 
-        setattr(conn, _CHECK, validate)
+        setattr(conn, _ASYNCSSH_VALIDATE_METHOD, validate)
 
     def connection_lost(self, exc: Exception | None) -> None:
         # asyncssh has one exception for this and for a closed socket.
-        self.timed_out = isinstance(exc, asyncssh.ConnectionLost) and "keepalive" in exc.reason
-        self.on_lost()
+        self.keepalive_timed_out = isinstance(exc, asyncssh.ConnectionLost) and "keepalive" in exc.reason
+        self.on_connection_lost()
 
-    def accepted(self, conn: asyncssh.SSHClientConnection) -> asyncssh.SSHKey:
+    def accepted_key(self, conn: asyncssh.SSHClientConnection) -> asyncssh.SSHKey:
         """Return the host key after a login. Raises `ConnectError` if it is forbidden."""
-        if self._accepted is not None:
-            return self._accepted
-        key, rules = conn.get_server_host_key(), self._target.settings.rules
+        if self._accepted_key is not None:
+            return self._accepted_key
+        key, rules = conn.get_server_host_key(), self._target.settings.host_key_rules
         assert key is not None
-        self._offered, self._forbidden = key, forbidden(Presented(key.public_data), rules)
-        if rules.revoked and key not in self.known[0] and self.known[1]:
-            self._forbidden = "has a certificate that this version of asyncssh does not let us check (RevokedHostKeys)"
-        if self._forbidden:
-            raise self.refusal()
+        self._presented_key, self._why_forbidden = key, why_forbidden(PresentedHostKey(key.public_data), rules)
+        if rules.revoked_key_files and key not in self.known_hosts[0] and self.known_hosts[1]:
+            self._why_forbidden = (
+                "has a certificate that this version of asyncssh does not let us check (RevokedHostKeys)"
+            )
+        if self._why_forbidden:
+            raise self.refusal_error()
         return key
 
     @property
     def may_lack_algorithm(self) -> bool:
         """Whether the server has shown no key, while the settings forbid some usual types."""
-        return self._offered is None and not set(self.algorithms) >= set(algorithms(()))
+        return self._presented_key is None and not set(self.algorithms) >= set(algorithms_to_offer(()))
 
     def _validate(self, blob: bytes, check: Callable[[], object]) -> asyncssh.SSHKey:
         try:
-            presented = Presented(blob)
+            presented = PresentedHostKey(blob)
         except ValueError as error:
             raise asyncssh.HostKeyNotVerifiable(str(error)) from None
-        key, rules = presented.key, self._target.settings.rules
-        self._offered, self._forbidden = key, forbidden(presented, rules)
-        if key in self.known[2] or presented.authority in self.known[2]:
-            self._forbidden = "is revoked in known_hosts. Give the machine a new key"
-        rivals = [each for each in self.keys_of_ip if each.algorithm == key.algorithm]
+        key, rules = presented.key, self._target.settings.host_key_rules
+        self._presented_key, self._why_forbidden = key, why_forbidden(presented, rules)
+        if key in self.known_hosts[2] or presented.authority in self.known_hosts[2]:
+            self._why_forbidden = "is revoked in known_hosts. Give the machine a new key"
+        rivals = [each for each in self.keys_known_for_ip if each.algorithm == key.algorithm]
         if rivals and key not in rivals and presented.authority is None:
-            self._forbidden = (
+            self._why_forbidden = (
                 "is not the one that is known for its IP address (CheckHostIP). Remove the wrong line from known_hosts"
             )
-        if self._forbidden:
-            raise asyncssh.HostKeyNotVerifiable(self._forbidden)
+        if self._why_forbidden:
+            raise asyncssh.HostKeyNotVerifiable(self._why_forbidden)
         try:
             check()
-            if presented.authority is not None and rules.signatures and presented.signature not in rules.signatures:
+            if (
+                presented.authority is not None
+                and rules.ca_signature_algorithms
+                and presented.signature_algorithm not in rules.ca_signature_algorithms
+            ):
                 raise asyncssh.HostKeyNotVerifiable("its signature is of a kind that CASignatureAlgorithms forbids")
         except asyncssh.HostKeyNotVerifiable as error:
-            self._bad_certificate = error.reason if presented.authority is not None else ""
-            if presented.authority is None or key not in self.known[0]:  # as ssh, accept a known key in any certificate
+            self._certificate_problem = error.reason if presented.authority is not None else ""
+            # As ssh, accept a known key in any certificate.
+            if presented.authority is None or key not in self.known_hosts[0]:
                 raise
-        self._accepted = key
+        self._accepted_key = key
         return key
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Check a key that is not among the known ones. Called by asyncssh."""
-        self._offered = key
-        if isinstance(self._trust, Pinned):
+        self._presented_key = key
+        if isinstance(self._trust, PinnedKeys):
             return key.get_fingerprint() in {pin.sha256 for pin in self._trust.fingerprints}
-        return isinstance(self._trust, AcceptNew) and not self.known[0]
+        return isinstance(self._trust, AcceptNew) and not self.known_hosts[0]
 
-    def refusal(self) -> ConnectError:
+    def refusal_error(self) -> ConnectError:
         """Return why the key is not trusted, and how to verify it."""
-        where = f"ssh to {self._target}: its host key {_shown(self._offered)}"
-        if self._forbidden:
-            return ConnectError("ssh-refused", f"{where}{self._forbidden}", Why.UNKNOWN_KEY, lasting=True)
-        if self.in_installer and self.known[0]:
+        where = f"ssh to {self._target}: its host key {_describe_key(self._presented_key)}"
+        if self._why_forbidden:
+            return ConnectError(
+                "ssh-refused", f"{where}{self._why_forbidden}", ConnectFailure.UNKNOWN_KEY, lasting=True
+            )
+        if self.runs_installer and self.known_hosts[0]:
             node = self._target.node
             message = f"{node} is running the installer, not its own system. `plasmatui ssh {node}` opens a shell there"
-            return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)
-        if self._bad_certificate and not self.known[0]:
-            message = f"{where}has a certificate that is not valid: {clean_line(self._bad_certificate, 200)}"
-            return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)
-        rules = self._target.settings.rules
+            return ConnectError("ssh-hostkey-changed", message, ConnectFailure.HOST_KEY, lasting=True)
+        if self._certificate_problem and not self.known_hosts[0]:
+            message = f"{where}has a certificate that is not valid: {clean_line(self._certificate_problem, 200)}"
+            return ConnectError("ssh-hostkey-changed", message, ConnectFailure.HOST_KEY, lasting=True)
+        rules = self._target.settings.host_key_rules
         if self.may_lack_algorithm:
             message = f"{where}is of no type that HostKeyAlgorithms allows"
-            return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
-        if isinstance(self._trust, Strict) and not any(self.known[:2]):
-            ignored = f" (plasmatui does not honour {' or '.join(rules.not_honoured)})" if rules.not_honoured else ""
-            message = f"{where}is unknown{ignored}; {self._make_known()}"
-            return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
-        return ConnectError("ssh-hostkey-changed", f"{where}{self._changed()}", Why.HOST_KEY, lasting=True)
+            return ConnectError("ssh-refused", message, ConnectFailure.UNKNOWN_KEY, lasting=True)
+        if isinstance(self._trust, KnownKeysOnly) and not any(self.known_hosts[:2]):
+            ignored = (
+                f" (plasmatui does not honour {' or '.join(rules.ignored_lax_settings)})"
+                if rules.ignored_lax_settings
+                else ""
+            )
+            message = f"{where}is unknown{ignored}; {self._how_to_trust_key()}"
+            return ConnectError("ssh-refused", message, ConnectFailure.UNKNOWN_KEY, lasting=True)
+        return ConnectError(
+            "ssh-hostkey-changed", f"{where}{self._explain_changed_key()}", ConnectFailure.HOST_KEY, lasting=True
+        )
 
-    def _changed(self) -> str:
+    def _explain_changed_key(self) -> str:
         another = "another system answers at its address, or the connection is intercepted. Look at its console"
-        if isinstance(self._trust, Pinned):
+        if isinstance(self._trust, PinnedKeys):
             return f"is not one that its console showed in this boot: {another}"
         if isinstance(self._trust, AcceptNew):
             return f"has changed since the last login to this installer: the node was booted again, {another}"
         if self._target.role is Role.INSTALLER:
             return (
                 "is not the known one. An installer has a new key at every boot, so it must print the fingerprint on "
-                f"the serial console, or {_ALLOW}"
+                f"the serial console, or {_ACCEPT_NEW_HINT}"
             )
         return (
             "is not the known one. Either the node was reinstalled, or the connection is intercepted. Compare the "
             "fingerprint on its console, then run: ssh-keygen -R "
-            f"'{self._target.settings.alias or self._target.place}'"
+            f"'{self._target.settings.host_key_alias or self._target.known_hosts_address}'"
         )
 
-    def _make_known(self) -> str:
+    def _how_to_trust_key(self) -> str:
         target = self._target
         if target.role is Role.INSTALLER:
-            return f"its image must print the fingerprint on the serial console, or {_ALLOW}"
+            return f"its image must print the fingerprint on the serial console, or {_ACCEPT_NEW_HINT}"
         port = "" if target.port == DEFAULT_SSH_PORT else f"-p {target.port} "
-        host = target.name or target.address
+        host = target.config_host or target.address
         return f"compare its fingerprint with the console once, with: ssh {port}{target.user}@{host}"
 
 
-def _shown(key: asyncssh.SSHKey | None) -> str:
+def _describe_key(key: asyncssh.SSHKey | None) -> str:
     if key is None:
         return ""
     try:

@@ -8,12 +8,12 @@ from plasmatui.remote.console_fingerprints import Fingerprint
 
 
 @dataclass(frozen=True)
-class Strict:
+class KnownKeysOnly:
     """Accept only known keys: those in the known_hosts files of system and user, and in the engine's own file."""
 
 
 @dataclass(frozen=True)
-class Pinned:
+class PinnedKeys:
     """Accept only keys with these fingerprints, which an installer printed on its serial console in this boot."""
 
     fingerprints: frozenset[Fingerprint]
@@ -24,10 +24,11 @@ class AcceptNew:
     """Accept the first key, and then only that one. For installers, and only if the inventory allows it.
 
     Attributes:
-        boot: identifies this boot, for example by the id of its operation. Another boot may have another key.
+        boot_identifier: identifies this boot, for example by the id of its operation. Another boot may have another
+            key.
     """
 
-    boot: str
+    boot_identifier: str
 
 
-Trust = Strict | Pinned | AcceptNew
+HostKeyPolicy = KnownKeysOnly | PinnedKeys | AcceptNew

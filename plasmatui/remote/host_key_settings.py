@@ -13,41 +13,42 @@ from typing import Final
 import asyncssh
 
 from plasmatui.base.files import stamp_of
-from plasmatui.remote.connection_errors import ConnectError, Why
-from plasmatui.remote.ssh_config import TIMEOUT, KeyRules, expand_path
-from plasmatui.remote.target import Target
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.ssh_config import LOOKUP_TIMEOUT, HostKeyRules, expand_path
+from plasmatui.remote.target import SshTarget
 from plasmatui.text import clean_line, decode, last_lines
 
-_KRL: Final = b"SSHKRL\n\0"
+_KRL_MAGIC: Final = b"SSHKRL\n\0"
 """The first bytes of a key revocation list (PROTOCOL.krl of OpenSSH)."""
 
 _KEY_TOKENS: Final = ("%f", "%K", "%t")
 
 
-class Presented:
-    """What a server shows as its host key: a plain key, or a certificate. `signature`: the authority's algorithm.
+class PresentedHostKey:
+    """What a server shows as its host key: a plain key, or a certificate. `signature_algorithm`: the authority's
+    algorithm.
 
     Raises:
         ValueError: it is neither.
     """
 
     def __init__(self, blob: bytes) -> None:
-        self.line = f"{decode(_string(blob))} {base64.b64encode(blob).decode()}"
+        self.openssh_line = f"{decode(_first_ssh_string(blob))} {base64.b64encode(blob).decode()}"
         self.authority: asyncssh.SSHKey | None = None
-        self.signature = ""
-        if b"-cert-" in _string(blob):
-            certificate = asyncssh.import_certificate(self.line)
+        self.signature_algorithm = ""
+        if b"-cert-" in _first_ssh_string(blob):
+            certificate = asyncssh.import_certificate(self.openssh_line)
             self.key, self.authority = certificate.key, certificate.signing_key  # type: ignore[attr-defined]
             assert self.authority is not None
             signature = blob.rpartition(self.authority.public_data)[2]  # the last field (PROTOCOL.certkeys)
-            self.signature = decode(_string(_string(signature)))
+            self.signature_algorithm = decode(_first_ssh_string(_first_ssh_string(signature)))
         else:
-            self.key = asyncssh.import_public_key(self.line)
+            self.key = asyncssh.import_public_key(self.openssh_line)
 
 
-def forbidden(presented: Presented, rules: KeyRules) -> str:
+def why_forbidden(presented: PresentedHostKey, rules: HostKeyRules) -> str:
     """Return why a host key must not be used whoever vouches for it, "" if it may."""
-    for file in rules.revoked:
+    for file in rules.revoked_key_files:
         try:
             if _is_revoked(presented, file):
                 return f"is revoked in {file} (RevokedHostKeys); give the machine another"
@@ -56,18 +57,18 @@ def forbidden(presented: Presented, rules: KeyRules) -> str:
     if presented.key.get_algorithm() == "ssh-rsa":
         blob = presented.key.public_data
         for _ in ("type", "exponent"):
-            blob = blob[4 + len(_string(blob)) :]
-        if int.from_bytes(_string(blob)).bit_length() < rules.rsa_bits:
-            return f"has fewer than {rules.rsa_bits} bits (RequiredRSASize); give the machine another"
+            blob = blob[4 + len(_first_ssh_string(blob)) :]
+        if int.from_bytes(_first_ssh_string(blob)).bit_length() < rules.min_rsa_bits:
+            return f"has fewer than {rules.min_rsa_bits} bits (RequiredRSASize); give the machine another"
     return ""
 
 
-def asks_about_key(target: Target) -> bool:
-    """Whether `from_command` needs the key that the server shows."""
-    return any(token in target.settings.rules.command for token in _KEY_TOKENS)
+def command_needs_host_key(target: SshTarget) -> bool:
+    """Whether `run_known_hosts_command` needs the key that the server shows."""
+    return any(token in target.settings.host_key_rules.known_hosts_command for token in _KEY_TOKENS)
 
 
-async def from_command(target: Target, key: asyncssh.SSHKey | None) -> asyncssh.SSHKnownHosts:
+async def run_known_hosts_command(target: SshTarget, key: asyncssh.SSHKey | None) -> asyncssh.SSHKnownHosts:
     """Return the lines that `KnownHostsCommand` prints. If it fails, the connection does, as in ssh.
 
     Raises:
@@ -75,17 +76,23 @@ async def from_command(target: Target, key: asyncssh.SSHKey | None) -> asyncssh.
     """
     kind, data = key.export_public_key().decode().split()[:2] if key else ("NONE", "NONE")
     tokens = {"t": kind, "K": data, "f": key.get_fingerprint() if key else "NONE"}
-    tokens |= {**target.tokens, "H": target.settings.alias or target.place, "I": "HOSTNAME"}
+    tokens |= {
+        **target.config_tokens,
+        "H": target.settings.host_key_alias or target.known_hosts_address,
+        "I": "HOSTNAME",
+    }
     try:
-        argv = [expand_path(each, tokens) for each in shlex.split(target.settings.rules.command)]
+        argv = [expand_path(each, tokens) for each in shlex.split(target.settings.host_key_rules.known_hosts_command)]
         done = await asyncio.to_thread(
-            subprocess.run, argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=TIMEOUT
+            subprocess.run, argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=LOOKUP_TIMEOUT
         )
         problem = ("".join(last_lines(done.stderr, 1)) or f"exit status {done.returncode}") if done.returncode else ""
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
         problem = clean_line(str(error), 200)
     if problem:
-        raise ConnectError("ssh-refused", f"ssh to {target}: KnownHostsCommand failed: {problem}", Why.UNKNOWN_KEY)
+        raise ConnectError(
+            "ssh-refused", f"ssh to {target}: KnownHostsCommand failed: {problem}", ConnectFailure.UNKNOWN_KEY
+        )
     known = asyncssh.SSHKnownHosts()
     for line in decode(done.stdout).splitlines():
         try:
@@ -95,11 +102,11 @@ async def from_command(target: Target, key: asyncssh.SSHKey | None) -> asyncssh.
     return known
 
 
-def _is_revoked(presented: Presented, file: str) -> bool:
+def _is_revoked(presented: PresentedHostKey, file: str) -> bool:
     stamp = stamp_of(Path(file))
     listed = _revoked_keys(file, stamp)
     if listed is None:
-        return _in_krl(presented.line, file, stamp)
+        return _is_in_krl(presented.openssh_line, file, stamp)
     return any(
         key is not None and base64.b64encode(key.public_data) in listed for key in (presented.key, presented.authority)
     )
@@ -109,7 +116,7 @@ def _is_revoked(presented: Presented, file: str) -> bool:
 def _revoked_keys(file: str, _stamp: object) -> frozenset[bytes] | None:
     """Return the keys of a text file in base64; None for a revocation list."""
     data = Path(file).read_bytes()
-    if data.startswith(_KRL):
+    if data.startswith(_KRL_MAGIC):
         return None
     found = set()
     for words in (line.split() for line in data.splitlines() if not line.lstrip().startswith(b"#")):
@@ -123,16 +130,16 @@ def _revoked_keys(file: str, _stamp: object) -> frozenset[bytes] | None:
 
 
 @functools.lru_cache(maxsize=4096)
-def _in_krl(line: str, file: str, _stamp: object) -> bool:
+def _is_in_krl(line: str, file: str, _stamp: object) -> bool:
     """Ask ssh-keygen whether a revocation list has the key. This blocks for milliseconds, once for each key: asyncssh
     cannot await a verdict."""
     argv = ("ssh-keygen", "-Q", "-f", file, "/dev/stdin")
-    done = subprocess.run(argv, input=f"{line}\n".encode(), capture_output=True, timeout=TIMEOUT)
+    done = subprocess.run(argv, input=f"{line}\n".encode(), capture_output=True, timeout=LOOKUP_TIMEOUT)
     if done.returncode and b"REVOKED" not in done.stdout:
         raise OSError("".join(last_lines(done.stderr, 1)))
     return done.returncode != 0
 
 
-def _string(data: bytes) -> bytes:
+def _first_ssh_string(data: bytes) -> bytes:
     """Return the first string of SSH's wire format (RFC 4251, section 5)."""
     return data[4 : 4 + int.from_bytes(data[:4])]

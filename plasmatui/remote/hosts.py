@@ -9,16 +9,16 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connecting import CONNECT_LIMIT, Opener
-from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.remote.connecting import CONNECT_LIMIT, ConnectionOpener
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.console_fingerprints import Fingerprint, fingerprint_of
 from plasmatui.remote.host import Host
-from plasmatui.remote.host_key_policy import AcceptNew, Pinned, Strict, Trust
+from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
 from plasmatui.remote.installed_keys import HostKeyFile
-from plasmatui.remote.jump_hosts import Jump
-from plasmatui.remote.target import Role, Target, host_target, kexec_target, target_of
+from plasmatui.remote.jump_hosts import JumpHost
+from plasmatui.remote.target import Role, SshTarget, kexec_target, other_host_target, target_of
 
-_KEXEC = "kexec"
+_KEXEC_ROLE = "kexec"
 """Stands in place of a role for the installer at the address of the system."""
 
 
@@ -28,7 +28,7 @@ class Hosts:
     Args:
         keys_file: the engine's own host-key file.
         known_hosts: the system's host-key files; None for the default ones.
-        offers: the directory in which clients offer their SSH agents.
+        agent_offers_dir: the directory in which clients offer their SSH agents.
         runs_installer: whether a node is known to run an installer, which explains another host key.
     """
 
@@ -38,23 +38,23 @@ class Hosts:
         keys_file: Path | HostKeyFile,
         *,
         known_hosts: Sequence[Path] | None = None,
-        connect_limit: float = CONNECT_LIMIT,
-        offers: Path | None = None,
+        connect_timeout: float = CONNECT_LIMIT,
+        agent_offers_dir: Path | None = None,
         runs_installer: Callable[[str], bool] = lambda _: False,
     ) -> None:
-        self.keys = keys_file if isinstance(keys_file, HostKeyFile) else HostKeyFile(keys_file)
+        self.host_key_file = keys_file if isinstance(keys_file, HostKeyFile) else HostKeyFile(keys_file)
         self._inventory = inventory
-        self._opener = Opener(
+        self._opener = ConnectionOpener(
             inventory.ssh,
-            self.keys,
+            self.host_key_file,
             known_hosts=known_hosts,
-            connect_limit=connect_limit,
-            offers=offers,
+            connect_timeout=connect_timeout,
+            agent_offers_dir=agent_offers_dir,
             runs_installer=runs_installer,
         )
         self._hosts: dict[tuple[str, str], Host] = {}
 
-    def installer(self, node: str, trust: Trust) -> Host:
+    def installer(self, node: str, trust: HostKeyPolicy) -> Host:
         """Return the installer that a node runs now. The same trust returns the same host. A new trust, as at the
         next boot, returns a new host, and the old one opens no more connections.
 
@@ -69,7 +69,7 @@ class Hosts:
                 f"{{host_keys: accept-new}}`",
                 lasting=True,
             )
-        return self._host(node, Role.INSTALLER, trust)
+        return self._get_or_create_host(node, Role.INSTALLER, trust)
 
     def kexec_installer(self, node: str, host_key: str) -> Host:
         """Return the installer that kexec has started on a node, and that has the host key of the old system.
@@ -77,37 +77,39 @@ class Hosts:
         Raises:
             CommandError: id "ssh-refused": the node is unknown.
         """
-        return self._host(node, _KEXEC, Pinned(frozenset((fingerprint_of(host_key),))))
+        return self._get_or_create_host(node, _KEXEC_ROLE, PinnedKeys(frozenset((fingerprint_of(host_key),))))
 
-    def rescue(self, node: str, fingerprint: str) -> Host:
+    def rescue_system(self, node: str, fingerprint: str) -> Host:
         """Return the hoster's rescue system, whose host key a person has confirmed. Like an installer after kexec, it
         has only root, at the address of the system. Raises as `kexec_installer`."""
-        return self._host(node, _KEXEC, Pinned(frozenset((Fingerprint(fingerprint),))))
+        return self._get_or_create_host(node, _KEXEC_ROLE, PinnedKeys(frozenset((Fingerprint(fingerprint),))))
 
-    async def offered_by_rescue(self, node: str) -> Fingerprint:
-        """Return the host key that a rescue system presents now, as `offered` does for other systems."""
-        return await self._opener.offered(await self._opener.resolve(kexec_target(self._inventory, node)))
+    async def read_rescue_fingerprint(self, node: str) -> Fingerprint:
+        """Return the host key that a rescue system presents now, as `read_host_fingerprint` does for other systems."""
+        return await self._opener.read_host_fingerprint(await self._opener.resolve(kexec_target(self._inventory, node)))
 
     def initrd(self, node: str, host_key: str, port: int) -> Host:
         """Return the initrd of a node's system over a separate connection. Only `host_key` is trusted there, whatever
-        the host-key files say. The caller must close it (`shut`).
+        the host-key files say. The caller must close it (`close_permanently`).
 
         Raises:
             CommandError: id "ssh-refused": the node is unknown.
         """
         system = target_of(self._inventory, node, Role.SYSTEM)
-        target = replace(system, user="root", sudo=False, port=port, unset=system.unset - {"user", "port"})
-        return Host(target, Pinned(frozenset((fingerprint_of(host_key),))), self._opener)
+        target = replace(
+            system, user="root", sudo=False, port=port, defaulted_fields=system.defaulted_fields - {"user", "port"}
+        )
+        return Host(target, PinnedKeys(frozenset((fingerprint_of(host_key),))), self._opener)
 
-    async def offered(self, node: str, role: Role) -> Fingerprint:
+    async def read_host_fingerprint(self, node: str, role: Role) -> Fingerprint:
         """Return the host key that a node presents now. It is not trusted yet: a person must compare it.
 
         Raises:
             CommandError: "ssh-refused": the node or its address is unknown, or nothing answers.
         """
-        return await self._opener.offered(await self.target(node, role))
+        return await self._opener.read_host_fingerprint(await self.resolve_target(node, role))
 
-    async def target(self, node: str, role: Role) -> Target:
+    async def resolve_target(self, node: str, role: Role) -> SshTarget:
         """Return how a system is reached, with the settings of ssh.
 
         Raises:
@@ -115,18 +117,18 @@ class Hosts:
         """
         return await self._opener.resolve(target_of(self._inventory, node, role))
 
-    async def jump(self, via: Target) -> Jump:
-        """Log in to the jump host of what `target` returned. Raises CommandError."""
-        return await self._opener.jump(via)
+    async def open_jump_host(self, via: SshTarget) -> JumpHost:
+        """Log in to the jump host of what `resolve_target` returned. Raises CommandError."""
+        return await self._opener.open_jump_host(via)
 
-    def knows(self, target: Target) -> bool:
+    def knows_host_key(self, target: SshTarget) -> bool:
         """Whether a host key is known for what `target` returned. Raises CommandError if a file cannot be read."""
-        return self._opener.knows(target)
+        return self._opener.knows_host_key(target)
 
     async def needs_agent(self, node: str) -> bool:
         """Whether logins to a node's system end with the SSH agent of the user's login."""
         try:
-            return self._opener.needs_agent(await self.target(node, Role.SYSTEM))
+            return self._opener.needs_agent(await self.resolve_target(node, Role.SYSTEM))
         except CommandError:
             return False
 
@@ -136,11 +138,11 @@ class Hosts:
         Raises:
             CommandError: id "ssh-refused": the node or its address is unknown.
         """
-        return self._host(node, Role.SYSTEM, Strict())
+        return self._get_or_create_host(node, Role.SYSTEM, KnownKeysOnly())
 
-    def by_key(self, node: str, key: str) -> Host:
+    def system_with_key(self, node: str, key: str) -> Host:
         """Return the installed system over a separate connection that uses only the given private key. The caller
-        must close it (`shut`).
+        must close it (`close_permanently`).
 
         Args:
             key: file of the private key.
@@ -148,53 +150,59 @@ class Hosts:
         Raises:
             CommandError: id "ssh-refused": the node or its address is unknown.
         """
-        return Host(replace(target_of(self._inventory, node, Role.SYSTEM), only_key=key), Strict(), self._opener)
+        return Host(
+            replace(target_of(self._inventory, node, Role.SYSTEM), exclusive_key=key), KnownKeysOnly(), self._opener
+        )
 
-    async def lets_in(self, host: str, key: str) -> bool:
+    async def accepts_key(self, host: str, key: str) -> bool:
         """Whether a host that is not a node (`[user@]host[:port]`: a jump host, a log host) accepts a private key.
 
         Raises:
             CommandError: it cannot be reached.
         """
         ssh = self._inventory.ssh
-        target = replace(host_target(host, ssh.user, ssh.key, usual_user=host == ssh.jump), only_key=key)
+        target = replace(
+            other_host_target(host, ssh.user, ssh.key, prefer_config_user=host == ssh.jump), exclusive_key=key
+        )
         try:
-            opened = await self._opener.open(await self._opener.resolve(target), Strict(), "")
+            opened = await self._opener.open(await self._opener.resolve(target), KnownKeysOnly(), "")
         except CommandError as error:
-            if isinstance(error, ConnectError) and error.why is Why.DENIED:
+            if isinstance(error, ConnectError) and error.why is ConnectFailure.DENIED:
                 return False
             raise
         opened.connection.close()
         return True
 
-    def retarget(self, inventory: Inventory) -> None:
+    def apply_inventory(self, inventory: Inventory) -> None:
         """Use another inventory from now on. Running programs continue, and unchanged hosts keep their connections."""
         self._inventory = inventory
-        self._opener.log_in_by(inventory.ssh)
+        self._opener.apply_ssh_settings(inventory.ssh)
         for (node, role), host in list(self._hosts.items()):
             try:
-                host.move(self._declared(node, role))
+                host.set_target(self._declared_target(node, role))
             except CommandError as error:
-                host.leave(error.message)
+                host.refuse_new_connections(error.message)
                 del self._hosts[node, role]
 
     async def close(self) -> None:
         """Close every connection."""
         hosts = list(self._hosts.values())
         self._hosts.clear()
-        await asyncio.gather(*(host.shut("the engine ends") for host in hosts))
+        await asyncio.gather(*(host.close_permanently("the engine ends") for host in hosts))
         await self._opener.close()
 
-    def _declared(self, node: str, role: str) -> Target:
-        return kexec_target(self._inventory, node) if role == _KEXEC else target_of(self._inventory, node, Role(role))
+    def _declared_target(self, node: str, role: str) -> SshTarget:
+        return (
+            kexec_target(self._inventory, node) if role == _KEXEC_ROLE else target_of(self._inventory, node, Role(role))
+        )
 
-    def _host(self, node: str, role: str, trust: Trust) -> Host:
-        target = self._declared(node, role)
+    def _get_or_create_host(self, node: str, role: str, trust: HostKeyPolicy) -> Host:
+        target = self._declared_target(node, role)
         self._opener.adopt_agent()  # for builds, too: they may fetch inputs and use builders over SSH
         known = self._hosts.get((node, role))
         if known is not None and known.trust == trust:
             return known
         if known is not None:
-            known.leave("the node was booted again since")
+            known.refuse_new_connections("the node was booted again since")
         host = self._hosts[node, role] = Host(target, trust, self._opener)
         return host

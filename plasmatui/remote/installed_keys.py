@@ -35,31 +35,31 @@ from plasmatui.text import clean_line
 
 log = logging.getLogger(__name__)
 
-_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]*")
-_CONFLICT: Final = ("<<<<<<<", "|||||||", "=======", ">>>>>>>")
-_HEAD: Final = "# Host keys of systems that plasmatui installed; written by its engine.\n"
+_SYSTEM_NAME_RE: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]*")
+_GIT_CONFLICT_MARKERS: Final = ("<<<<<<<", "|||||||", "=======", ">>>>>>>")
+_FILE_HEADER: Final = "# Host keys of systems that plasmatui installed; written by its engine.\n"
 
 
 @dataclass(frozen=True)
-class _Entry:
-    """The keys of one system. `machine`: its MAC addresses and its BMC, by which it is found under a new name.
-    `changed`: Unix seconds, 0 if unknown. `former`: keys that are no longer trusted."""
+class _KeyEntry:
+    """The keys of one system. `hardware_ids`: its MAC addresses and its BMC, by which it is found under a new name.
+    `changed_at`: Unix seconds, 0 if unknown. `former_keys`: keys that are no longer trusted."""
 
     keys: tuple[str, ...] = ()
-    machine: frozenset[str] = frozenset()
-    changed: int = 0
-    former: frozenset[str] = frozenset()
+    hardware_ids: frozenset[str] = frozenset()
+    changed_at: int = 0
+    former_keys: frozenset[str] = frozenset()
 
-    def replacing(self, old: _Entry) -> _Entry:
-        return replace(self, former=self.former.union(old.former, old.keys).difference(self.keys))
+    def superseding(self, old: _KeyEntry) -> _KeyEntry:
+        return replace(self, former_keys=self.former_keys.union(old.former_keys, old.keys).difference(self.keys))
 
 
-_Entries = dict[str, _Entry]
+_KeyEntries = dict[str, _KeyEntry]
 
 
 class HostKeyFile:
-    """A known_hosts file that lists system names (`Target.known_as`) instead of addresses, because an address may move
-    to another node. OpenSSH can use `path` with UserKnownHostsFile and HostKeyAlias, after `store`.
+    """A known_hosts file that lists system names (`SshTarget.host_key_name`) instead of addresses, because an address
+    may move to another node. OpenSSH can use `path` with UserKnownHostsFile and HostKeyAlias, after `sync_files`.
 
     Args:
         path: the engine's own file. inventory: the site whose folder gets the keys, too.
@@ -68,53 +68,57 @@ class HostKeyFile:
     def __init__(self, path: Path, inventory: Inventory | None = None) -> None:
         self.path = path
         self.inventory = inventory
-        self._last_seen = path.with_name(f"{path.name}.site")
-        self._writing = asyncio.Lock()
-        self._cached: tuple[object, Inventory | None, _Entries] | None = None
-        self._followed: Mapping[str, Machine] | None = None  # the machines that the own file's names stand for
-        self._unsaved: _Entries | None = None  # what the own file should hold, while it cannot be written
+        self._last_seen_site_path = path.with_name(f"{path.name}.site")
+        self._write_lock = asyncio.Lock()
+        self._cached: tuple[object, Inventory | None, _KeyEntries] | None = None
+        self._tracked_machines: Mapping[str, Machine] | None = None  # the machines that the own file's names stand for
+        self._unsaved_entries: _KeyEntries | None = None  # what the own file should hold, while it cannot be written
 
-    def keys(self, name: str) -> tuple[str, ...]:
+    def keys_of(self, name: str) -> tuple[str, ...]:
         """Return the public keys of a system, each as `TYPE BASE64`.
 
         Raises:
             CommandError: id "ssh-refused": a file cannot be read.
         """
-        return self._entries().get(name, _Entry()).keys
+        return self._current_entries().get(name, _KeyEntry()).keys
 
-    def names(self) -> frozenset[str]:
-        """Return the systems that have keys. Raises as `keys`."""
-        return frozenset(name for name, entry in self._entries().items() if entry.keys)
+    def names_with_keys(self) -> frozenset[str]:
+        """Return the systems that have keys. Raises as `keys_of`."""
+        return frozenset(name for name, entry in self._current_entries().items() if entry.keys)
 
-    def machines(self) -> dict[str, frozenset[str]]:
+    def hardware_ids_by_name(self) -> dict[str, frozenset[str]]:
         """Return the hardware ids of the machines with keys, by the names that the files have for them. Raises as
-        `keys`."""
-        entries = dict(self._own())
-        for name, entry in self._site().items():
+        `keys_of`."""
+        entries = dict(self._own_entries())
+        for name, entry in self._site_entries().items():
             entries.setdefault(name, entry)
-        return {name: entry.machine for name, entry in entries.items() if entry.keys and _is_shared(name)}
+        return {
+            name: entry.hardware_ids for name, entry in entries.items() if entry.keys and _is_shared_with_site(name)
+        }
 
-    def problem(self) -> str:
+    def site_file_problem(self) -> str:
         """Return why the site's file would not serve another host, or ""."""
         if self.inventory is None:
             return ""
         site = site_known_hosts(self.inventory.path)
         try:
-            if line := _conflict_in(site):
+            if line := _conflict_line_number(site):
                 return f"{site}:{line} has a conflict marker. Remove the markers, and keep the lines of both sides."
-            saved = {key for entry in _read(site).values() for key in entry.keys}
-            entries = self._entries()
+            saved = {key for entry in _read_entries(site).values() for key in entry.keys}
+            entries = self._current_entries()
         except CommandError as error:
             return error.message
-        if lacking := [name for name in self.inventory.nodes if not saved.issuperset(entries.get(name, _Entry()).keys)]:
+        if lacking := [
+            name for name in self.inventory.nodes if not saved.issuperset(entries.get(name, _KeyEntry()).keys)
+        ]:
             way = "Make sure that its folder is writable and not full, and run `plasmatui engine reload`."
             return f"{site} lacks the host key of {fold(lacking)}, which only this host has. {way}"
         return ""
 
     async def add(self, name: str, public_key: str) -> None:
         """Add a key to those of a system. Raises as `replace`."""
-        key = _checked(public_key)
-        await self._change(name, lambda keys: keys if key in keys else (*keys, key))
+        key = _normalize_key(public_key)
+        await self._change_keys(name, lambda keys: keys if key in keys else (*keys, key))
 
     async def replace(self, name: str, public_keys: Sequence[str]) -> None:
         """Replace all keys of a system, as after its installation.
@@ -123,238 +127,252 @@ class HostKeyFile:
             ValueError: a key or the name is invalid.
             CommandError: id "ssh-refused": the file cannot be read or written, and is unchanged.
         """
-        new = tuple(dict.fromkeys(_checked(key) for key in public_keys))
-        await self._change(name, lambda _: new)
+        new = tuple(dict.fromkeys(_normalize_key(key) for key in public_keys))
+        await self._change_keys(name, lambda _: new)
 
     async def remove(self, name: str) -> None:
         """Remove all keys of a system. Raises as `replace`."""
-        await self._change(name, lambda _: ())
+        await self._change_keys(name, lambda _: ())
 
-    async def store(self, *, to_site: bool = True) -> None:
+    async def sync_files(self, *, to_site: bool = True) -> None:
         """Give each file what only the other one has. Without `to_site`, as for a read-only query, the site's file is
         not written. Raises as `replace`."""
-        async with self._writing:
-            entries = self._entries()
+        async with self._write_lock:
+            entries = self._current_entries()
             if entries or self.path.exists():
                 await asyncio.to_thread(self._write, entries, to_site=to_site)
 
-    async def follow(self, moves: Mapping[str, str], machines: Mapping[str, Machine]) -> None:
+    async def apply_renames(self, moves: Mapping[str, str], machines: Mapping[str, Machine]) -> None:
         """Give the engine's keys the new names of their machines. From now on they move only by this method, since the
         engine knows more of the machines than the hardware ids in the file. Raises as `replace`."""
-        async with self._writing:
-            self._followed = None
+        async with self._write_lock:
+            self._tracked_machines = None
             self._cached = None
-            own = self._own()
+            own = self._own_entries()
             # An engine that crashed may have moved a key, and not have noted that.
-            due = {old: new for old, new in moves.items() if old in own and not _fits(own[old], machines.get(old))}
-            self._followed = machines
-            self._unsaved = _with_marks(_moved(own, due), machines)
-            entries = _with_marks(self._entries(), machines)
+            due = {
+                old: new
+                for old, new in moves.items()
+                if old in own and not _matches_machine(own[old], machines.get(old))
+            }
+            self._tracked_machines = machines
+            self._unsaved_entries = _with_hardware_ids(_rename_entries(own, due), machines)
+            entries = _with_hardware_ids(self._current_entries(), machines)
             await asyncio.to_thread(self._write, entries, to_site=False)
 
-    async def _change(self, name: str, change: Callable[[tuple[str, ...]], tuple[str, ...]]) -> None:
-        if not _NAME.fullmatch(name):
+    async def _change_keys(self, name: str, change: Callable[[tuple[str, ...]], tuple[str, ...]]) -> None:
+        if not _SYSTEM_NAME_RE.fullmatch(name):
             raise ValueError("a system's name is letters, digits, dots and hyphens")
-        async with self._writing:
-            entries = dict(self._entries())
-            before = entries.pop(name, _Entry())
+        async with self._write_lock:
+            entries = dict(self._current_entries())
+            before = entries.pop(name, _KeyEntry())
             if (after := change(before.keys)) != before.keys:
-                if _is_shared(name):
-                    changed = max(int(time.time()), before.changed + 1)  # a colleague's clock may be ahead
-                    entries[name] = _Entry(after, _machine(name, self.inventory), changed).replacing(before)
+                if _is_shared_with_site(name):
+                    changed = max(int(time.time()), before.changed_at + 1)  # a colleague's clock may be ahead
+                    entries[name] = _KeyEntry(after, _hardware_ids_of(name, self.inventory), changed).superseding(
+                        before
+                    )
                 elif after:
-                    entries[name] = _Entry(after)
-                await asyncio.to_thread(self._write, entries, to_site=_is_shared(name))
+                    entries[name] = _KeyEntry(after)
+                await asyncio.to_thread(self._write, entries, to_site=_is_shared_with_site(name))
 
-    def _entries(self) -> _Entries:
+    def _current_entries(self) -> _KeyEntries:
         inventory = self.inventory
-        files = (self.path, *((self._last_seen, site_known_hosts(inventory.path)) if inventory else ()))
+        files = (self.path, *((self._last_seen_site_path, site_known_hosts(inventory.path)) if inventory else ()))
         stamps = tuple(map(stamp_of, files))
         if self._cached is None or self._cached[0] != stamps or self._cached[1] is not inventory:
-            entries = self._own() if inventory is None else self._merged(inventory)
+            entries = self._own_entries() if inventory is None else self._merged_entries(inventory)
             self._cached = stamps, inventory, entries
         return self._cached[2]
 
-    def _merged(self, inventory: Inventory) -> _Entries:
+    def _merged_entries(self, inventory: Inventory) -> _KeyEntries:
         """Return the entries of both files, under the names that their machines have now."""
-        own = self._own()
-        site = self._site()
-        news = _news(site, _read(self._last_seen), own)
-        machines = self._followed or machines_of(inventory)
-        news = _moved(news, _renames(site, machines))
-        if self._followed is not None:
-            return _merge(own, news)
-        own = _moved(own, _renames(own, machines))
-        return _with_marks(_merge(own, news), machines)
+        own = self._own_entries()
+        site = self._site_entries()
+        incoming = _new_site_entries(site, _read_entries(self._last_seen_site_path), own)
+        machines = self._tracked_machines or machines_of(inventory)
+        incoming = _rename_entries(incoming, _detect_renames(site, machines))
+        if self._tracked_machines is not None:
+            return _merge(own, incoming)
+        own = _rename_entries(own, _detect_renames(own, machines))
+        return _with_hardware_ids(_merge(own, incoming), machines)
 
-    def _own(self) -> _Entries:
-        return _read(self.path) if self._unsaved is None else self._unsaved
+    def _own_entries(self) -> _KeyEntries:
+        return _read_entries(self.path) if self._unsaved_entries is None else self._unsaved_entries
 
-    def _site(self) -> _Entries:
-        return {} if self.inventory is None else _read(site_known_hosts(self.inventory.path))
+    def _site_entries(self) -> _KeyEntries:
+        return {} if self.inventory is None else _read_entries(site_known_hosts(self.inventory.path))
 
-    def _write(self, entries: _Entries, *, to_site: bool) -> None:
+    def _write(self, entries: _KeyEntries, *, to_site: bool) -> None:
         try:
             make_directory(self.path.parent)
-            _update(self.path, entries)
-            self._unsaved = None
+            _write_if_changed(self.path, entries)
+            self._unsaved_entries = None
             if self.inventory is not None:
                 if to_site:
                     self._write_site(site_known_hosts(self.inventory.path), entries)
-                _update(self._last_seen, self._site())
+                _write_if_changed(self._last_seen_site_path, self._site_entries())
         except OSError as error:
-            raise _unusable(self.path, "written", error) from error
+            raise _file_error(self.path, "written", error) from error
 
-    def _write_site(self, site: Path, entries: _Entries) -> None:
-        if _conflict_in(site):
+    def _write_site(self, site: Path, entries: _KeyEntries) -> None:
+        if _conflict_line_number(site):
             return
         try:
-            _update(site, {name: entry for name, entry in entries.items() if _is_shared(name)}, 0o644)
+            _write_if_changed(
+                site, {name: entry for name, entry in entries.items() if _is_shared_with_site(name)}, 0o644
+            )
         except OSError as error:
             log.warning("%s cannot be written (%s), so the host keys stay in %s", site, error, self.path)
 
 
-def _is_shared(name: str) -> bool:
+def _is_shared_with_site(name: str) -> bool:
     """Whether a system's keys go into the site's file. The keys of installers, and of machines that have lost their
     name, stay on this host. Their names have a dot."""
     return "." not in name
 
 
-def _machine(name: str, inventory: Inventory | None) -> frozenset[str]:
+def _hardware_ids_of(name: str, inventory: Inventory | None) -> frozenset[str]:
     if inventory is None or name not in inventory.nodes:
         return frozenset()
     return machine_of(name, inventory).of("mac", "bmc")
 
 
-def _news(site: _Entries, seen: _Entries, own: _Entries) -> _Entries:
+def _new_site_entries(site: _KeyEntries, seen: _KeyEntries, own: _KeyEntries) -> _KeyEntries:
     """Return the site's entries that the engine has not taken in yet. The others may still have their old names."""
-    known = {key for entry in own.values() for key in (*entry.keys, *entry.former)}
+    known = {key for entry in own.values() for key in (*entry.keys, *entry.former_keys)}
     return {
         name: entry
         for name, entry in site.items()
-        if entry != seen.get(name) or not known.issuperset(entry.keys or entry.former)
+        if entry != seen.get(name) or not known.issuperset(entry.keys or entry.former_keys)
     }
 
 
-def _merge(own: _Entries, news: _Entries) -> _Entries:
+def _merge(own: _KeyEntries, incoming: _KeyEntries) -> _KeyEntries:
     """Return the newer entry of each system."""
-    merged = news | own
-    for name in own.keys() & news.keys():
-        merged[name] = _newer(own[name], news[name])
+    merged = incoming | own
+    for name in own.keys() & incoming.keys():
+        merged[name] = _newer_entry(own[name], incoming[name])
     return merged
 
 
-def _newer(ours: _Entry, theirs: _Entry) -> _Entry:
-    if theirs.changed > ours.changed:
-        return theirs.replacing(ours)
-    if not _is_edited(ours, theirs):
+def _newer_entry(ours: _KeyEntry, theirs: _KeyEntry) -> _KeyEntry:
+    if theirs.changed_at > ours.changed_at:
+        return theirs.superseding(ours)
+    if not _was_edited_without_date(ours, theirs):
         return ours
     # The edit gets a later date, so that it also wins on the other hosts.
-    date = ours.changed + 1 if ours.changed else 0
-    return replace(theirs, changed=date).replacing(ours)
+    date = ours.changed_at + 1 if ours.changed_at else 0
+    return replace(theirs, changed_at=date).superseding(ours)
 
 
-def _is_edited(ours: _Entry, theirs: _Entry) -> bool:
+def _was_edited_without_date(ours: _KeyEntry, theirs: _KeyEntry) -> bool:
     """Whether a person or version 0.6.0 has changed the site's keys. Otherwise they are from an older copy."""
     if theirs.keys == ours.keys:
         return False
-    if theirs.changed == ours.changed:
+    if theirs.changed_at == ours.changed_at:
         return True
-    has_no_date = not theirs.changed
-    return has_no_date and ours.former.isdisjoint(theirs.keys)
+    has_no_date = not theirs.changed_at
+    return has_no_date and ours.former_keys.isdisjoint(theirs.keys)
 
 
-def _renames(entries: _Entries, machines: Mapping[str, Machine]) -> dict[str, str]:
+def _detect_renames(entries: _KeyEntries, machines: Mapping[str, Machine]) -> dict[str, str]:
     before = {
-        name: Machine(entry.machine, absent=not entry.keys) for name, entry in entries.items() if _is_shared(name)
+        name: Machine(entry.hardware_ids, absent=not entry.keys)
+        for name, entry in entries.items()
+        if _is_shared_with_site(name)
     }
     return identify(before, machines).renamed
 
 
-def _moved(entries: _Entries, moves: Mapping[str, str]) -> _Entries:
+def _rename_entries(entries: _KeyEntries, moves: Mapping[str, str]) -> _KeyEntries:
     """Return the entries under their new names."""
     found = {name: entry for name, entry in entries.items() if name not in moves}
     for old in moves.keys() & entries.keys():
         entry = entries[old]
         new = moves[old]
         if entry.keys or new not in found:
-            found[new] = entry.replacing(found.get(new, _Entry()))
-        if not _is_shared(new) and old not in moves.values():
+            found[new] = entry.superseding(found.get(new, _KeyEntry()))
+        if not _is_shared_with_site(new) and old not in moves.values():
             # The other hosts must learn that this key is not the name's any more.
-            found[old] = _Entry(changed=entry.changed + 1).replacing(entry) if entry.keys else entry
+            found[old] = _KeyEntry(changed_at=entry.changed_at + 1).superseding(entry) if entry.keys else entry
     return found
 
 
-def _fits(entry: _Entry, machine: Machine | None) -> bool:
-    return machine is not None and bool(entry.machine) and entry.machine == machine.of("mac", "bmc")
+def _matches_machine(entry: _KeyEntry, machine: Machine | None) -> bool:
+    return machine is not None and bool(entry.hardware_ids) and entry.hardware_ids == machine.of("mac", "bmc")
 
 
-def _with_marks(entries: _Entries, machines: Mapping[str, Machine]) -> _Entries:
+def _with_hardware_ids(entries: _KeyEntries, machines: Mapping[str, Machine]) -> _KeyEntries:
     """Return the entries with the hardware ids that their machines have now."""
     marked = {}
     for name, entry in entries.items():
         marks = machines.get(name, Machine()).of("mac", "bmc")
-        marked[name] = replace(entry, machine=marks or entry.machine)
+        marked[name] = replace(entry, hardware_ids=marks or entry.hardware_ids)
     return marked
 
 
-def _lines(path: Path) -> list[str]:
+def _read_lines(path: Path) -> list[str]:
     try:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError):
             return path.read_text("ascii", "replace").splitlines()
     except OSError as error:
-        raise _unusable(path, "read", error) from error
+        raise _file_error(path, "read", error) from error
     return []
 
 
-def _conflict_in(path: Path) -> int:
+def _conflict_line_number(path: Path) -> int:
     """Return the number of the first line with a conflict marker of git, or 0."""
-    return next((number for number, line in enumerate(_lines(path), 1) if line.startswith(_CONFLICT)), 0)
+    return next(
+        (number for number, line in enumerate(_read_lines(path), 1) if line.startswith(_GIT_CONFLICT_MARKERS)), 0
+    )
 
 
-def _read(path: Path) -> _Entries:
+def _read_entries(path: Path) -> _KeyEntries:
     """Read a file. If a merge has left two entries of a system in it, the newer one counts."""
-    entries: _Entries = {}
+    entries: _KeyEntries = {}
     dates: dict[str, int] = {}
-    for number, line in enumerate(_lines(path), 1):
+    for number, line in enumerate(_read_lines(path), 1):
         try:
             match line.split():
                 case ["#changed", name, seconds, *marks] if seconds.isdigit() and line.isascii():
                     dates[name] = int(seconds)
-                    if name not in entries or dates[name] > entries[name].changed:
-                        entries[name] = _Entry((), frozenset(marks), dates[name]).replacing(entries.get(name, _Entry()))
+                    if name not in entries or dates[name] > entries[name].changed_at:
+                        entries[name] = _KeyEntry((), frozenset(marks), dates[name]).superseding(
+                            entries.get(name, _KeyEntry())
+                        )
                 case ["#former", name, kind, key] if name in entries and line.isascii():
-                    entries[name] = entries[name].replacing(_Entry((f"{kind} {key}",)))
-                case [name, *words] if not name.startswith(("#", *_CONFLICT)):
+                    entries[name] = entries[name].superseding(_KeyEntry((f"{kind} {key}",)))
+                case [name, *words] if not name.startswith(("#", *_GIT_CONFLICT_MARKERS)):
                     if not line.isascii():
                         raise ValueError("it is not ASCII")
-                    entry, key = entries.get(name, _Entry()), _checked(" ".join(words))
-                    if dates.get(name, 0) == entry.changed and key not in entry.keys:
-                        entries[name] = replace(entry, keys=(*entry.keys, key), machine=frozenset(words[2:]))
+                    entry, key = entries.get(name, _KeyEntry()), _normalize_key(" ".join(words))
+                    if dates.get(name, 0) == entry.changed_at and key not in entry.keys:
+                        entries[name] = replace(entry, keys=(*entry.keys, key), hardware_ids=frozenset(words[2:]))
         except ValueError as error:
-            raise _unusable(path, "read", ValueError(f"line {number}: {error}")) from error
+            raise _file_error(path, "read", ValueError(f"line {number}: {error}")) from error
     return entries
 
 
-def _update(path: Path, entries: _Entries, mode: int = 0o600) -> None:
+def _write_if_changed(path: Path, entries: _KeyEntries, mode: int = 0o600) -> None:
     """Write the file unless it has these entries already. The machine is the comment of each key. Raises OSError."""
-    if _read(path) != entries:
+    if _read_entries(path) != entries:
         lines = []
         for name, entry in sorted(entries.items()):
-            marks = sorted(entry.machine)
-            if _is_shared(name) or entry.changed:
-                lines.append(" ".join(("#changed", name, str(entry.changed), *marks)))
+            marks = sorted(entry.hardware_ids)
+            if _is_shared_with_site(name) or entry.changed_at:
+                lines.append(" ".join(("#changed", name, str(entry.changed_at), *marks)))
             lines += [" ".join((name, key, *marks)) for key in entry.keys]
-            lines += [f"#former {name} {key}" for key in sorted(entry.former)]
-        write_atomic(path, (_HEAD + "".join(f"{line}\n" for line in lines)).encode("ascii"), mode)
+            lines += [f"#former {name} {key}" for key in sorted(entry.former_keys)]
+        write_atomic(path, (_FILE_HEADER + "".join(f"{line}\n" for line in lines)).encode("ascii"), mode)
 
 
-def _unusable(path: Path, done: str, error: Exception) -> CommandError:
+def _file_error(path: Path, done: str, error: Exception) -> CommandError:
     why = clean_line(str(error), 200)
     return CommandError("ssh-refused", f"{path} cannot be {done}: {why}; repair or remove it", lasting=True)
 
 
-def _checked(public_key: str) -> str:
+def _normalize_key(public_key: str) -> str:
     """Return the key without its comment. Raises `ValueError` if it is not a key."""
     fingerprint_of(public_key)
     return " ".join(public_key.split()[:2])

@@ -16,14 +16,14 @@ from plasmatui.trace import surprises
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-TIMEOUT: Final = 15.0
+QUERY_TIMEOUT: Final = 15.0
 """Seconds for one query."""
 
-AT_ONCE: Final = 4
+MAX_PARALLEL_QUERIES: Final = 4
 """Half of a connection's channels, because ending a program that hangs needs another one."""
 
 
-async def ask_apart(host: Host, programs: Sequence[Sequence[str]]) -> list[Completed | None]:
+async def run_isolated_queries(host: Host, programs: Sequence[Sequence[str]]) -> list[Completed | None]:
     """Return the result of each program, None for one that hangs. They may run twice, and without sudo if the node
     refuses it.
 
@@ -34,20 +34,20 @@ async def ask_apart(host: Host, programs: Sequence[Sequence[str]]) -> list[Compl
     """
     sudo = sudo_for_reading(host)
     try:
-        return [*await run_batch(host, programs, limit=TIMEOUT, sudo=sudo)]
+        return [*await run_batch(host, programs, timeout=QUERY_TIMEOUT, sudo=sudo)]
     except CommandError as error:
         if error.id != "ssh-timeout":
             raise
     results: list[Completed | None] = [None] * len(programs)
-    turns = asyncio.Semaphore(AT_ONCE)
+    slots = asyncio.Semaphore(MAX_PARALLEL_QUERIES)
 
     async def ask(index: int) -> None:
-        async with turns:
+        async with slots:
             with contextlib.suppress(CommandError):
-                results[index] = await host.run(programs[index], limit=TIMEOUT, sudo=sudo)
+                results[index] = await host.run(programs[index], timeout=QUERY_TIMEOUT, sudo=sudo)
 
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(4 * TIMEOUT):
+        async with asyncio.timeout(4 * QUERY_TIMEOUT):
             await asyncio.gather(*map(ask, range(len(programs))))
     return results
 
@@ -57,9 +57,9 @@ def output_of(done: Completed | None) -> str:
 
 
 def why_failed(program: str, done: Completed | None) -> str:
-    """Say why a result of `ask_apart` is of no use."""
+    """Say why a result of `run_isolated_queries` is of no use."""
     if done is None:
-        return f"{program} did not answer within {TIMEOUT:g} s"
+        return f"{program} did not answer within {QUERY_TIMEOUT:g} s"
     if done.status == 0:
         origin = surprises.not_understood(done.out, f"the output of {program}")
         return f"the output of {program} is not understood{origin}"

@@ -18,15 +18,15 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.paths import agents
-from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, Why
-from plasmatui.remote.login_keys import agent_of
-from plasmatui.remote.target import Target
+from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, ConnectFailure
+from plasmatui.remote.login_keys import agent_socket_of
+from plasmatui.remote.target import SshTarget
 from plasmatui.text import clean_line, decode
 
-IDLE: Final = 60
+MASTER_IDLE_TIMEOUT: Final = 60
 """Seconds after which our master connection ends if nothing uses it. So none is left by an engine that was killed."""
 
-_UNATTENDED: Final = (
+_UNATTENDED_OPTIONS: Final = (
     "BatchMode=yes",
     "StrictHostKeyChecking=yes",
     "UpdateHostKeys=no",
@@ -40,8 +40,8 @@ _UNATTENDED: Final = (
     "ServerAliveInterval=15",
     "ServerAliveCountMax=3",
 )
-_OPEN_FAILED: Final = re.compile(r"open failed: (.*)")
-_MAX_LOG: Final = 64 * 1024
+_OPEN_FAILED_RE: Final = re.compile(r"open failed: (.*)")
+_MAX_LOG_BYTES: Final = 64 * 1024
 
 
 @dataclass(frozen=True)
@@ -52,18 +52,20 @@ class SshCall:
     host: str
 
     @classmethod
-    def to(cls, target: Target, config: Sequence[str], known_hosts: Sequence[Path], proxy: str = "") -> SshCall:
+    def for_target(
+        cls, target: SshTarget, config: Sequence[str], known_hosts: Sequence[Path], proxy: str = ""
+    ) -> SshCall:
         """Return the call for a host. `config`: the arguments that name ssh's settings. `proxy`: how it is reached."""
-        keys = (os.path.expanduser(target.key), *target.settings.keys) if target.key else ()
+        keys = (os.path.expanduser(target.key), *target.settings.identity_files) if target.key else ()
         settings = (
-            *_UNATTENDED,
-            f"UserKnownHostsFile={' '.join(word(str(file)) for file in known_hosts) or '/dev/null'}",
-            *(f"IdentityFile={word(key)}" for key in keys),
+            *_UNATTENDED_OPTIONS,
+            f"UserKnownHostsFile={' '.join(quote_config_value(str(file)) for file in known_hosts) or '/dev/null'}",
+            *(f"IdentityFile={quote_config_value(key)}" for key in keys),
             *([f"ProxyCommand={proxy.replace('%', '%%')}"] if proxy else ()),
         )
         options = (part for each in settings for part in ("-o", each))
         source = ("-F", "/dev/null") if target.settings.problem else config
-        return cls((*source, *options, "-l", target.user, "-p", str(target.port)), target.name or target.address)
+        return cls((*source, *options, "-l", target.user, "-p", str(target.port)), target.config_host or target.address)
 
     def argv(self, *options: str) -> tuple[str, ...]:
         """Return the command line. Of two values for a setting, ssh takes the first."""
@@ -85,66 +87,68 @@ class SshCall:
 
 
 @dataclass(frozen=True)
-class Jump:
-    """A jump host to which a master connection is open. `log`: that of the master, if it is ours."""
+class JumpHost:
+    """A jump host to which a master connection is open. `master_log`: that of the master, if it is ours."""
 
-    ssh: SshCall
-    log: Path | None = None
+    ssh_call: SshCall
+    master_log: Path | None = None
 
-    def command(self, host: str, port: int) -> str:
+    def forward_command(self, host: str, port: int) -> str:
         """Return the shell command whose input and output are a port behind the jump host."""
-        return shlex.join(self.ssh.argv("-W", f"[{host}]:{port}"))
+        return shlex.join(self.ssh_call.argv("-W", f"[{host}]:{port}"))
 
     @property
     def proxy_command(self) -> str:
         """The shell command that reaches any host and port behind the jump host, as a `ProxyCommand`."""
-        program, *rest = (part.replace("%", "%%") for part in self.ssh.argv())
+        program, *rest = (part.replace("%", "%%") for part in self.ssh_call.argv())
         return shlex.join((program, "-W", "[%h]:%p", *rest))
 
     def last_failure(self) -> str:
         """Return why the jump host last failed to reach a port, "" if that is unknown. Only the master gets that
         message."""
-        found = _OPEN_FAILED.findall(_read_log(self.log)) if self.log else []
+        found = _OPEN_FAILED_RE.findall(_read_log(self.master_log)) if self.master_log else []
         return found[-1].strip() if found else ""
 
 
-class Jumps:
+class JumpMasters:
     """The master connections to jump hosts.
 
     Args:
         ssh: returns the call for a host, given the command that reaches it. timeout: seconds for a login.
     """
 
-    def __init__(self, ssh: Callable[[Target, str], SshCall], timeout: float) -> None:
-        self._ssh = ssh
+    def __init__(self, ssh: Callable[[SshTarget, str], SshCall], timeout: float) -> None:
+        self._make_ssh_call = ssh
         self._timeout = timeout
         self._directory: Path | None = None
-        self._sockets: dict[SshCall, Path] = {}
+        self._control_sockets: dict[SshCall, Path] = {}
         self._locks: defaultdict[SshCall, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self._failures: dict[SshCall, tuple[float, ConnectError]] = {}
+        self._last_failures: dict[SshCall, tuple[float, ConnectError]] = {}
 
-    async def open(self, target: Target) -> Jump:
+    async def open(self, target: SshTarget) -> JumpHost:
         """Return a jump host, after a login to it and to those before it if no master is open.
 
         Raises:
             ConnectError: ssh cannot log in.
         """
-        proxy = (await self.open(target.via)).command(target.address, target.port) if target.via else ""
-        ssh, now = self._ssh(target, proxy), asyncio.get_running_loop().time
+        proxy = (
+            (await self.open(target.last_jump)).forward_command(target.address, target.port) if target.last_jump else ""
+        )
+        ssh, now = self._make_ssh_call(target, proxy), asyncio.get_running_loop().time
         asked = now()
         async with self._locks[ssh]:
-            failure = self._failures.get(ssh)
+            failure = self._last_failures.get(ssh)
             if failure is not None and failure[0] > asked:  # a thousand nodes must not cause a thousand logins
                 raise failure[1].with_traceback(None)
             try:
-                return await self._master(target, ssh)
+                return await self._ensure_master(target, ssh)
             except ConnectError as error:
-                self._failures[ssh] = now(), error
+                self._last_failures[ssh] = now(), error
                 raise
 
     async def close(self) -> None:
         """Let our masters end with their last user: a build that outlives the engine may be one."""
-        sockets, self._sockets = self._sockets, {}
+        sockets, self._control_sockets = self._control_sockets, {}
         for ssh, socket in sockets.items():
             with contextlib.suppress(OSError, TimeoutError):
                 await ssh.succeeds("-S", str(socket), "-O", "stop", seconds=self._timeout)
@@ -152,31 +156,31 @@ class Jumps:
             shutil.rmtree(self._directory, ignore_errors=True)
             self._directory = None
 
-    async def _master(self, target: Target, ssh: SshCall) -> Jump:
+    async def _ensure_master(self, target: SshTarget, ssh: SshCall) -> JumpHost:
         if self._directory is None or not self._directory.is_dir():
-            self._directory, self._sockets = Path(tempfile.mkdtemp(prefix="plasmatui-")), {}
-        socket = self._sockets.setdefault(ssh, self._directory / str(len(self._sockets)))
+            self._directory, self._control_sockets = Path(tempfile.mkdtemp(prefix="plasmatui-")), {}
+        socket = self._control_sockets.setdefault(ssh, self._directory / str(len(self._control_sockets)))
         log = socket.with_suffix(".log")
-        ours = Jump(SshCall(("-S", str(socket), *ssh.options), ssh.host), log)
+        ours = JumpHost(SshCall(("-S", str(socket), *ssh.options), ssh.host), log)
         if agents.answers(str(socket)):
             return ours
         try:
             if await ssh.succeeds("-O", "check", seconds=self._timeout):
-                return Jump(ssh)
+                return JumpHost(ssh)
             socket.unlink(missing_ok=True)
             log.write_bytes(b"")
-            master = ("-o", "ControlMaster=yes", "-o", f"ControlPersist={IDLE}", "-N", "-E", str(log))
-            if await ours.ssh.succeeds(*master, seconds=self._timeout):
+            master = ("-o", "ControlMaster=yes", "-o", f"ControlPersist={MASTER_IDLE_TIMEOUT}", "-N", "-E", str(log))
+            if await ours.ssh_call.succeeds(*master, seconds=self._timeout):
                 return ours
         except TimeoutError:
-            raise _failure(target, f"no answer within {self._timeout:g} s") from None
+            raise _jump_error(target, f"no answer within {self._timeout:g} s") from None
         except OSError as error:
             text = f"ssh cannot be started: {error.strerror}; a jump host needs OpenSSH's client"
-            raise _failure(target, text, lasting=True) from None
-        raise _explained(target, _read_log(log))
+            raise _jump_error(target, text, lasting=True) from None
+        raise _explain_ssh_failure(target, _read_log(log))
 
 
-def word(text: str) -> str:
+def quote_config_value(text: str) -> str:
     """Return a value as one argument of ssh_config(5), in which no token is expanded."""
     escaped = text.replace("%", "%%").replace("\\", "\\\\").replace('"', '\\"')
     return f'"{escaped}"' if any(sign in text for sign in " \t'\"#") else escaped
@@ -185,28 +189,28 @@ def word(text: str) -> str:
 def _read_log(log: Path) -> str:
     try:
         data = log.read_bytes()
-        if len(data) > _MAX_LOG:
+        if len(data) > _MAX_LOG_BYTES:
             log.write_bytes(b"")  # ssh appends
     except OSError:
         return ""
-    return decode(data[-_MAX_LOG:])
+    return decode(data[-_MAX_LOG_BYTES:])
 
 
-def _explained(target: Target, output: str) -> ConnectError:
+def _explain_ssh_failure(target: SshTarget, output: str) -> ConnectError:
     lines = [line for line in map(str.strip, output.splitlines()) if line]
     text = clean_line(" ".join(lines[-2:]), 300).removesuffix(".") or "ssh failed"
-    login = f"ssh {f'-p {target.port} ' * (target.port != 22)}{target.user}@{target.name or target.address}"
+    login = f"ssh {f'-p {target.port} ' * (target.port != 22)}{target.user}@{target.config_host or target.address}"
     if "Host key verification failed" in output:
         text = f"{text}. Log in once by hand, and compare its fingerprint with the console: {login}"
-        return _failure(target, text, lasting=True, changed="HAS CHANGED" in output)
+        return _jump_error(target, text, lasting=True, changed="HAS CHANGED" in output)
     if "Permission denied" not in output and "Too many authentication failures" not in output:
-        return _failure(target, text)
-    if (agent := agent_of(target)) and not target.key and not agents.answers(agent):
+        return _jump_error(target, text)
+    if (agent := agent_socket_of(target)) and not target.key and not agents.answers(agent):
         return AgentGoneError(str(target), agent)
     master = "set `ControlMaster`, `ControlPath` and `ControlPersist` for it in ssh's settings, and log in once with"
-    return _failure(target, f"{text}; if it asks for a password or a second factor, {master}: {login}", lasting=True)
+    return _jump_error(target, f"{text}; if it asks for a password or a second factor, {master}: {login}", lasting=True)
 
 
-def _failure(target: Target, text: str, *, lasting: bool = False, changed: bool = False) -> ConnectError:
+def _jump_error(target: SshTarget, text: str, *, lasting: bool = False, changed: bool = False) -> ConnectError:
     id_ = "ssh-hostkey-changed" if changed else "ssh-refused"
-    return ConnectError(id_, f"ssh to {target}: {text}", Why.JUMP, lasting=lasting)
+    return ConnectError(id_, f"ssh to {target}: {text}", ConnectFailure.JUMP, lasting=lasting)

@@ -27,13 +27,13 @@ class KnownHosts:
     """The system's host-key files, parsed on first use and again only after one has changed.
 
     Attributes:
-        skipped: places of invalid lines, which are ignored as in ssh(1): `FILE line N`.
+        invalid_lines: places of invalid lines, which are ignored as in ssh(1): `FILE line N`.
     """
 
     def __init__(self, files: Sequence[Path]) -> None:
-        self.skipped: tuple[str, ...] = ()
+        self.invalid_lines: tuple[str, ...] = ()
         self._files = tuple(files)
-        self._stamp: tuple[tuple[int, int, int] | None, ...] | None = None
+        self._file_stamps: tuple[tuple[int, int, int] | None, ...] | None = None
         self._keys = asyncssh.SSHKnownHosts()
 
     def read(self) -> asyncssh.SSHKnownHosts:
@@ -43,7 +43,7 @@ class KnownHosts:
             CommandError: id "ssh-refused": a file exists but cannot be read.
         """
         stamp = tuple(stamp_of(path) for path in self._files)
-        if self._stamp != stamp:
+        if self._file_stamps != stamp:
             keys = asyncssh.SSHKnownHosts()
             skipped: list[str] = []
             for path in (path for path, seen in zip(self._files, stamp, strict=True) if seen is not None):
@@ -57,5 +57,5 @@ class KnownHosts:
                         keys.load(line.strip("\0"))
                     except ValueError:
                         skipped.append(f"{path} line {number}")
-            self._stamp, self._keys, self.skipped = stamp, keys, tuple(skipped)
+            self._file_stamps, self._keys, self.invalid_lines = stamp, keys, tuple(skipped)
         return self._keys

@@ -8,45 +8,46 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from plasmatui.model.switch_ports import SwitchPort
-from plasmatui.remote.answers import script
+from plasmatui.remote.answers import multi_query_argv
 from plasmatui.text import clean_line
 
-_LIMITED: Final = "timeout 3 {} | head -c 500000"
+_BOUNDED_COMMAND_TEMPLATE: Final = "timeout 3 {} | head -c 500000"
 """Limits a command's time and output. Neither a daemon that hangs nor a flood of neighbours may cost the other answers
 of a reading."""
 
-LLDP_ARGV: Final = script(
+LLDP_ARGV: Final = multi_query_argv(
     # networkctl would activate a networkd that is stopped.
-    "systemctl is-active --quiet systemd-networkd && " + _LIMITED.format("networkctl lldp --json=short --full"),
-    _LIMITED.format("lldpcli -f json0 show neighbors"),
+    "systemctl is-active --quiet systemd-networkd && "
+    + _BOUNDED_COMMAND_TEMPLATE.format("networkctl lldp --json=short --full"),
+    _BOUNDED_COMMAND_TEMPLATE.format("lldpcli -f json0 show neighbors"),
     "echo /sys/class/net/*/device",
 )
 
-_LONGEST: Final = 64
-_PER_INTERFACE: Final = 2
+_MAX_FIELD_CHARS: Final = 64
+_MAX_NEIGHBOURS_PER_NIC: Final = 2
 """An unmanaged switch may pass on the frames of several others."""
 
-_STATION: Final = 1 << 7
+_STATION_CAPABILITY: Final = 1 << 7
 """The capability of a neighbour that forwards nothing, such as a server (IEEE 802.1AB, table 8-4)."""
 
-_COLUMNS: Final = ("LINK", "CHASSIS-ID", "SYSTEM-NAME", "CAPS", "PORT-ID", "PORT-DESCRIPTION")
+_NETWORKCTL_COLUMNS: Final = ("LINK", "CHASSIS-ID", "SYSTEM-NAME", "CAPS", "PORT-ID", "PORT-DESCRIPTION")
 
 
-def parse_ports(output: str) -> list[SwitchPort]:
+def parse_switch_ports(output: str) -> list[SwitchPort]:
     """Parse the output of `LLDP_ARGV`. What is not understood names no port."""
     sections = re.split(r"^--\n", output, flags=re.MULTILINE)
     if len(sections) != 3:
         return []
     networkd, lldpd, devices = sections
     # Up to systemd 255, `networkctl lldp` ignores --json.
-    of_networkd = _from_networkd if networkd.startswith("{") else _from_table
-    found = _by_interface(_from_lldpd, lldpd) | _by_interface(of_networkd, networkd)
+    of_networkd = _parse_networkctl_json if networkd.startswith("{") else _parse_networkctl_table
+    found = _ports_by_interface(_parse_lldpd_json, lldpd) | _ports_by_interface(of_networkd, networkd)
     # On a hypervisor, the neighbours of the other interfaces are its guests. A container has only such interfaces.
     nics = set(re.findall(r"/net/([^/]+)/device", devices)) - {"*"} or set(found)
-    return [port for name in sorted(nics & found.keys()) for port in sorted(found[name])[:_PER_INTERFACE]]
+    return [port for name in sorted(nics & found.keys()) for port in sorted(found[name])[:_MAX_NEIGHBOURS_PER_NIC]]
 
 
-def _by_interface(parse: Callable[[str], Iterator[SwitchPort]], text: str) -> dict[str, set[SwitchPort]]:
+def _ports_by_interface(parse: Callable[[str], Iterator[SwitchPort]], text: str) -> dict[str, set[SwitchPort]]:
     found: dict[str, set[SwitchPort]] = {}
     try:
         for port in parse(text) if text.strip() else ():
@@ -57,35 +58,35 @@ def _by_interface(parse: Callable[[str], Iterator[SwitchPort]], text: str) -> di
     return found
 
 
-def _port(*texts: str) -> SwitchPort:
-    interface, chassis_id, port, switch, description = (clean_line(text.strip(), _LONGEST) for text in texts)
+def _make_switch_port(*texts: str) -> SwitchPort:
+    interface, chassis_id, port, switch, description = (clean_line(text.strip(), _MAX_FIELD_CHARS) for text in texts)
     return SwitchPort(interface, chassis_id, port, switch, description)
 
 
-def _from_networkd(text: str) -> Iterator[SwitchPort]:
+def _parse_networkctl_json(text: str) -> Iterator[SwitchPort]:
     for link in json.loads(text)["Neighbors"]:
         for each in link["Neighbors"]:
-            if not each.get("EnabledCapabilities", 0) & _STATION:
+            if not each.get("EnabledCapabilities", 0) & _STATION_CAPABILITY:
                 texts = (each.get(key, "") for key in ("ChassisID", "PortID", "SystemName", "PortDescription"))
-                yield _port(link["InterfaceName"], *texts)
+                yield _make_switch_port(link["InterfaceName"], *texts)
 
 
-def _from_table(text: str) -> Iterator[SwitchPort]:
+def _parse_networkctl_table(text: str) -> Iterator[SwitchPort]:
     """Parse the table of `networkctl lldp`. networkctl escapes all but printable ASCII, so each cell begins below its
     heading."""
     header, *rows = text.partition("\n\n")[0].splitlines()
-    starts = [header.index(column) for column in _COLUMNS]
+    starts = [header.index(column) for column in _NETWORKCTL_COLUMNS]
     for row in rows:
         cells = (row[start:end].strip() for start, end in zip(starts, (*starts[1:], None), strict=True))
         link, chassis_id, switch, capabilities, port, description = ("" if cell == "-" else cell for cell in cells)
         if "a" not in capabilities:  # its letter for a station
-            yield _port(link, chassis_id, port, switch, description)
+            yield _make_switch_port(link, chassis_id, port, switch, description)
 
 
-def _from_lldpd(text: str) -> Iterator[SwitchPort]:
+def _parse_lldpd_json(text: str) -> Iterator[SwitchPort]:
     for each in json.loads(text)["lldp"][0].get("interface", ()):
         chassis, port = each["chassis"][0], each["port"][0]
         is_station = {"type": "Station", "enabled": True} in chassis.get("capability", ())
         if each["via"] == "LLDP" and not is_station:  # a switch that also speaks CDP is listed twice
             values = (chassis.get("id"), port.get("id"), chassis.get("name"), port.get("descr"))
-            yield _port(each["name"], *(value[0].get("value", "") if value else "" for value in values))
+            yield _make_switch_port(each["name"], *(value[0].get("value", "") if value else "" for value in values))

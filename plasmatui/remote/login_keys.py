@@ -18,125 +18,132 @@ import asyncssh
 
 from plasmatui.base.files import stamp_of
 from plasmatui.paths import agents
-from plasmatui.remote.connection_errors import ConnectError, Why
-from plasmatui.remote.target import Target
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.target import SshTarget
 from plasmatui.text import clean_line
 
 T = TypeVar("T")
 
-_DEFAULT_FILES: Final = ("id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk", "id_dsa")
+_DEFAULT_KEY_FILES: Final = ("id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk", "id_dsa")
 
 
 @dataclass(frozen=True)
-class _Identity:
+class _IdentityFile:
     """A key file. If it is public or has a passphrase, it only says which key of the agent is meant.
 
     Attributes:
-        public: b"" if it cannot be read. problem: why there is no private key.
+        public_blob: b"" if it cannot be read. problem: why there is no private key.
     """
 
     file: str
-    private: asyncssh.SSHKey | None
-    public: bytes
+    private_key: asyncssh.SSHKey | None
+    public_blob: bytes
     problem: str
 
 
-def agent_of(target: Target) -> str:
+def agent_socket_of(target: SshTarget) -> str:
     """Return the socket of the SSH agent for a target, "" for none."""
-    agent = target.settings.agent or os.environ.get(agents.VARIABLE, "")
+    agent = target.settings.identity_agent or os.environ.get(agents.VARIABLE, "")
     return "" if agent == "none" else agent
 
 
-def describe(target: Target) -> str:
+def describe_login(target: SshTarget) -> str:
     """Return the keys and the user of a login, for messages."""
-    named = target.key or (", ".join(target.settings.keys) if target.settings.only_keys else "")
+    named = target.key or (", ".join(target.settings.identity_files) if target.settings.identities_only else "")
     return f"{f'key {named}' if named else 'the key of the agent or the user'} for user {target.user}"
 
 
-def has_key_file(target: Target) -> bool:
+def has_key_file(target: SshTarget) -> bool:
     """Whether a login can be tried without an agent."""
-    return any(each.private for each in _identities(target))
+    return any(each.private_key for each in _identity_files_of(target))
 
 
-def check_own_key(target: Target) -> None:
+def check_inventory_key(target: SshTarget) -> None:
     """Raise `ConnectError` if the key that the inventory names cannot be used, not even through an agent."""
-    own = _identities(target)[0] if target.key else None
-    if own is not None and own.private is None and not (own.public and agents.answers(agent_of(target))):
-        raise _unusable(target, own)
+    own = _identity_files_of(target)[0] if target.key else None
+    if (
+        own is not None
+        and own.private_key is None
+        and not (own.public_blob and agents.answers(agent_socket_of(target)))
+    ):
+        raise _unusable_key_error(target, own)
 
 
 @contextlib.asynccontextmanager
-async def keys_of(target: Target) -> AsyncIterator[list[asyncssh.SSHKeyPair]]:
+async def open_login_keys(target: SshTarget) -> AsyncIterator[list[asyncssh.SSHKeyPair]]:
     """Yield the keys in the order in which they are offered. Those of the agent can sign until the block ends.
 
     Raises:
         ConnectError: the key that the inventory names cannot be used.
     """
-    agent = asyncssh.SSHAgentClient(path) if (path := agent_of(target)) else None
+    agent = asyncssh.SSHAgentClient(path) if (path := agent_socket_of(target)) else None
     try:
         held: Sequence[asyncssh.SSHKeyPair] = ()
         if agent is not None:
             with contextlib.suppress(OSError, ValueError):
                 held = await agent.get_keys()
-        yield _ordered(target, {pair.public_data: pair for pair in held})
+        yield _keys_in_offer_order(target, {pair.public_data: pair for pair in held})
     finally:
         if agent is not None:
             agent.close()
 
 
-def _ordered(target: Target, held: dict[bytes, asyncssh.SSHKeyPair]) -> list[asyncssh.SSHKeyPair]:
+def _keys_in_offer_order(target: SshTarget, agent_keys: dict[bytes, asyncssh.SSHKeyPair]) -> list[asyncssh.SSHKeyPair]:
     """Return the keys in this order: certificates, the inventory's key, named keys that the agent has, the agent's
     others, and the other files."""
-    identities = _identities(target)
-    if target.key and identities[0].private is None and identities[0].public not in held:
-        raise _unusable(target, identities[0])
-    files = {each.public: asyncssh.load_keypairs([each.private])[0] for each in identities if each.private}
-    usable = held | files
+    identities = _identity_files_of(target)
+    if target.key and identities[0].private_key is None and identities[0].public_blob not in agent_keys:
+        raise _unusable_key_error(target, identities[0])
+    files = {each.public_blob: asyncssh.load_keypairs([each.private_key])[0] for each in identities if each.private_key}
+    usable = agent_keys | files
     pairs = []
-    for path in (*target.settings.certificates, *(f"{each.file}-cert.pub" for each in identities)):
-        if isinstance(certificate := _read(asyncssh.read_certificate, path), str):
+    for path in (*target.settings.certificate_files, *(f"{each.file}-cert.pub" for each in identities)):
+        if isinstance(certificate := _read_cached(asyncssh.read_certificate, path), str):
             continue
         if certificate.key.public_data in usable:
             pairs.append(copy.copy(usable[certificate.key.public_data]))
             pairs[-1].set_certificate(certificate)
-        elif certificate.public_data in held:
-            pairs.append(held[certificate.public_data])
-    pairs += [usable[identities[0].public]] if target.key else []
-    pairs += [usable[each.public] for each in identities if each.public in held]
-    pairs += [] if target.settings.only_keys else held.values()
+        elif certificate.public_data in agent_keys:
+            pairs.append(agent_keys[certificate.public_data])
+    pairs += [usable[identities[0].public_blob]] if target.key else []
+    pairs += [usable[each.public_blob] for each in identities if each.public_blob in agent_keys]
+    pairs += [] if target.settings.identities_only else agent_keys.values()
     unique: dict[bytes, asyncssh.SSHKeyPair] = {}
     for pair in (*pairs, *files.values()):
         unique.setdefault(pair.public_data, pair)
     return list(unique.values())
 
 
-def _identities(target: Target) -> list[_Identity]:
-    named = (*([os.path.expanduser(target.key)] if target.key else ()), *target.settings.keys)
-    return [_identity(file) for file in named or (os.path.expanduser(f"~/.ssh/{name}") for name in _DEFAULT_FILES)]
+def _identity_files_of(target: SshTarget) -> list[_IdentityFile]:
+    named = (*([os.path.expanduser(target.key)] if target.key else ()), *target.settings.identity_files)
+    return [
+        _load_identity_file(file)
+        for file in named or (os.path.expanduser(f"~/.ssh/{name}") for name in _DEFAULT_KEY_FILES)
+    ]
 
 
-def _identity(file: str) -> _Identity:
-    private = _read(asyncssh.read_private_key, file)
+def _load_identity_file(file: str) -> _IdentityFile:
+    private = _read_cached(asyncssh.read_private_key, file)
     if not isinstance(private, str):
-        return _Identity(file, private, private.public_data, "")
-    found = (_read(asyncssh.read_public_key, path) for path in (file, f"{file}.pub"))
-    return _Identity(file, None, next((key.public_data for key in found if not isinstance(key, str)), b""), private)
+        return _IdentityFile(file, private, private.public_data, "")
+    found = (_read_cached(asyncssh.read_public_key, path) for path in (file, f"{file}.pub"))
+    return _IdentityFile(file, None, next((key.public_data for key in found if not isinstance(key, str)), b""), private)
 
 
-def _read(reader: Callable[[str], T], path: str) -> T | str:
+def _read_cached(reader: Callable[[str], T], path: str) -> T | str:
     """Return the content of a file, or why it cannot be read. It is parsed again only after it has changed."""
-    found: T | str = _parsed(reader, path, stamp_of(Path(path)))  # type: ignore[assignment]
+    found: T | str = _parse_key_file(reader, path, stamp_of(Path(path)))  # type: ignore[assignment]
     return found
 
 
 @functools.lru_cache(maxsize=256)
-def _parsed(reader: Callable[[str], object], path: str, _stamp: object) -> object:
+def _parse_key_file(reader: Callable[[str], object], path: str, _stamp: object) -> object:
     try:
         return reader(path)
     except (OSError, ValueError) as error:
         return clean_line(str(error), 200)
 
 
-def _unusable(target: Target, own: _Identity) -> ConnectError:
+def _unusable_key_error(target: SshTarget, own: _IdentityFile) -> ConnectError:
     text = f"key {target.key} cannot be used: {own.problem}; see `ssh` in the inventory, or add the key to your agent"
-    return ConnectError("ssh-refused", f"ssh to {target}: {text}", Why.OWN_KEY, lasting=True)
+    return ConnectError("ssh-refused", f"ssh to {target}: {text}", ConnectFailure.OWN_KEY, lasting=True)

@@ -16,29 +16,29 @@ from plasmatui.base import sent
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote import command_scripts as scripts
-from plasmatui.remote.batch import Guard, Question, Required, ask_batch, run_batch
-from plasmatui.remote.command_scripts import FIRST_POSITION
+from plasmatui.remote.batch import MustAnswer, MustSucceed, StopIfFails, run_batch, run_batch_with_retries
+from plasmatui.remote.command_scripts import FIRST_OUTPUT_POSITION
 from plasmatui.text import clean_line, decode
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-UNIT: Final = "plasmatui-run.service"
+COMMAND_UNIT: Final = "plasmatui-run.service"
 """All commands have this name, so systemd never runs two at once."""
 
-UNITS: Final = "plasmatui-run*"
+COMMAND_UNITS_GLOB: Final = "plasmatui-run*"
 """Matches that unit, and the scope with the command's processes."""
 
-TIMEOUT: Final = 60.0
-NAMED_CHILDREN: Final = 5
-MAX_LINE: Final = 32_000
+QUERY_TIMEOUT: Final = 60.0
+MAX_NAMED_CHILDREN: Final = 5
+MAX_LINE_BYTES: Final = 32_000
 """Bytes after which a line without an end is passed on."""
 
-_UNIT_STATE: Final = Question(("systemctl", "is-active", UNIT))
-_ENDED: Final = (b"inactive", b"failed", b"unknown")
+_UNIT_STATE_ARGV: Final = MustAnswer(("systemctl", "is-active", COMMAND_UNIT))
+_INACTIVE_UNIT_STATES: Final = (b"inactive", b"failed", b"unknown")
 
 
-class State(Enum):
+class CommandState(Enum):
     NOT_STARTED = auto()
     RUNS = auto()
     """It runs, one of its children does, or more of its output waits to be read."""
@@ -48,73 +48,75 @@ class State(Enum):
     """It was started, and has left no exit status: it was killed, or the node has restarted."""
 
 
-class Child(NamedTuple):
+class ChildProcess(NamedTuple):
     pid: int
     name: str
 
 
 @dataclass(frozen=True)
-class Output:
+class CommandOutput:
     """What a command has printed since the last reading.
 
     Attributes:
-        unfinished: a line that has no end yet, such as a progress bar. The next reading has it again.
-        missed: bytes before `lines` that the node no longer has.
-        position: where the next reading continues.
+        unfinished_line: a line that has no end yet, such as a progress bar. The next reading has it again.
+        missed_bytes: bytes before `lines` that the node no longer has.
+        next_position: where the next reading continues.
     """
 
     lines: tuple[str, ...] = ()
-    unfinished: str = ""
-    missed: int = 0
-    position: int = FIRST_POSITION
+    unfinished_line: str = ""
+    missed_bytes: int = 0
+    next_position: int = FIRST_OUTPUT_POSITION
 
 
 @dataclass(frozen=True)
-class Reading:
+class CommandReading:
     """The state and the new output of a command. `children`: the processes that remain after the command itself has
-    ended with `status`. `is_cut`: the node could not store the end of the output."""
+    ended with `exit_status`. `is_output_truncated`: the node could not store the end of the output."""
 
-    state: State
-    status: int = 0
-    output: Output = Output()
-    children: tuple[Child, ...] = ()
-    is_cut: bool = False
+    state: CommandState
+    exit_status: int = 0
+    output: CommandOutput = CommandOutput()
+    children: tuple[ChildProcess, ...] = ()
+    is_output_truncated: bool = False
 
 
-def _output_of(printed: bytes, wanted: int, *, is_last: bool) -> Output:
-    """Parse what `scripts.OUTPUT` has printed for the position `wanted`."""
+def _parse_output(printed: bytes, wanted: int, *, is_last: bool) -> CommandOutput:
+    """Parse what `scripts.READ_OUTPUT_SCRIPT` has printed for the position `wanted`."""
     head, _, data = printed.partition(b"\n")
     if not re.fullmatch(rb"\d{1,20}", head):
-        return Output(position=wanted)
+        return CommandOutput(next_position=wanted)
     begin = int(head)
     if begin > wanted and (rest := data.partition(b"\n")[2]):  # a gap ends in the middle of a line
         begin, data = begin + len(data) - len(rest), rest
     unfinished = data.rpartition(b"\n")[2]
-    if is_last or len(unfinished) > MAX_LINE:
+    if is_last or len(unfinished) > MAX_LINE_BYTES:
         unfinished = b""
     whole = data[: len(data) - len(unfinished)]
     lines = decode(whole).removesuffix("\n").split("\n") if whole else ()
-    return Output(tuple(lines), decode(unfinished), begin - wanted, begin + len(whole))
+    return CommandOutput(tuple(lines), decode(unfinished), begin - wanted, begin + len(whole))
 
 
-def children_of(printed: bytes) -> tuple[Child, ...]:
+def parse_children(printed: bytes) -> tuple[ChildProcess, ...]:
     found = re.findall(r"^(\d{1,9}) (.*)$", decode(printed), re.MULTILINE)
-    return tuple(Child(int(pid), clean_line(name, 40)) for pid, name in found)
+    return tuple(ChildProcess(int(pid), clean_line(name, 40)) for pid, name in found)
 
 
-def name_children(children: tuple[Child, ...]) -> str:
-    names = ", ".join(f"{each.name} (PID {each.pid})" for each in children[:NAMED_CHILDREN])
-    return f"{names} and others" if len(children) > NAMED_CHILDREN else names
+def describe_children(children: tuple[ChildProcess, ...]) -> str:
+    names = ", ".join(f"{each.name} (PID {each.pid})" for each in children[:MAX_NAMED_CHILDREN])
+    return f"{names} and others" if len(children) > MAX_NAMED_CHILDREN else names
 
 
-async def free_unit(host: Host) -> None:
+async def release_earlier_command(host: Host) -> None:
     """Stop waiting for the children of an earlier command, so that another can start. Raises `CommandError`."""
-    await ask_batch(host, (Required(("sh", "-c", scripts.FREE_UNIT, "free-unit", UNIT)),), limit=TIMEOUT)
+    await run_batch_with_retries(
+        host, (MustSucceed(("sh", "-c", scripts.FREE_UNIT_SCRIPT, "free-unit", COMMAND_UNIT)),), timeout=QUERY_TIMEOUT
+    )
 
 
 async def require_root(host: Host) -> None:
     """Raise `CommandError` unless programs run as root on the node."""
-    (uid,) = await ask_batch(host, (Required(("id", "-u")),), limit=TIMEOUT)
+    (uid,) = await run_batch_with_retries(host, (MustSucceed(("id", "-u")),), timeout=QUERY_TIMEOUT)
     if uid.out.strip() != b"0":
         text = f"{host.node}: --run needs root. Log in as root, or set `ssh.sudo` in the inventory"
         raise CommandError("sudo-refused", text)
@@ -122,69 +124,77 @@ async def require_root(host: Host) -> None:
 
 @dataclass(frozen=True)
 class NodeCommand:
-    """The command of the operation with this `mark`, in the boot with this id."""
+    """The command of the operation with this `operation_mark`, in the boot with this id."""
 
-    mark: str
+    operation_mark: str
     boot_id: str
 
     @property
     def _directory(self) -> str:
-        return f"/run/plasmatui-run-{self.mark}"
+        return f"/run/plasmatui-run-{self.operation_mark}"
 
     async def start(self, host: Host, text: str) -> None:
         """Start it, unless it was started before or the node has restarted. Raises `CommandError`."""
-        from plasmatui.remote.host import MARK  # monitoring imports this module, and must not load asyncssh with it
+        from plasmatui.remote.host import (
+            RUN_MARKER_VARIABLE,  # monitoring imports this module, and must not load asyncssh with it
+        )
 
         directory = self._directory
         arrived, supervisor = f"{directory}.command", f"{directory}/supervisor"
         unit = (
-            *(f"--unit={UNIT}", "--collect", "--quiet", "--no-ask-password"),
+            *(f"--unit={COMMAND_UNIT}", "--collect", "--quiet", "--no-ask-password"),
             "--property=RefuseManualStop=yes",  # needrestart restarts each unit that uses a replaced library
             "--property=IgnoreSIGPIPE=no",
         )
         # On NixOS, a unit's own PATH has none of the system's programs.
         systemd_run = ("sh", "-c", 'exec systemd-run "--setenv=PATH=$PATH" "$@"', "sh")
         programs = (
-            Guard(("grep", "-qx", self.boot_id, BOOT_ID)),
-            Guard(("mkdir", "-m", "700", directory)),
-            Required(("mv", arrived, f"{directory}/command")),
-            Required(("sh", "-c", 'printf %s "$2" >"$1"', "sh", supervisor, scripts.SUPERVISOR)),
-            Required(("/bin/sh", "-c", scripts.SAVE_LOGIN, "save-login", directory, MARK)),
-            Required((*systemd_run, *unit, "/bin/sh", supervisor, "supervise")),
+            StopIfFails(("grep", "-qx", self.boot_id, BOOT_ID)),
+            StopIfFails(("mkdir", "-m", "700", directory)),
+            MustSucceed(("mv", arrived, f"{directory}/command")),
+            MustSucceed(("sh", "-c", 'printf %s "$2" >"$1"', "sh", supervisor, scripts.SUPERVISOR_SCRIPT)),
+            MustSucceed(
+                ("/bin/sh", "-c", scripts.SAVE_ENVIRONMENT_SCRIPT, "save-login", directory, RUN_MARKER_VARIABLE)
+            ),
+            MustSucceed((*systemd_run, *unit, "/bin/sh", supervisor, "supervise")),
         )
-        sent.note(("systemd-run", f"--unit={UNIT}", "/bin/sh", "-c", text), host=host.node)
+        sent.note(("systemd-run", f"--unit={COMMAND_UNIT}", "/bin/sh", "-c", text), host=host.node)
         with sent.listening(None):
             # As an argument, the text would grow fivefold with each level of quotes.
-            await host.put(f"{text}\n".encode(), arrived, mode=0o600, limit=TIMEOUT)
-            await run_batch(host, programs, limit=TIMEOUT)
+            await host.write_file(f"{text}\n".encode(), arrived, mode=0o600, timeout=QUERY_TIMEOUT)
+            await run_batch(host, programs, timeout=QUERY_TIMEOUT)
 
-    async def read(self, host: Host, position: int = FIRST_POSITION) -> Reading:
+    async def read(self, host: Host, position: int = FIRST_OUTPUT_POSITION) -> CommandReading:
         """Return the command's state, and its output from `position` on. Raises `CommandError`."""
         directory = self._directory
         exists = ("sh", "-c", 'test -e "$1" && echo yes || echo no', "sh")
         programs = (
-            Question(("cat", BOOT_ID)),
-            Question((*exists, directory)),
-            _UNIT_STATE,  # before the rest, which is complete when the unit ends
+            MustAnswer(("cat", BOOT_ID)),
+            MustAnswer((*exists, directory)),
+            _UNIT_STATE_ARGV,  # before the rest, which is complete when the unit ends
             ("cat", f"{directory}/status"),
-            ("sh", "-c", scripts.CHILDREN, "command-children", directory, UNIT),
-            ("sh", "-c", scripts.OUTPUT, "command-output", directory, str(position)),
-            Question((*exists, f"{directory}/cut")),
+            ("sh", "-c", scripts.LIST_CHILDREN_SCRIPT, "command-children", directory, COMMAND_UNIT),
+            ("sh", "-c", scripts.READ_OUTPUT_SCRIPT, "command-output", directory, str(position)),
+            MustAnswer((*exists, f"{directory}/cut")),
         )
-        boot, claim, unit, status, processes, printed, cut = await ask_batch(host, programs, limit=TIMEOUT)
+        boot, claim, unit, status, processes, printed, cut = await run_batch_with_retries(
+            host, programs, timeout=QUERY_TIMEOUT
+        )
         is_same_boot = boot.out.strip() == self.boot_id.encode()
         if is_same_boot and claim.out.strip() == b"no":
-            return Reading(State.NOT_STARTED)
-        children = children_of(processes.out)
+            return CommandReading(CommandState.NOT_STARTED)
+        children = parse_children(processes.out)
         has_status = status.out.strip().isdigit()
-        is_active = is_same_boot and unit.out.strip() not in _ENDED
-        if is_active or children or len(printed.out) >= scripts.MAX_BYTES:
-            state = State.RUNS
+        is_active = is_same_boot and unit.out.strip() not in _INACTIVE_UNIT_STATES
+        if is_active or children or len(printed.out) >= scripts.MAX_READ_BYTES:
+            state = CommandState.RUNS
         else:
-            state = State.ENDED if has_status else State.LOST
-        output = _output_of(printed.out, position, is_last=state is not State.RUNS)
-        return Reading(state, int(status.out) if has_status else 0, output, children, cut.out.strip() == b"yes")
+            state = CommandState.ENDED if has_status else CommandState.LOST
+        output = _parse_output(printed.out, position, is_last=state is not CommandState.RUNS)
+        return CommandReading(state, int(status.out) if has_status else 0, output, children, cut.out.strip() == b"yes")
 
-    async def release(self, host: Host) -> None:
+    async def stop_waiting_for_children(self, host: Host) -> None:
         """Let the command count as ended although its children keep running. Raises `CommandError`."""
-        await ask_batch(host, (Required(("touch", f"{self._directory}/released")),), limit=TIMEOUT)
+        await run_batch_with_retries(
+            host, (MustSucceed(("touch", f"{self._directory}/released")),), timeout=QUERY_TIMEOUT
+        )

@@ -18,22 +18,23 @@ from plasmatui.text import decode
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-TIMEOUT: Final = 10.0
+QUERY_TIMEOUT: Final = 10.0
 
-_NIXOS_TABLE: Final = "table inet nixos-fw {"
-_ACCEPT: Final = re.compile(r"ip saddr ([\d./,{} -]+) tcp dport [\d,{} -]+ accept")
-_PORTS: Final = re.compile(r"\b(?:tcp|th) dport (\{[\d, -]+\}|[\d-]+)")
-_BLOCKS: Final = re.compile(r"\b(?:drop|reject)\b")
-_RANGE: Final = re.compile(r"([\d./]+)(?:-([\d.]+))?")
+_NIXOS_TABLE_HEADER: Final = "table inet nixos-fw {"
+_ACCEPT_RULE_RE: Final = re.compile(r"ip saddr ([\d./,{} -]+) tcp dport [\d,{} -]+ accept")
+_DPORT_RE: Final = re.compile(r"\b(?:tcp|th) dport (\{[\d, -]+\}|[\d-]+)")
+_DROP_OR_REJECT_RE: Final = re.compile(r"\b(?:drop|reject)\b")
+_RANGE_RE: Final = re.compile(r"([\d./]+)(?:-([\d.]+))?")
 
 
-async def read_source(host: Host, address: str) -> IPv4Address | None:
+async def read_source_address(host: Host, address: str) -> IPv4Address | None:
     """Return where a node sees the requests come from that this host sends to `address`. Raises CommandError."""
     with sent.listening(None):
-        ran = await host.run(("printenv", "SSH_CONNECTION"), limit=TIMEOUT, sudo=False)  # sudo drops the variable
+        # sudo drops the variable.
+        ran = await host.run(("printenv", "SSH_CONNECTION"), timeout=QUERY_TIMEOUT, sudo=False)
     login = as_ipv4(decode(ran.out).partition(" ")[0])
     target = host.target
-    if target.via is not None or not address or address == target.address:
+    if target.last_jump is not None or not address or address == target.address:
         return login
     # The login shows NAT only for its own path, and an installer or a VPN may be behind another NIC of this host.
     to_service = await asyncio.to_thread(own_address_towards, address)
@@ -41,15 +42,15 @@ async def read_source(host: Host, address: str) -> IPv4Address | None:
     return login if to_service == to_login else as_ipv4(to_service)
 
 
-async def read_sources(
+async def read_source_addresses(
     inventory: Inventory, nodes: Iterable[str], host_of: Callable[[str], Host]
 ) -> dict[str, IPv4Address]:
-    """Return `read_source` for the services of each node that answers in time."""
+    """Return `read_source_address` for the services of each node that answers in time."""
 
     async def read(node: str) -> IPv4Address | None:
         try:
-            async with asyncio.timeout(TIMEOUT):
-                return await read_source(host_of(node), service_address(inventory, node))
+            async with asyncio.timeout(QUERY_TIMEOUT):
+                return await read_source_address(host_of(node), service_address(inventory, node))
         except (CommandError, TimeoutError):
             return None
 
@@ -59,13 +60,13 @@ async def read_sources(
 
 
 async def read_allow_list(host: Host, port: int) -> frozenset[IPv4Network]:
-    """Return `allow_list` for the rules that a node runs. Raises CommandError."""
+    """Return `parse_allow_list` for the rules that a node runs. Raises CommandError."""
     with sent.listening(None):
-        ran = await host.run(("nft", "--stateless", "list", "ruleset"), limit=TIMEOUT, check=True)
-    return await asyncio.to_thread(allow_list, decode(ran.out), port)
+        ran = await host.run(("nft", "--stateless", "list", "ruleset"), timeout=QUERY_TIMEOUT, check=True)
+    return await asyncio.to_thread(parse_allow_list, decode(ran.out), port)
 
 
-def allow_list(ruleset: str, port: int) -> frozenset[IPv4Network]:
+def parse_allow_list(ruleset: str, port: int) -> frozenset[IPv4Network]:
     """Return the sources that rules of the generated form admit to a TCP port. There are none if any rule blocks that
     port by its number, because its clients may then be blocked too."""
     sources: set[IPv4Network] = set()
@@ -74,24 +75,24 @@ def allow_list(ruleset: str, port: int) -> frozenset[IPv4Network]:
         for line in map(str.strip, ruleset.splitlines()):
             if line.startswith("table "):
                 table = line
-            if not _names_port(line, port):
+            if not _rule_names_port(line, port):
                 continue
-            if _BLOCKS.search(line):
+            if _DROP_OR_REJECT_RE.search(line):
                 return frozenset()
-            if table == _NIXOS_TABLE and (rule := _ACCEPT.fullmatch(line)):
-                sources.update(_networks(rule[1]))
+            if table == _NIXOS_TABLE_HEADER and (rule := _ACCEPT_RULE_RE.fullmatch(line)):
+                sources.update(_parse_networks(rule[1]))
     except ValueError:
         return frozenset()
     return frozenset(sources)
 
 
-def _names_port(line: str, port: int) -> bool:
-    ranges = _RANGE.findall(" ".join(_PORTS.findall(line)))
+def _rule_names_port(line: str, port: int) -> bool:
+    ranges = _RANGE_RE.findall(" ".join(_DPORT_RE.findall(line)))
     return any(int(first) <= port <= int(last or first) for first, last in ranges)
 
 
-def _networks(text: str) -> Iterable[IPv4Network]:
-    for first, last in _RANGE.findall(text):
+def _parse_networks(text: str) -> Iterable[IPv4Network]:
+    for first, last in _RANGE_RE.findall(text):
         if last:  # nft joins adjacent networks
             yield from summarize_address_range(IPv4Address(first), IPv4Address(last))
         else:

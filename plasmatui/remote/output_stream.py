@@ -6,69 +6,69 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from plasmatui.remote.channel import Collected, Running
+from plasmatui.remote.channel import OutputCollector, RunningProgram
 
-Sink = Callable[[bytes], Awaitable[None]]
+OutputSink = Callable[[bytes], Awaitable[None]]
 """Receives a piece of standard output. The next piece is sent only when it has finished."""
 
-HIGH: Final = 1 << 20
+MAX_BUFFERED_BYTES: Final = 1 << 20
 """Bytes that may wait for the sink before the program is paused. asyncssh's window (2 MiB) comes on top."""
 
 
-class Taker:
-    """Passes standard output to a sink, piece by piece, while `work` runs. Keeps the end of standard error."""
+class OutputRelay:
+    """Passes standard output to a sink, piece by piece, while `feed_sink` runs. Keeps the end of standard error."""
 
-    def __init__(self, sink: Sink) -> None:
+    def __init__(self, sink: OutputSink) -> None:
         self._sink = sink
-        self._parts: list[bytes] = []
-        self._waiting = 0
-        self._held = False
-        self._over = False
-        self._news = asyncio.Event()
-        self._running: Running | None = None
-        self._kept = Collected(0)
+        self._chunks: list[bytes] = []
+        self._buffered_bytes = 0
+        self._is_paused = False
+        self._is_closed = False
+        self._wakeup = asyncio.Event()
+        self._program: RunningProgram | None = None
+        self._stderr_collector = OutputCollector(0)
 
-    def begin(self, running: Running) -> None:
+    def attach_program(self, running: RunningProgram) -> None:
         """Set the program that is about to start."""
-        self._running = running
+        self._program = running
 
     def __call__(self, data: bytes, error: bool) -> None:
         if error:
-            self._kept(data, True)
+            self._stderr_collector(data, True)
             return
-        self._parts.append(data)
-        self._waiting += len(data)
-        self._news.set()
-        if self._waiting >= HIGH and not self._held and self._running is not None:
-            self._held = True
-            self._running.hold()
+        self._chunks.append(data)
+        self._buffered_bytes += len(data)
+        self._wakeup.set()
+        if self._buffered_bytes >= MAX_BUFFERED_BYTES and not self._is_paused and self._program is not None:
+            self._is_paused = True
+            self._program.pause_output()
 
     @property
     def err(self) -> bytes:
-        return self._kept.err
+        return self._stderr_collector.err
 
     def close(self) -> None:
         """Mark the output as complete."""
-        self._over = True
-        self._news.set()
+        self._is_closed = True
+        self._wakeup.set()
 
-    async def work(self) -> None:
+    async def feed_sink(self) -> None:
         """Feed the sink until `close`. An exception of the sink also ends the program."""
         try:
             while True:
-                self._news.clear()
-                while self._parts:
-                    data = b"".join(self._parts)
-                    self._parts.clear()
-                    self._waiting = 0
+                self._wakeup.clear()
+                while self._chunks:
+                    data = b"".join(self._chunks)
+                    self._chunks.clear()
+                    self._buffered_bytes = 0
                     await self._sink(data)
-                if self._held and self._running is not None:
-                    self._held = False
-                    self._running.release()
-                if self._over and not self._parts:
+                if self._is_paused and self._program is not None:
+                    self._is_paused = False
+                    self._program.resume_output()
+                if self._is_closed and not self._chunks:
                     return
-                await self._news.wait()
+                await self._wakeup.wait()
         except Exception as error:
-            if self._running is not None:
-                self._running.fail(error)
+            if self._program is not None:
+                self._program.fail(error)
             raise

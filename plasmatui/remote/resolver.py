@@ -7,88 +7,99 @@ import shlex
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.remote.connection_errors import ConnectError, Why
-from plasmatui.remote.ssh_config import Settings, SshConfig, expand, expand_path, local_user
-from plasmatui.remote.target import Role, Target, host_target
-from plasmatui.remote.target_settings import jump_of, settings_of
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.ssh_config import HostSettings, SshConfig, expand_path, expand_tokens, local_user
+from plasmatui.remote.target import Role, SshTarget, other_host_target
+from plasmatui.remote.target_settings import find_settings, jump_hosts_of
 
 MAX_JUMPS: Final = 8
 
 
-class Resolver:
+class TargetResolver:
     """Resolves targets. asyncssh and the ssh of nix both get only the result, so they cannot disagree."""
 
     def __init__(self, config: SshConfig) -> None:
         self.config = config
 
-    async def resolve(self, target: Target, jumps: int = 0) -> Target:
+    async def resolve(self, target: SshTarget, jumps: int = 0) -> SshTarget:
         """Return the target with everything filled in, and with its jump hosts resolved.
 
         Raises:
             ConnectError: the jump hosts form a loop.
         """
-        name, settings = await settings_of(self.config, target)
+        name, settings = await find_settings(self.config, target)
         found = replace(
             target,
-            name=name,
+            config_host=name,
             address=settings.hostname or target.address,
             settings=settings,
-            unset=frozenset(),
+            defaulted_fields=frozenset(),
         )
         if target.role is not Role.INSTALLER:  # the settings describe the installed system
-            user = await self._user(target, settings)
-            port = settings.port if "port" in target.unset else None
+            user = await self._resolve_user(target, settings)
+            port = settings.port if "port" in target.defaulted_fields else None
             found = replace(found, user=user, port=port or target.port, sudo=user != "root" and target.sudo)
-        found = replace(found, settings=_expanded(found, own_way="jump" not in target.unset))
-        if target.only_key:
-            found = replace(found, key=target.only_key, settings=replace(found.settings, keys=(), agent="none"))
-        jump = jump_of(target, found.settings)
+        found = replace(
+            found, settings=_expand_settings(found, has_inventory_route="jump" not in target.defaulted_fields)
+        )
+        if target.exclusive_key:
+            found = replace(
+                found,
+                key=target.exclusive_key,
+                settings=replace(found.settings, identity_files=(), identity_agent="none"),
+            )
+        jump = jump_hosts_of(target, found.settings)
         if not jump:
             return found
         if jumps >= MAX_JUMPS:
-            raise ConnectError("ssh-refused", f"ssh to {target}: its jump hosts form a loop", Why.JUMP, lasting=True)
-        return replace(found, jump=jump, via=await self.resolve(_last_jump(target, jump), jumps + 1))
+            raise ConnectError(
+                "ssh-refused", f"ssh to {target}: its jump hosts form a loop", ConnectFailure.JUMP, lasting=True
+            )
+        return replace(found, jump=jump, last_jump=await self.resolve(_last_jump_target(target, jump), jumps + 1))
 
-    async def is_named(self, target: Target) -> bool:
+    async def has_host_block(self, target: SshTarget) -> bool:
         """Whether the settings have a block for a host."""
-        return await self.config.of(target.address) != await self.config.of_any_host()
+        return await self.config.settings_for(target.address) != await self.config.default_settings()
 
-    async def _user(self, target: Target, settings: Settings) -> str:
-        if "user" not in target.unset:
+    async def _resolve_user(self, target: SshTarget, settings: HostSettings) -> str:
+        if "user" not in target.defaulted_fields:
             return target.user
-        if "address" in target.unset:  # exactly `ssh NAME`
+        if "address" in target.defaulted_fields:  # exactly `ssh NAME`
             return settings.user or local_user()
         # ssh always names a user. The local one, or one for all hosts, does not replace the inventory's default.
-        usual = local_user() if self.config.file else (await self.config.of_any_host()).user
+        usual = local_user() if self.config.file else (await self.config.default_settings()).user
         return settings.user if settings.user not in ("", usual) else target.user
 
 
-def _last_jump(target: Target, jump: str) -> Target:
+def _last_jump_target(target: SshTarget, jump: str) -> SshTarget:
     """Return the last host of `[user@]host[:port],...`, which is reached through those before it."""
     before, _, last = jump.rpartition(",")
-    gate = host_target(last.removeprefix("ssh://"), target.jump_user, target.key, usual_user=True)
-    unset = gate.unset - {"jump"} if before else gate.unset
+    gate = other_host_target(last.removeprefix("ssh://"), target.jump_user, target.key, prefer_config_user=True)
+    unset = gate.defaulted_fields - {"jump"} if before else gate.defaulted_fields
     # A jump host of ssh's settings is exactly `ssh NAME`, and so are those before it.
-    from_ssh = "jump" in target.unset or (target.role is Role.OTHER and "address" in target.unset)
-    return replace(gate, jump=before, unset=unset | {"address"} if from_ssh else unset)
+    from_ssh = "jump" in target.defaulted_fields or (target.role is Role.OTHER and "address" in target.defaulted_fields)
+    return replace(gate, jump=before, defaulted_fields=unset | {"address"} if from_ssh else unset)
 
 
-def _expanded(target: Target, *, own_way: bool) -> Settings:
-    """Return the settings as they apply to the target. `own_way`: the inventory says how it is reached."""
-    settings, tokens = target.settings, target.tokens
+def _expand_settings(target: SshTarget, *, has_inventory_route: bool) -> HostSettings:
+    """Return the settings as they apply to the target. `has_inventory_route`: the inventory says how it is reached."""
+    settings, tokens = target.settings, target.config_tokens
 
     def files(names: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(path for path in (expand_path(name, tokens) for name in names) if os.path.exists(path))
 
-    agent = "" if settings.agent == "SSH_AUTH_SOCK" else settings.agent
+    agent = "" if settings.identity_agent == "SSH_AUTH_SOCK" else settings.identity_agent
     quoted = {token: shlex.quote(value) for token, value in tokens.items()}
     return replace(
         settings,
-        keys=() if target.key and target.role is not Role.OTHER else files(settings.keys),
-        certificates=files(settings.certificates),
-        known_hosts=files(settings.known_hosts),
-        rules=replace(settings.rules, revoked=tuple(expand_path(name, tokens) for name in settings.rules.revoked)),
-        agent=os.path.expandvars(expand_path(agent, tokens)),
-        jump="" if own_way else expand(settings.jump, tokens),
-        command="" if own_way else expand(settings.command, quoted),
+        identity_files=() if target.key and target.role is not Role.OTHER else files(settings.identity_files),
+        certificate_files=files(settings.certificate_files),
+        extra_known_hosts=files(settings.extra_known_hosts),
+        host_key_rules=replace(
+            settings.host_key_rules,
+            revoked_key_files=tuple(expand_path(name, tokens) for name in settings.host_key_rules.revoked_key_files),
+        ),
+        identity_agent=os.path.expandvars(expand_path(agent, tokens)),
+        proxy_jump="" if has_inventory_route else expand_tokens(settings.proxy_jump, tokens),
+        proxy_command="" if has_inventory_route else expand_tokens(settings.proxy_command, quoted),
     )

@@ -9,19 +9,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from plasmatui.remote.unit_endings import LOOP_RESTARTS, STABLE, restarts_between
-from plasmatui.remote.units import Unit, Units, is_ignored
+from plasmatui.remote.unit_endings import MIN_RESTARTS_FOR_LOOP, STABLE_RUN_SECONDS, restarts_between
+from plasmatui.remote.units import Unit, UnitsSnapshot, is_ignored
 
-STEADY_RUN: Final = 60
+STEADY_RUN_SECONDS: Final = 60
 """Seconds of one run that make a unit as steady as it can be."""
 
-QUICK: Final = 2 / 3
+QUICK_RESTART_FRACTION: Final = 2 / 3
 """Restarts are quick if they follow each other within this share of the steady run. That is 40 s at most, which covers
 a unit that dies at once and has the RestartSec=30s of NixOS's etcd."""
 
 
-def steady_runs(units: Units, earlier: Mapping[str, int]) -> dict[str, int]:
-    """Return the seconds for which each service is known to run without a restart, up to `STEADY_RUN`.
+def steady_seconds_by_unit(units: UnitsSnapshot, earlier: Mapping[str, int]) -> dict[str, int]:
+    """Return the seconds for which each service is known to run without a restart, up to `STEADY_RUN_SECONDS`.
 
     Args:
         earlier: the answer at the last reading. A unit does not lose its past when it gets worse.
@@ -30,67 +30,67 @@ def steady_runs(units: Units, earlier: Mapping[str, int]) -> dict[str, int]:
     for name, unit in units.loaded.items():
         if unit.id != name or is_ignored(name, ()):
             continue
-        if seconds := max(_steady_run(unit, units.age_of(unit)), earlier.get(name, 0)):
+        if seconds := max(_steady_seconds_of(unit, units.run_age_of(unit)), earlier.get(name, 0)):
             found[name] = seconds
     return found
 
 
-def _steady_run(unit: Unit, age: float | None) -> int:
-    if age is None or unit.sub != "running":
+def _steady_seconds_of(unit: Unit, age: float | None) -> int:
+    if age is None or unit.sub_state != "running":
         return 0
-    if unit.restarts >= LOOP_RESTARTS and age < STABLE:
+    if unit.restarts >= MIN_RESTARTS_FOR_LOOP and age < STABLE_RUN_SECONDS:
         return 0
     # A runner waits between its jobs. The more often a unit has restarted, the less one long run proves.
-    return min(STEADY_RUN, int(age / (unit.restarts + 1)))
+    return min(STEADY_RUN_SECONDS, int(age / (unit.restarts + 1)))
 
 
-class Pace:
+class RestartRateTracker:
     """Follows the restarts of one node's steady units from reading to reading.
 
     Attributes:
-        last: the last reading, or None before the first.
-        unproven: the steady units that were restarted, and whose present run is still short.
-        quick: those of them whose last restart was a quick one.
-        worse: those that have restarted quickly `LOOP_RESTARTS` times in a row, or more.
+        last_reading: the last reading, or None before the first.
+        recently_restarted: the steady units that were restarted, and whose present run is still short.
+        restarted_quickly: those of them whose last restart was a quick one.
+        in_restart_loop: those that have restarted quickly `MIN_RESTARTS_FOR_LOOP` times in a row, or more.
     """
 
     def __init__(self) -> None:
-        self.last: Units | None = None
-        self.unproven: frozenset[str] = frozenset()
-        self.quick: frozenset[str] = frozenset()
-        self.worse: frozenset[str] = frozenset()
-        self._series: dict[str, int] = {}
+        self.last_reading: UnitsSnapshot | None = None
+        self.recently_restarted: frozenset[str] = frozenset()
+        self.restarted_quickly: frozenset[str] = frozenset()
+        self.in_restart_loop: frozenset[str] = frozenset()
+        self._quick_restart_streaks: dict[str, int] = {}
 
-    def observe(self, units: Units, steady: Mapping[str, int]) -> None:
-        """Take a new reading. `steady`: the `steady_runs` of the node's past."""
-        restarts = restarts_between(self.last, units)
+    def observe(self, units: UnitsSnapshot, steady: Mapping[str, int]) -> None:
+        """Take a new reading. `steady`: the `steady_seconds_by_unit` of the node's past."""
+        restarts = restarts_between(self.last_reading, units)
         series = {}
         for name, seconds in steady.items():
             unit = units.loaded.get(name)
-            if unit is None or not unit.restarts or unit.active in ("inactive", "failed"):
+            if unit is None or not unit.restarts or unit.active_state in ("inactive", "failed"):
                 continue
-            age = units.age_of(unit)
-            if age is None or age >= QUICK * seconds:
+            age = units.run_age_of(unit)
+            if age is None or age >= QUICK_RESTART_FRACTION * seconds:
                 continue
             count = restarts.get(name, 0)
-            is_slow = count > 0 and self._interval(units, unit, count) >= QUICK * seconds
-            series[name] = 0 if is_slow else self._series.get(name, 0) + count
-        self.last = units
-        self._series = series
-        self.unproven = frozenset(series)
-        self.quick = frozenset(name for name, count in series.items() if count > 0)
-        self.worse = frozenset(name for name, count in series.items() if count >= LOOP_RESTARTS)
+            is_slow = count > 0 and self._restart_interval(units, unit, count) >= QUICK_RESTART_FRACTION * seconds
+            series[name] = 0 if is_slow else self._quick_restart_streaks.get(name, 0) + count
+        self.last_reading = units
+        self._quick_restart_streaks = series
+        self.recently_restarted = frozenset(series)
+        self.restarted_quickly = frozenset(name for name, count in series.items() if count > 0)
+        self.in_restart_loop = frozenset(name for name, count in series.items() if count >= MIN_RESTARTS_FOR_LOOP)
 
-    def _interval(self, units: Units, unit: Unit, count: int) -> float:
+    def _restart_interval(self, units: UnitsSnapshot, unit: Unit, count: int) -> float:
         """Return the longest time, in seconds, that can have passed between a unit's last `count` restarts, on
         average."""
-        last = self.last
+        last = self.last_reading
         earlier = units.earlier_state(unit, last)
         if last is None or earlier is None:
-            boot = min(each.began for each in units.loaded.values() if each.began)
-            return (unit.began - boot) / count
-        since_earlier_start = (unit.began - earlier.began) / count
+            boot = min(each.started_at_uptime for each in units.loaded.values() if each.started_at_uptime)
+            return (unit.started_at_uptime - boot) / count
+        since_earlier_start = (unit.started_at_uptime - earlier.started_at_uptime) / count
         if count == 1:
             return since_earlier_start
         # The first of these runs may have lasted for weeks. The others have all begun since the last reading.
-        return min(since_earlier_start, (unit.began - last.uptime) / (count - 1))
+        return min(since_earlier_start, (unit.started_at_uptime - last.uptime) / (count - 1))

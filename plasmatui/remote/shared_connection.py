@@ -10,80 +10,81 @@ from typing import Final
 import asyncssh
 
 from plasmatui.model.command import CommandError
-from plasmatui.remote.channel import CLOSE_LIMIT, Running
-from plasmatui.remote.connecting import Opened
+from plasmatui.remote.channel import CLOSE_TIMEOUT, RunningProgram
+from plasmatui.remote.connecting import OpenConnection
 
-CHANNEL_LIMIT: Final = 60.0
+CHANNEL_WAIT_TIMEOUT: Final = 60.0
 """Seconds to wait for a free channel, or the program's own timeout if that is longer."""
 
 
-class Link:
-    """A connection, and the number of programs that run over it or wait for a channel. `channels`: their maximum."""
+class SharedConnection:
+    """A connection, and the number of programs that run over it or wait for a channel. `max_channels`: their
+    maximum."""
 
-    def __init__(self, opened: Opened, channels: int) -> None:
+    def __init__(self, opened: OpenConnection, max_channels: int) -> None:
         self.connection = opened.connection
-        self.judge = opened.judge
-        self._most = channels
-        self._channels = asyncio.Semaphore(channels)
-        self._users = 0
-        self._retired = False
-        self._background: set[Running] = set()
+        self.host_key_checker = opened.host_key_checker
+        self._max_channels = max_channels
+        self._channel_slots = asyncio.Semaphore(max_channels)
+        self._user_count = 0
+        self._closes_when_idle = False
+        self._background_programs: set[RunningProgram] = set()
 
     @contextlib.asynccontextmanager
-    async def channel(self, what: str, limit: float) -> AsyncIterator[None]:
+    async def reserve_channel(self, what: str, timeout: float) -> AsyncIterator[None]:
         """Hold one of the channels.
 
         Args:
-            what: host and program, in words. limit: the program's, in seconds.
+            what: host and program, in words. timeout: the program's, in seconds.
 
         Raises:
             CommandError: id "ssh-timeout": none became free.
         """
-        limit = max(limit, CHANNEL_LIMIT)
-        self._users += 1
+        timeout = max(timeout, CHANNEL_WAIT_TIMEOUT)
+        self._user_count += 1
         try:
             try:
-                async with asyncio.timeout(limit):
-                    await self._channels.acquire()
+                async with asyncio.timeout(timeout):
+                    await self._channel_slots.acquire()
             except TimeoutError:
-                why = f"{self._most} other programs ran there for {limit:g} s"
+                why = f"{self._max_channels} other programs ran there for {timeout:g} s"
                 raise CommandError("ssh-timeout", f"{what} was not started: {why}") from None
             try:
                 yield
             finally:
-                self._channels.release()
+                self._channel_slots.release()
         finally:
-            self._users -= 1
+            self._user_count -= 1
             self._close_if_idle()
 
-    async def run_in_background(self, command: str, running: Running, first_input: bytes) -> None:
+    async def run_in_background(self, command: str, running: RunningProgram, first_input: bytes) -> None:
         """Run a program that gives way to others; see `Host.run_in_background`."""
-        self._background.add(running)
+        self._background_programs.add(running)
         try:
             with contextlib.suppress(asyncssh.Error, OSError):
                 channel, _ = await self.connection.create_session(lambda: running, command, encoding=None)
                 channel.write(first_input)
-                await running.ended()
+                await running.wait_for_exit()
         finally:
-            self._background.discard(running)
+            self._background_programs.discard(running)
             await running.close()
 
-    def make_room(self) -> None:
+    def end_background_programs(self) -> None:
         """End the background programs, because the server has refused a session."""
-        for running in self._background:
+        for running in self._background_programs:
             running.fail(CommandError("ssh-lost", "another program needs its session"))
 
-    def retire(self) -> None:
+    def close_when_idle(self) -> None:
         """Close the connection when its last program has ended."""
-        self._retired = True
+        self._closes_when_idle = True
         self._close_if_idle()
 
-    async def closed(self) -> None:
+    async def wait_closed(self) -> None:
         waiter = asyncio.create_task(self.connection.wait_closed(), name="close ssh connection")
-        _, late = await asyncio.wait({waiter}, timeout=CLOSE_LIMIT)
+        _, late = await asyncio.wait({waiter}, timeout=CLOSE_TIMEOUT)
         for task in late:
             task.cancel()
 
     def _close_if_idle(self) -> None:
-        if self._retired and not self._users:
+        if self._closes_when_idle and not self._user_count:
             self.connection.close()

@@ -6,25 +6,31 @@ import re
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.remote.isolated_queries import ask_apart, output_of
+from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-SHUTDOWN_MESSAGE: Final = "98268866d1d54a499c4e98921d93bc40"
+SHUTDOWN_MESSAGE_ID: Final = "98268866d1d54a499c4e98921d93bc40"
 """The id of logind's "System is rebooting" (SD_MESSAGE_SHUTDOWN in sd-messages.h). It comes before /var is unmounted,
 whereas systemd reaches shutdown.target also without logind."""
 
-_JOURNAL: Final = ("journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1")
-_INFORMATIONAL: Final = ("_PID=1", "PRIORITY=6")
+_JOURNALCTL_ARGV: Final = ("journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1")
+_SYSTEMD_INFO_MATCHES: Final = ("_PID=1", "PRIORITY=6")
 """Selects systemd's informational messages. A journal that lacks systemd's messages of this level has also dropped the
 one that ends a shutdown."""
 
-_PERSISTENT: Final = "/var/log/journal"
-FILE_SYSTEM_ARGV: Final = ("findmnt", "--noheadings", "--output=FSTYPE,FSROOT", "--target", _PERSISTENT)
+_PERSISTENT_JOURNAL_DIR: Final = "/var/log/journal"
+JOURNAL_FILE_SYSTEM_ARGV: Final = (
+    "findmnt",
+    "--noheadings",
+    "--output=FSTYPE,FSROOT",
+    "--target",
+    _PERSISTENT_JOURNAL_DIR,
+)
 
 
-class Shutdown(Enum):
+class ShutdownEvidence(Enum):
     CLEAN = "clean"
     MISSING = "missing"
 
@@ -32,37 +38,39 @@ class Shutdown(Enum):
     """The journal does not outlast a boot, keeps no informational messages, or may not be read by the login."""
 
 
-def _of_boot(boot_id: str) -> str | None:
+def _boot_id_match(boot_id: str) -> str | None:
     digits = boot_id.replace("-", "")
     return f"_BOOT_ID={digits}" if re.fullmatch(r"[0-9a-f]{32}", digits) else None
 
 
 def last_entry_argv(boot_id: str) -> tuple[str, ...]:
     """Return the command that prints a boot's last entry as JSON, with its time."""
-    boot = _of_boot(boot_id)
-    return ("true",) if boot is None else (*_JOURNAL, "--output=json", "--output-fields=_BOOT_ID", boot)
+    boot = _boot_id_match(boot_id)
+    return ("true",) if boot is None else (*_JOURNALCTL_ARGV, "--output=json", "--output-fields=_BOOT_ID", boot)
 
 
-async def ask_shutdown(host: Host, boot_id: str) -> Shutdown:
+async def read_shutdown_evidence(host: Host, boot_id: str) -> ShutdownEvidence:
     """Return whether the journal shows a shutdown at the end of a boot. Raises `CommandError` if the connection
     fails."""
-    boot = _of_boot(boot_id)
+    boot = _boot_id_match(boot_id)
     if boot is None:
-        return Shutdown.UNKNOWN
-    of_shutdown = (*_JOURNAL, boot, "UNIT=shutdown.target", "+", boot, f"MESSAGE_ID={SHUTDOWN_MESSAGE}")
-    informational, shutdown = await ask_apart(host, ((*_JOURNAL, boot, *_INFORMATIONAL), of_shutdown))
+        return ShutdownEvidence.UNKNOWN
+    of_shutdown = (*_JOURNALCTL_ARGV, boot, "UNIT=shutdown.target", "+", boot, f"MESSAGE_ID={SHUTDOWN_MESSAGE_ID}")
+    informational, shutdown = await run_isolated_queries(
+        host, ((*_JOURNALCTL_ARGV, boot, *_SYSTEMD_INFO_MATCHES), of_shutdown)
+    )
     if shutdown is None or shutdown.status:
-        return Shutdown.UNKNOWN
+        return ShutdownEvidence.UNKNOWN
     if shutdown.out.strip():
-        return Shutdown.CLEAN
-    return Shutdown.MISSING if output_of(informational).strip() else Shutdown.UNKNOWN
+        return ShutdownEvidence.CLEAN
+    return ShutdownEvidence.MISSING if output_of(informational).strip() else ShutdownEvidence.UNKNOWN
 
 
 async def why_shutdown_is_not_recorded(host: Host) -> str:
     """Return why the journal will not show how the present boot has ended, or "". Raises `CommandError`."""
-    of_this_boot = (*_JOURNAL, "--boot", *_INFORMATIONAL)
-    questions = (of_this_boot, (*of_this_boot, f"--directory={_PERSISTENT}"), FILE_SYSTEM_ARGV)
-    anywhere, persistent, file_system = await ask_apart(host, questions)
+    of_this_boot = (*_JOURNALCTL_ARGV, "--boot", *_SYSTEMD_INFO_MATCHES)
+    questions = (of_this_boot, (*of_this_boot, f"--directory={_PERSISTENT_JOURNAL_DIR}"), JOURNAL_FILE_SYSTEM_ARGV)
+    anywhere, persistent, file_system = await run_isolated_queries(host, questions)
     if anywhere is None or persistent is None:
         return "journalctl does not answer"
     if not anywhere.out.strip():

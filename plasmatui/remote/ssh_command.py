@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
-from plasmatui.remote.target import Role, Target
+from plasmatui.remote.target import Role, SshTarget
 
-_USERS_FILE: Final = "~/.ssh/known_hosts"
+_USER_KNOWN_HOSTS: Final = "~/.ssh/known_hosts"
 
 
 class BatchScript(tuple[str, ...]):
@@ -20,8 +20,8 @@ class BatchScript(tuple[str, ...]):
     programs: Sequence[Sequence[str]] = ()
 
 
-def ssh_command(
-    target: Target,
+def build_ssh_argv(
+    target: SshTarget,
     *,
     keys: Path | None = None,
     site: str = "",
@@ -38,41 +38,49 @@ def ssh_command(
         inline: the host keys themselves, for a user who cannot read `keys`. Needs OpenSSH 8.5.
         config: as `Ssh.config`.
     """
-    argv = ["ssh", *_way(target, config)]
+    argv = ["ssh", *_route_arguments(target, config)]
     options: list[str] = []
     if inline:
-        lines = " ".join(f'"{target.known_as} {" ".join(key.split()[:2])}"' for key in inline)
-        options = [f"HostKeyAlias={target.known_as}", f'KnownHostsCommand=/usr/bin/env printf "%%s\\n" {lines}']
+        lines = " ".join(f'"{target.host_key_name} {" ".join(key.split()[:2])}"' for key in inline)
+        options = [f"HostKeyAlias={target.host_key_name}", f'KnownHostsCommand=/usr/bin/env printf "%%s\\n" {lines}']
         options += ["UserKnownHostsFile=/dev/null", "GlobalKnownHostsFile=/dev/null", "StrictHostKeyChecking=yes"]
     elif keys is not None:
-        options = [f"HostKeyAlias={target.known_as}", f"UserKnownHostsFile={_word(keys)}"]
+        options = [f"HostKeyAlias={target.host_key_name}", f"UserKnownHostsFile={_quote_path(keys)}"]
         options += ["GlobalKnownHostsFile=/dev/null", "StrictHostKeyChecking=yes"]
     elif target.role is Role.INSTALLER:  # it has a new key at each boot, so a remembered one would not match
         options = ["UserKnownHostsFile=/dev/null", *(["StrictHostKeyChecking=accept-new"] if accept else [])]
     elif site:
-        options = [f"UserKnownHostsFile={_USERS_FILE} {_word(site)}"]
+        options = [f"UserKnownHostsFile={_USER_KNOWN_HOSTS} {_quote_path(site)}"]
     return (*argv, *(part for option in options for part in ("-o", option)), _destination(target))
 
 
-def _way(target: Target, config: str) -> list[str]:
+def _route_arguments(target: SshTarget, config: str) -> list[str]:
     argv = [*(("-F", config) if config else ()), *(("-i", target.key) if target.key else ())]
     if {target.port, target.settings.port} - {DEFAULT_SSH_PORT, None}:
         argv += ["-p", str(target.port)]
-    if target.via is not None and target.key:  # -J would not pass the key on
+    if target.last_jump is not None and target.key:  # -J would not pass the key on
         gate = shlex.join(
-            ["ssh", *_way(target.via, config), "-W", f"[{target.address}]:{target.port}", _destination(target.via)]
+            [
+                "ssh",
+                *_route_arguments(target.last_jump, config),
+                "-W",
+                f"[{target.address}]:{target.port}",
+                _destination(target.last_jump),
+            ]
         )
         return [*argv, "-o", f"ProxyCommand={gate.replace('%', '%%')}"]
-    if target.jump and not target.settings.jump:
-        gate = target.jump if target.via is None or "@" in target.jump else f"{target.via.user}@{target.jump}"
+    if target.jump and not target.settings.proxy_jump:
+        gate = (
+            target.jump if target.last_jump is None or "@" in target.jump else f"{target.last_jump.user}@{target.jump}"
+        )
         argv += ["-J", gate]
     return argv
 
 
-def _destination(target: Target) -> str:
-    return f"{target.user}@{target.name or target.address}"
+def _destination(target: SshTarget) -> str:
+    return f"{target.user}@{target.config_host or target.address}"
 
 
-def _word(path: Path | str) -> str:
+def _quote_path(path: Path | str) -> str:
     """Quote a path for ssh options that hold a list of files."""
     return f'"{path}"' if " " in str(path) else str(path)

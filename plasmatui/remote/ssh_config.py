@@ -20,61 +20,64 @@ from typing import Final
 from plasmatui.base.files import stamp_of
 from plasmatui.text import clean_line
 
-VARIABLE: Final = "PLASMATUI_SSH_CONFIG"
+CONFIG_ENV_VARIABLE: Final = "PLASMATUI_SSH_CONFIG"
 """Environment variable with the default of `ssh.config`."""
 
-AT_ONCE: Final = 4
+MAX_PARALLEL_LOOKUPS: Final = 4
 """Maximum number of `ssh -G` that run at the same time."""
-TIMEOUT: Final = 10.0
+LOOKUP_TIMEOUT: Final = 10.0
 """Seconds for one of them. `Match exec` and `CanonicalizeHostname` may wait for the network."""
-MAX_AGE: Final = 300.0
+CACHE_MAX_AGE: Final = 300.0
 """Seconds for which an answer is kept while no file changes. `Match exec` may answer otherwise in another network."""
 
-_SYSTEM_FILE: Final = "/etc/ssh/ssh_config"
-_MAX_FILES: Final = 1000
-_USED: Final = re.compile(
+_SYSTEM_CONFIG_FILE: Final = "/etc/ssh/ssh_config"
+_MAX_CONFIG_FILES: Final = 1000
+_RELEVANT_KEYWORD_RE: Final = re.compile(
     r"(?im)^[ \t]*(?:hostname|port|user|identit\w+|certificatefile|proxy\w+|\w*host(?:key|sfile|scommand|auth|ip)\w*"
     r"|canonical\w+|\w+algorithms|ciphers|macs|requiredrsasize)\b"
 )
-_MORE_TRUST: Final = {
+_LAX_HOST_KEY_SETTINGS: Final = {
     "StrictHostKeyChecking": ("false", "no", "off", "accept-new"),
     "VerifyHostKeyDNS": ("true", "yes"),
     "NoHostAuthenticationForLocalhost": ("true", "yes"),
     "GSSAPIKeyExchange": ("true", "yes"),
 }
 """Settings with which ssh trusts a host whose key is unknown. We do not."""
-_INCLUDE: Final = re.compile(r"(?im)^[ \t]*include[ \t=]+(.*)")
-_USUAL_KNOWN_HOSTS: Final = re.compile(r"(?:/\.ssh/|^/etc/ssh/ssh_)known_hosts$|^/dev/null$")
-_VARIABLE: Final = re.compile(r"\$\{(\w+)\}")
+_INCLUDE_RE: Final = re.compile(r"(?im)^[ \t]*include[ \t=]+(.*)")
+_DEFAULT_KNOWN_HOSTS_RE: Final = re.compile(r"(?:/\.ssh/|^/etc/ssh/ssh_)known_hosts$|^/dev/null$")
+_ENV_REFERENCE_RE: Final = re.compile(r"\$\{(\w+)\}")
 
 
 @dataclass(frozen=True)
-class KeyRules:
+class HostKeyRules:
     """The settings that decide which host keys are trusted, besides the files of known hosts. Empty: not set.
 
     Attributes:
-        revoked: files of `RevokedHostKeys`. command: `KnownHostsCommand`. rsa_bits: `RequiredRSASize`.
-        algorithms: `HostKeyAlgorithms`. signatures: `CASignatureAlgorithms`. check_ip: `CheckHostIP`.
-        not_honoured: names of settings with which ssh would trust more.
+        revoked_key_files: files of `RevokedHostKeys`. known_hosts_command: `KnownHostsCommand`. min_rsa_bits:
+            `RequiredRSASize`.
+        algorithms: `HostKeyAlgorithms`. ca_signature_algorithms: `CASignatureAlgorithms`. check_ip: `CheckHostIP`.
+        ignored_lax_settings: names of settings with which ssh would trust more.
     """
 
-    revoked: tuple[str, ...] = ()
-    command: str = ""
-    rsa_bits: int = 0
+    revoked_key_files: tuple[str, ...] = ()
+    known_hosts_command: str = ""
+    min_rsa_bits: int = 0
     algorithms: tuple[str, ...] = ()
-    signatures: tuple[str, ...] = ()
+    ca_signature_algorithms: tuple[str, ...] = ()
     check_ip: bool = False
-    not_honoured: tuple[str, ...] = ()
+    ignored_lax_settings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
-class Settings:
+class HostSettings:
     """The settings of ssh_config(5) that decide which machine is reached, and with which login. Empty: not set.
 
     Attributes:
-        keys, certificates, agent, command: as ssh prints them, with tokens; see `expand`.
-        only_keys: `IdentitiesOnly`. jump: `ProxyJump`. command: `ProxyCommand`. alias: `HostKeyAlias`.
-        known_hosts: host-key files besides the usual ones.
+        identity_files, certificate_files, identity_agent, proxy_command: as ssh prints them, with tokens; see
+            `expand_tokens`.
+        identities_only: `IdentitiesOnly`. proxy_jump: `ProxyJump`. proxy_command: `ProxyCommand`. host_key_alias:
+            `HostKeyAlias`.
+        extra_known_hosts: host-key files besides the usual ones.
         key_exchanges, ciphers, macs: the algorithms that are allowed.
         problem: why ssh could not read its settings.
     """
@@ -82,16 +85,16 @@ class Settings:
     hostname: str = ""
     port: int | None = None
     user: str = ""
-    keys: tuple[str, ...] = ()
-    certificates: tuple[str, ...] = ()
-    only_keys: bool = False
-    agent: str = ""
-    jump: str = ""
-    command: str = ""
-    alias: str = ""
-    known_hosts: tuple[str, ...] = ()
+    identity_files: tuple[str, ...] = ()
+    certificate_files: tuple[str, ...] = ()
+    identities_only: bool = False
+    identity_agent: str = ""
+    proxy_jump: str = ""
+    proxy_command: str = ""
+    host_key_alias: str = ""
+    extra_known_hosts: tuple[str, ...] = ()
     problem: str = ""
-    rules: KeyRules = KeyRules()
+    host_key_rules: HostKeyRules = HostKeyRules()
     key_exchanges: tuple[str, ...] = ()
     ciphers: tuple[str, ...] = ()
     macs: tuple[str, ...] = ()
@@ -106,85 +109,91 @@ class SshConfig:
     """
 
     def __init__(self, file: str) -> None:
-        self.file = file or os.environ.get(VARIABLE, "")
-        self._turns = asyncio.Semaphore(AT_ONCE)
-        self._answers: dict[tuple[str, ...], Settings] = {}
-        self._stamps: dict[str, object] = {}
-        self._used = False
-        self._read_at = -MAX_AGE
+        self.file = file or os.environ.get(CONFIG_ENV_VARIABLE, "")
+        self._lookup_slots = asyncio.Semaphore(MAX_PARALLEL_LOOKUPS)
+        self._settings_cache: dict[tuple[str, ...], HostSettings] = {}
+        self._file_stamps: dict[str, object] = {}
+        self._has_relevant_settings = False
+        self._read_at = -CACHE_MAX_AGE
 
-    async def of(self, host: str, user: str = "", port: int | None = None) -> Settings:
+    async def settings_for(self, host: str, user: str = "", port: int | None = None) -> HostSettings:
         """Return the settings for `ssh [-l USER] [-p PORT] HOST`. `hostname` is empty unless it differs from `host`."""
-        self._refresh()
-        if not self._used:
-            return Settings()
+        self._invalidate_if_stale()
+        if not self._has_relevant_settings:
+            return HostSettings()
         arguments = (*(("-l", user) if user else ()), *(("-p", str(port)) if port else ()), "--", host)
-        answers = self._answers
+        answers = self._settings_cache
         if arguments not in answers:
-            async with self._turns:
+            async with self._lookup_slots:
                 if arguments not in answers:
-                    found = await asyncio.to_thread(_ask, ("ssh", "-G", *self.file_arguments(), *arguments))
+                    found = await asyncio.to_thread(_query_ssh, ("ssh", "-G", *self.file_arguments(), *arguments))
                     same = found.hostname.lower() == host.lower()
                     answers[arguments] = dataclasses.replace(found, hostname="") if same else found
         return answers[arguments]
 
-    async def of_any_host(self) -> Settings:
+    async def default_settings(self) -> HostSettings:
         """Return the settings for a host that no block names: the defaults, and those of `Host *`."""
-        return await self.of("no-such-host.invalid")
+        return await self.settings_for("no-such-host.invalid")
 
     def file_arguments(self) -> tuple[str, ...]:
         """Return the arguments with which ssh reads these settings."""
         if self.file:
             return ("-F", self.file)
         own = os.path.expanduser("~/.ssh/config")
-        if own == f"{_account().pw_dir}/.ssh/config":
+        if own == f"{_own_passwd_entry().pw_dir}/.ssh/config":
             return ()
-        return ("-F", own if os.path.exists(own) else _SYSTEM_FILE)  # ssh ignores HOME
+        return ("-F", own if os.path.exists(own) else _SYSTEM_CONFIG_FILE)  # ssh ignores HOME
 
-    def _refresh(self) -> None:
+    def _invalidate_if_stale(self) -> None:
         """Forget all answers if a file has changed, or if they are old."""
         if self.file == "none":
             return
-        unchanged = all(stamp_of(Path(path)) == stamp for path, stamp in self._stamps.items())
-        if unchanged and time.monotonic() < self._read_at + MAX_AGE:
+        unchanged = all(stamp_of(Path(path)) == stamp for path, stamp in self._file_stamps.items())
+        if unchanged and time.monotonic() < self._read_at + CACHE_MAX_AGE:
             return
-        self._answers, self._stamps, self._used, self._read_at = {}, {}, bool(self.file), time.monotonic()
+        self._settings_cache, self._file_stamps, self._has_relevant_settings, self._read_at = (
+            {},
+            {},
+            bool(self.file),
+            time.monotonic(),
+        )
         home = os.path.expanduser("~/.ssh")
-        files = [(self.file, home)] if self.file else [(f"{home}/config", home), (_SYSTEM_FILE, "/etc/ssh")]
+        files = [(self.file, home)] if self.file else [(f"{home}/config", home), (_SYSTEM_CONFIG_FILE, "/etc/ssh")]
         for path, base in files:
-            if path in self._stamps or len(self._stamps) >= _MAX_FILES:
+            if path in self._file_stamps or len(self._file_stamps) >= _MAX_CONFIG_FILES:
                 continue
-            self._stamps[path] = stamp_of(Path(path))
-            text = _text(path)
-            self._used |= _USED.search(text) is not None
-            for line in _INCLUDE.findall(text):
-                self._used |= any(sign in line for sign in "\"'%$\\")  # only ssh can tell which files are meant
+            self._file_stamps[path] = stamp_of(Path(path))
+            text = _read_text_or_empty(path)
+            self._has_relevant_settings |= _RELEVANT_KEYWORD_RE.search(text) is not None
+            for line in _INCLUDE_RE.findall(text):
+                # Only ssh can tell which files are meant.
+                self._has_relevant_settings |= any(sign in line for sign in "\"'%$\\")
                 for pattern in (os.path.join(base, os.path.expanduser(word)) for word in line.split()):
                     files += [(each, base) for each in (os.path.dirname(pattern), *glob.glob(pattern))]
 
 
-def _text(path: str) -> str:
+def _read_text_or_empty(path: str) -> str:
     try:
         return Path(path).read_text(errors="replace") if os.path.isfile(path) else ""
     except OSError:
         return ""
 
 
-def _ask(argv: tuple[str, ...]) -> Settings:
+def _query_ssh(argv: tuple[str, ...]) -> HostSettings:
     try:
         done = subprocess.run(
-            argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", timeout=TIMEOUT
+            argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", timeout=LOOKUP_TIMEOUT
         )
     except subprocess.TimeoutExpired:
-        return Settings(problem=f"ssh -G timed out after {TIMEOUT:g} s")
+        return HostSettings(problem=f"ssh -G timed out after {LOOKUP_TIMEOUT:g} s")
     except OSError as error:
-        return Settings(problem=f"ssh cannot be started: {error.strerror}")
+        return HostSettings(problem=f"ssh cannot be started: {error.strerror}")
     if done.returncode != 0:
-        return Settings(problem=clean_line(done.stderr.strip().partition("\n")[0], 200) or "ssh -G failed")
-    return parse(done.stdout)
+        return HostSettings(problem=clean_line(done.stderr.strip().partition("\n")[0], 200) or "ssh -G failed")
+    return parse_settings(done.stdout)
 
 
-def parse(output: str) -> Settings:
+def parse_settings(output: str) -> HostSettings:
     """Parse the output of `ssh -G`: a keyword in lower case and its value on each line."""
     values: dict[str, list[str]] = {}
     for line in output.splitlines():
@@ -198,36 +207,36 @@ def parse(output: str) -> Settings:
     def listed(keyword: str) -> tuple[str, ...]:
         return tuple(filter(None, first(keyword).split(",")))
 
-    rules = KeyRules(
-        revoked=tuple(values.get("revokedhostkeys", ())),
-        command=first("knownhostscommand"),
-        rsa_bits=int(first("requiredrsasize")) if first("requiredrsasize").isdecimal() else 0,
+    rules = HostKeyRules(
+        revoked_key_files=tuple(values.get("revokedhostkeys", ())),
+        known_hosts_command=first("knownhostscommand"),
+        min_rsa_bits=int(first("requiredrsasize")) if first("requiredrsasize").isdecimal() else 0,
         algorithms=listed("hostkeyalgorithms"),
-        signatures=listed("casignaturealgorithms"),
+        ca_signature_algorithms=listed("casignaturealgorithms"),
         check_ip=first("checkhostip") in ("yes", "true"),
-        not_honoured=tuple(name for name, lax in _MORE_TRUST.items() if first(name.lower()) in lax),
+        ignored_lax_settings=tuple(name for name, lax in _LAX_HOST_KEY_SETTINGS.items() if first(name.lower()) in lax),
     )
     files = f"{first('userknownhostsfile')} {first('globalknownhostsfile')}".split()
-    return Settings(
+    return HostSettings(
         hostname=first("hostname"),
         port=int(first("port")) if first("port").isdecimal() else None,
         user=first("user"),
-        keys=tuple(values.get("identityfile", ())),
-        certificates=tuple(values.get("certificatefile", ())),
-        only_keys=first("identitiesonly") in ("yes", "true"),
-        agent=first("identityagent"),
-        jump=first("proxyjump"),
-        command=first("proxycommand"),
-        alias=first("hostkeyalias"),
-        known_hosts=tuple(file for file in files if not _USUAL_KNOWN_HOSTS.search(file)),
-        rules=rules,
+        identity_files=tuple(values.get("identityfile", ())),
+        certificate_files=tuple(values.get("certificatefile", ())),
+        identities_only=first("identitiesonly") in ("yes", "true"),
+        identity_agent=first("identityagent"),
+        proxy_jump=first("proxyjump"),
+        proxy_command=first("proxycommand"),
+        host_key_alias=first("hostkeyalias"),
+        extra_known_hosts=tuple(file for file in files if not _DEFAULT_KNOWN_HOSTS_RE.search(file)),
+        host_key_rules=rules,
         key_exchanges=listed("kexalgorithms"),
         ciphers=listed("ciphers"),
         macs=listed("macs"),
     )
 
 
-def expand(text: str, tokens: Mapping[str, str]) -> str:
+def expand_tokens(text: str, tokens: Mapping[str, str]) -> str:
     """Replace the tokens of ssh_config(5), "TOKENS". `tokens` has those that depend on the host."""
     host = socket.gethostname()
     local = {"%": "%", "d": os.path.expanduser("~"), "i": str(os.getuid()), "l": host, "L": host.partition(".")[0]}
@@ -236,16 +245,18 @@ def expand(text: str, tokens: Mapping[str, str]) -> str:
 
 
 def expand_path(text: str, tokens: Mapping[str, str]) -> str:
-    """Replace the tokens as `expand` does, and also `~` and `${VARIABLE}`."""
-    return _VARIABLE.sub(lambda name: os.environ.get(name[1], ""), expand(os.path.expanduser(text), tokens))
+    """Replace the tokens as `expand_tokens` does, and also `~` and `${VARIABLE}`."""
+    return _ENV_REFERENCE_RE.sub(
+        lambda name: os.environ.get(name[1], ""), expand_tokens(os.path.expanduser(text), tokens)
+    )
 
 
 def local_user() -> str:
     """Return the name with which ssh logs in if nothing else is set."""
-    return _account().pw_name
+    return _own_passwd_entry().pw_name
 
 
-def _account() -> pwd.struct_passwd:
+def _own_passwd_entry() -> pwd.struct_passwd:
     try:
         return pwd.getpwuid(os.getuid())
     except KeyError:  # as in some containers

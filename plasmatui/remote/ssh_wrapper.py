@@ -14,9 +14,9 @@ from typing import Final
 from plasmatui.base.files import write_atomic
 from plasmatui.model.command import CommandError
 from plasmatui.remote.connecting import Route
-from plasmatui.remote.jump_hosts import word
+from plasmatui.remote.jump_hosts import quote_config_value
 
-ALIVE_INTERVAL: Final = 15
+SERVER_ALIVE_INTERVAL: Final = 15
 """Seconds between two keep-alive messages of an SSH connection. It is closed after four without an answer."""
 
 
@@ -40,38 +40,40 @@ def write_wrapper(directory: Path, route: Route, path: str, later_port: int | No
         raise CommandError("program-missing", "ssh is not in PATH of this host; install OpenSSH's client", lasting=True)
     known_hosts, node = directory / "known_hosts", route.target
     ssh = [str(Path(real).absolute()), "-F", "/dev/null"]
-    keys = [f"{node.place} {route.host_key}"]
+    keys = [f"{node.known_hosts_address} {route.host_key}"]
     if later_port is not None:
-        keys.append(f"{replace(node, port=later_port).place} {route.host_key}")
-    last = [(key, value) for key, value in _options(route, known_hosts) if key != "Port" or later_port is None]
+        keys.append(f"{replace(node, port=later_port).known_hosts_address} {route.host_key}")
+    last = [(key, value) for key, value in _ssh_options(route, known_hosts) if key != "Port" or later_port is None]
     options = [part for key, value in last for part in ("-o", f"{key}={value}")]
     argv = [*ssh, *options]
-    _write(known_hosts, keys)
+    _write_lines(known_hosts, keys)
     # A ProxyCommand runs in sh, as the engine's own does. If it starts ssh, it must get the real one.
     variables = f"export SHELL=/bin/sh PATH={shlex.quote(elsewhere)}"
-    _write(directory / "ssh", ["#!/bin/sh", variables, f'exec {shlex.join(argv)} "$@"'], 0o700)
+    _write_lines(directory / "ssh", ["#!/bin/sh", variables, f'exec {shlex.join(argv)} "$@"'], 0o700)
     if git := shutil.which("git", path=elsewhere):  # and so must the git that fetches a flake's private inputs
-        _write(directory / "git", ["#!/bin/sh", f'PATH={shlex.quote(elsewhere)} exec {shlex.quote(git)} "$@"'], 0o700)
+        _write_lines(
+            directory / "git", ["#!/bin/sh", f'PATH={shlex.quote(elsewhere)} exec {shlex.quote(git)} "$@"'], 0o700
+        )
 
 
-def _options(route: Route, known_hosts: Path) -> list[tuple[str, str]]:
+def _ssh_options(route: Route, known_hosts: Path) -> list[tuple[str, str]]:
     target, settings = route.target, route.target.settings
-    proxy = route.jump.proxy_command if route.jump else settings.command.replace("%", "%%")
-    keys = ((os.path.expanduser(target.key),) if target.key else ()) + settings.keys
+    proxy = route.jump.proxy_command if route.jump else settings.proxy_command.replace("%", "%%")
+    keys = ((os.path.expanduser(target.key),) if target.key else ()) + settings.identity_files
     options = [
-        ("UserKnownHostsFile", word(str(known_hosts))),
+        ("UserKnownHostsFile", quote_config_value(str(known_hosts))),
         ("GlobalKnownHostsFile", "/dev/null"),
         ("StrictHostKeyChecking", "yes"),
         ("UpdateHostKeys", "no"),
         ("BatchMode", "yes"),
-        ("ServerAliveInterval", str(ALIVE_INTERVAL)),
+        ("ServerAliveInterval", str(SERVER_ALIVE_INTERVAL)),
         ("ServerAliveCountMax", "4"),
         ("Port", str(target.port)),
-        *(("IdentityFile", word(key)) for key in keys),
-        *(("CertificateFile", word(file)) for file in settings.certificates),
-        ("IdentitiesOnly", "yes" if settings.only_keys else ""),
-        ("IdentityAgent", word(settings.agent)),
-        ("HostKeyAlgorithms", ",".join(settings.rules.algorithms)),
+        *(("IdentityFile", quote_config_value(key)) for key in keys),
+        *(("CertificateFile", quote_config_value(file)) for file in settings.certificate_files),
+        ("IdentitiesOnly", "yes" if settings.identities_only else ""),
+        ("IdentityAgent", quote_config_value(settings.identity_agent)),
+        ("HostKeyAlgorithms", ",".join(settings.host_key_rules.algorithms)),
         ("KexAlgorithms", ",".join(settings.key_exchanges)),
         ("Ciphers", ",".join(settings.ciphers)),
         ("MACs", ",".join(settings.macs)),
@@ -80,6 +82,6 @@ def _options(route: Route, known_hosts: Path) -> list[tuple[str, str]]:
     return [(key, value) for key, value in options if value]
 
 
-def _write(path: Path, lines: Sequence[str], mode: int = 0o600) -> None:
+def _write_lines(path: Path, lines: Sequence[str], mode: int = 0o600) -> None:
     """Replace a file atomically: an earlier program may still read it."""
     write_atomic(path, "".join(f"{line}\n" for line in lines).encode(), mode, durable=False)

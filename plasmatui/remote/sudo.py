@@ -6,27 +6,31 @@ from typing import Final
 
 from plasmatui.text import clean_line, decode
 
-_WARNINGS: Final = ("unable to resolve host", "setrlimit(")
+_HARMLESS_WARNINGS: Final = ("unable to resolve host", "setrlimit(")
 """Phrases in lines that sudo prints although it then runs the program."""
-_KNOWN: Final = ("sudo", "sudo-rs", "doas")
-_REFUSES: Final = (*(f"{name}: " for name in _KNOWN), "Sorry, user ")
+_KNOWN_SUDO_PROGRAMS: Final = ("sudo", "sudo-rs", "doas")
+_REFUSAL_PREFIXES: Final = (*(f"{name}: " for name in _KNOWN_SUDO_PROGRAMS), "Sorry, user ")
 
 
 def sudo_prefix(sudo: bool | str) -> tuple[str, ...]:
     """Return the arguments before a command for the inventory's `sudo`. The known programs are told never to ask."""
-    words = sudo.split() if isinstance(sudo, str) else ["sudo"]
-    return (*words, "-n", "--") if words[-1].rpartition("/")[2] in _KNOWN else tuple(words)
+    argv = sudo.split() if isinstance(sudo, str) else ["sudo"]
+    return (*argv, "-n", "--") if argv[-1].rpartition("/")[2] in _KNOWN_SUDO_PROGRAMS else tuple(argv)
 
 
-def refusal(status: int, errors: bytes, program: str = "sudo") -> str:
+def sudo_refusal(status: int, errors: bytes, program: str = "sudo") -> str:
     """Return what sudo said when it did not run the program, "" if it ran it.
 
     Args:
         status: the exit status. errors: standard error, from its beginning.
     """
     lines = [line for line in decode(errors).splitlines() if line.strip()]
-    said = [line for line in lines if not (line.startswith(_REFUSES) and any(word in line for word in _WARNINGS))]
-    text = clean_line(" ".join(said), 200)
+    relevant = [
+        line
+        for line in lines
+        if not (line.startswith(_REFUSAL_PREFIXES) and any(word in line for word in _HARMLESS_WARNINGS))
+    ]
+    text = clean_line(" ".join(relevant), 200)
     missing = status == 127 and program in text and "env:" not in text
-    refused = text.startswith(_REFUSES) or " is not in the sudoers file" in text
+    refused = text.startswith(_REFUSAL_PREFIXES) or " is not in the sudoers file" in text
     return text if missing or (status == 1 and refused) else ""

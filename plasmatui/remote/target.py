@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.model.command import CommandError
-from plasmatui.remote.ssh_config import Settings
+from plasmatui.remote.ssh_config import HostSettings
 
 
 class Role(enum.StrEnum):
@@ -21,16 +21,17 @@ class Role(enum.StrEnum):
 
 
 @dataclass(frozen=True)
-class Target:
-    """One system of one node, first as the inventory has it, then completed by `resolver.Resolver`.
+class SshTarget:
+    """One system of one node, first as the inventory has it, then completed by `resolver.TargetResolver`.
 
     Attributes:
         key: the inventory's. sudo: used if the user is not root; a text names the program.
         sudo_optional: nobody has asked for sudo, so commands run without it if it refuses.
-        unset: which of address, port, user and jump are only defaults, and left to the settings of ssh.
+        defaulted_fields: which of address, port, user and jump are only defaults, and left to the settings of ssh.
         jump_user: the login on a jump host of the inventory, if nothing else names one.
-        only_key: a key to try alone, without the agent's. Jump hosts get the usual ones.
-        name: the host whose settings apply. settings: these, with tokens expanded. via: the last jump host.
+        exclusive_key: a key to try alone, without the agent's. Jump hosts get the usual ones.
+        config_host: the host whose settings apply. settings: these, with tokens expanded. last_jump: the last jump
+            host.
     """
 
     node: str
@@ -41,29 +42,35 @@ class Target:
     key: str = ""
     jump: str = ""
     sudo: bool | str = False
-    unset: frozenset[str] = frozenset()
+    defaulted_fields: frozenset[str] = frozenset()
     jump_user: str = "root"
-    only_key: str = ""
-    name: str = ""
-    settings: Settings = field(default_factory=Settings)
-    via: Target | None = None
+    exclusive_key: str = ""
+    config_host: str = ""
+    settings: HostSettings = field(default_factory=HostSettings)
+    last_jump: SshTarget | None = None
     sudo_optional: bool = False
 
     @property
-    def known_as(self) -> str:
+    def host_key_name(self) -> str:
         """The name in the engine's host-key file. A key belongs to a system, whatever its current address."""
-        return known_as(self.node, self.role)
+        return host_key_name(self.node, self.role)
 
     @property
-    def place(self) -> str:
+    def known_hosts_address(self) -> str:
         """The address as known_hosts writes it."""
         return self.address if self.port == DEFAULT_SSH_PORT else f"[{self.address}]:{self.port}"
 
     @property
-    def tokens(self) -> dict[str, str]:
+    def config_tokens(self) -> dict[str, str]:
         """The tokens of ssh_config(5) that depend on the host."""
         port = str(self.port or DEFAULT_SSH_PORT)
-        return {"h": self.address, "n": self.name, "p": port, "r": self.user, "k": self.settings.alias or self.name}
+        return {
+            "h": self.address,
+            "n": self.config_host,
+            "p": port,
+            "r": self.user,
+            "k": self.settings.host_key_alias or self.config_host,
+        }
 
     def __str__(self) -> str:
         if self.role is Role.OTHER:
@@ -73,8 +80,8 @@ class Target:
         return f"{self.node} ({what}{self.address}{port})"
 
 
-def known_as(node: str, role: Role) -> str:
-    """Return a system's name in the engine's host-key file; see `Target.known_as`."""
+def host_key_name(node: str, role: Role) -> str:
+    """Return a system's name in the engine's host-key file; see `SshTarget.host_key_name`."""
     return node if role is Role.SYSTEM else f"{node}.installer"
 
 
@@ -88,7 +95,7 @@ class NoAddressError(CommandError):
         super().__init__("ssh-refused", f"{text} ({problem})" if problem else text, lasting=True)
 
 
-def target_of(inventory: Inventory, node: str, role: Role) -> Target:
+def target_of(inventory: Inventory, node: str, role: Role) -> SshTarget:
     """Return what the inventory says about a system. An installer is at provisioning_ip and has only root. An installed
     system is at production_ip, else at provisioning_ip, else where `ssh NODE` goes. The node's own `ssh` overrides
     these addresses, and the settings for all nodes.
@@ -112,7 +119,7 @@ def target_of(inventory: Inventory, node: str, role: Role) -> Target:
         "jump": own.jump or ssh.jump,
     }
     jump = own.jump or ssh.jump
-    return Target(
+    return SshTarget(
         node=node,
         role=role,
         address=address or node,
@@ -121,30 +128,32 @@ def target_of(inventory: Inventory, node: str, role: Role) -> Target:
         key=own.key or ssh.key,
         jump="" if jump == "none" else jump,
         sudo=(user != "root" or not given["user"]) and inventory.sudo_of(node),
-        unset=frozenset(name for name, value in given.items() if not value),
+        defaulted_fields=frozenset(name for name, value in given.items() if not value),
         jump_user=ssh.user,
         sudo_optional=role is Role.SYSTEM and inventory.sudo_is_optional(node),
     )
 
 
-def kexec_target(inventory: Inventory, node: str) -> Target:
+def kexec_target(inventory: Inventory, node: str) -> SshTarget:
     """Return the installer that kexec has started: it is where the system was. Raises as `target_of`."""
     system = target_of(inventory, node, Role.SYSTEM)
-    unset = system.unset - {"user", "port"}
-    return replace(system, role=Role.INSTALLER, user="root", sudo=False, port=inventory.install.kexec_port, unset=unset)
+    unset = system.defaulted_fields - {"user", "port"}
+    return replace(
+        system, role=Role.INSTALLER, user="root", sudo=False, port=inventory.install.kexec_port, defaulted_fields=unset
+    )
 
 
-def host_target(host: str, user: str, key: str, *, usual_user: bool = False) -> Target:
+def other_host_target(host: str, user: str, key: str, *, prefer_config_user: bool = False) -> SshTarget:
     """Return a host that is not a node: `[user@]host[:port]`.
 
     Args:
-        user: the login unless `host` has one. usual_user: or unless the settings of ssh have one for this host.
+        user: the login unless `host` has one. prefer_config_user: or unless the settings of ssh have one for this host.
     """
     named, address, port = split_host(host, "")
-    unset = {"jump": True, "port": port is None, "user": usual_user and not named}
-    return Target(
+    unset = {"jump": True, "port": port is None, "user": prefer_config_user and not named}
+    return SshTarget(
         host, Role.OTHER, address, port or DEFAULT_SSH_PORT, named or user, key,
-        unset=frozenset(name for name, value in unset.items() if value), jump_user=user,
+        defaulted_fields=frozenset(name for name, value in unset.items() if value), jump_user=user,
     )  # fmt: skip
 
 

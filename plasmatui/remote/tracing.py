@@ -7,18 +7,20 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from functools import lru_cache
 
-from plasmatui.remote.channel import Collected, Output
+from plasmatui.remote.channel import OutputCallback, OutputCollector
 from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.trace import traced
 from plasmatui.trace.recording import Record
 
 
 @asynccontextmanager
-async def traced_program(node: str, argv: Sequence[str], output: Output, *, has_input: bool) -> AsyncIterator[Record]:
+async def traced_program(
+    node: str, argv: Sequence[str], output: OutputCallback, *, has_input: bool
+) -> AsyncIterator[Record]:
     """Record a program with what it has printed, even if it does not end. The caller sets the record's status."""
-    collected = output if isinstance(output, Collected) else None
+    collected = output if isinstance(output, OutputCollector) else None
     batch = argv if isinstance(argv, BatchScript) else None
-    command = _joined(tuple(map(tuple, batch.programs))) if batch else argv
+    command = _batch_without_marker(tuple(map(tuple, batch.programs))) if batch else argv
     with traced.ssh(node, command, is_private=has_input or collected is None) as record:
         try:
             yield record
@@ -30,6 +32,6 @@ async def traced_program(node: str, argv: Sequence[str], output: Output, *, has_
 
 
 @lru_cache(maxsize=32)
-def _joined(programs: tuple[tuple[str, ...], ...]) -> tuple[str, ...]:
+def _batch_without_marker(programs: tuple[tuple[str, ...], ...]) -> tuple[str, ...]:
     """Return a batch without its random marker, so that repetitions are recognised."""
     return ("sh", "-c", "; ".join(map(shlex.join, programs)))

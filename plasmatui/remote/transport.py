@@ -23,16 +23,16 @@ class Transport:
     """A socket on which the server has already sent data, so that a dead host never occupies a handshake slot.
 
     Attributes:
-        peer: the server's IP address; "" behind a program.
+        peer_ip: the server's IP address; "" behind a program.
     """
 
     sock: socket.socket
-    peer: str = ""
-    process: subprocess.Popen[bytes] | None = None
+    peer_ip: str = ""
+    proxy_process: subprocess.Popen[bytes] | None = None
 
-    def end_program(self) -> None:
+    def kill_proxy(self) -> None:
         """End the program. It would not notice by itself that a dead host is no longer wanted."""
-        process, self.process = self.process, None
+        process, self.proxy_process = self.proxy_process, None
         if process is not None:
             with contextlib.suppress(OSError):
                 os.killpg(process.pid, signal.SIGKILL)
@@ -40,10 +40,10 @@ class Transport:
 
     def close(self) -> None:
         self.sock.close()
-        self.end_program()
+        self.kill_proxy()
 
 
-async def by_tcp(host: str, port: int) -> Transport:
+async def connect_tcp(host: str, port: int) -> Transport:
     """Connect to the first address of a host that answers. Raises `OSError`."""
     loop = asyncio.get_running_loop()
     failure: OSError | None = None
@@ -52,7 +52,7 @@ async def by_tcp(host: str, port: int) -> Transport:
         try:
             sock.setblocking(False)
             await loop.sock_connect(sock, address)
-            await _readable(sock)
+            await _wait_until_readable(sock)
         except BaseException as error:
             sock.close()
             if not isinstance(error, OSError):
@@ -63,7 +63,7 @@ async def by_tcp(host: str, port: int) -> Transport:
     raise failure or OSError("its name has no address")
 
 
-async def by_program(command: str) -> Transport:
+async def connect_via_program(command: str) -> Transport:
     """Start a shell command, as ssh starts a `ProxyCommand`. Raises `ProxyError` and `OSError`."""
     ours, theirs = socket.socketpair()
     transport = Transport(ours)
@@ -71,7 +71,7 @@ async def by_program(command: str) -> Transport:
         with tempfile.TemporaryFile() as errors:
             with theirs:
                 # Not asyncio's: in Python 3.11 it waits for each process in a thread, and there is one for each node.
-                transport.process = subprocess.Popen(  # noqa: ASYNC220
+                transport.proxy_process = subprocess.Popen(  # noqa: ASYNC220
                     ("/bin/sh", "-c", f"exec {command}"),
                     stdin=theirs.fileno(),
                     stdout=theirs.fileno(),
@@ -79,7 +79,7 @@ async def by_program(command: str) -> Transport:
                     start_new_session=True,
                 )
             ours.setblocking(False)
-            await _readable(ours)
+            await _wait_until_readable(ours)
             if not ours.recv(1, socket.MSG_PEEK):
                 errors.seek(0)
                 lines = last_lines(errors.read(64 * 1024), 3)
@@ -90,7 +90,7 @@ async def by_program(command: str) -> Transport:
     return transport
 
 
-async def _readable(sock: socket.socket) -> None:
+async def _wait_until_readable(sock: socket.socket) -> None:
     """Wait until the server has sent something: it sends its version first (RFC 4253, section 4.2)."""
     loop = asyncio.get_running_loop()
     heard: asyncio.Future[None] = loop.create_future()

@@ -11,11 +11,11 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connecting import Opener
-from plasmatui.remote.jump_hosts import Jump
-from plasmatui.remote.target import host_target
+from plasmatui.remote.connecting import ConnectionOpener
+from plasmatui.remote.jump_hosts import JumpHost
+from plasmatui.remote.target import other_host_target
 
-_Key = tuple[str, str, int]
+_TunnelKey = tuple[str, str, int]
 
 
 class Tunnels:
@@ -23,20 +23,20 @@ class Tunnels:
 
     def __init__(self, ssh: Ssh) -> None:
         self._ssh = ssh
-        self._opener = Opener(ssh)
+        self._opener = ConnectionOpener(ssh)
         self._directory = Path(tempfile.mkdtemp(prefix="plasmatui-"))
-        self._jumps: dict[str, Jump] = {}
-        self._listeners: dict[_Key, socket.socket] = {}
-        self._programs: list[subprocess.Popen[bytes]] = []
+        self._jump_hosts: dict[str, JumpHost] = {}
+        self._listeners: dict[_TunnelKey, socket.socket] = {}
+        self._ssh_processes: list[subprocess.Popen[bytes]] = []
 
-    async def path(self, jump: str, host: str, port: int) -> str:
+    async def socket_path(self, jump: str, host: str, port: int) -> str:
         """Return the socket that leads to a port.
 
         Raises:
             CommandError: the jump host cannot be used.
         """
-        target = await self._opener.resolve(host_target(jump, self._ssh.user, self._ssh.key))
-        self._jumps[jump] = await self._opener.jump(target)
+        target = await self._opener.resolve(other_host_target(jump, self._ssh.user, self._ssh.key))
+        self._jump_hosts[jump] = await self._opener.open_jump_host(target)
         key = jump, host, port
         if key not in self._listeners:
             path = str(self._directory / str(len(self._listeners)))
@@ -49,29 +49,31 @@ class Tunnels:
             asyncio.get_running_loop().add_reader(listener, self._accept, key)
         return str(self._listeners[key].getsockname())
 
-    async def retarget(self, ssh: Ssh) -> None:
+    async def apply_ssh_settings(self, ssh: Ssh) -> None:
         """Log in with other settings from now on."""
         self._ssh = ssh
-        self._opener.log_in_by(ssh)
+        self._opener.apply_ssh_settings(ssh)
 
     async def close(self) -> None:
         for listener in self._listeners.values():
             asyncio.get_running_loop().remove_reader(listener)
             listener.close()
         self._listeners.clear()
-        for program in self._programs:
+        for program in self._ssh_processes:
             program.kill()
             program.wait()
         await self._opener.close()
         shutil.rmtree(self._directory, ignore_errors=True)
 
-    def _accept(self, key: _Key) -> None:
+    def _accept(self, key: _TunnelKey) -> None:
         jump, host, port = key
-        self._programs = [each for each in self._programs if each.poll() is None]
-        argv = self._jumps[jump].ssh.argv("-W", f"[{host}]:{port}")
+        self._ssh_processes = [each for each in self._ssh_processes if each.poll() is None]
+        argv = self._jump_hosts[jump].ssh_call.argv("-W", f"[{host}]:{port}")
         try:
             with self._listeners[key].accept()[0] as peer:
                 stream = peer.fileno()
-                self._programs.append(subprocess.Popen(argv, stdin=stream, stdout=stream, stderr=subprocess.DEVNULL))
+                self._ssh_processes.append(
+                    subprocess.Popen(argv, stdin=stream, stdout=stream, stderr=subprocess.DEVNULL)
+                )
         except OSError:
             return  # the caller sees its connection end

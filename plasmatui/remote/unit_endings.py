@@ -11,32 +11,32 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.remote.isolated_queries import ask_apart, output_of
-from plasmatui.remote.units import Unit, Units
+from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
+from plasmatui.remote.units import Unit, UnitsSnapshot
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-ENDED_WELL: Final = "7ad2d189f7e94e70a38c781354912448"
-ENDED_BADLY: Final = "d9b373ed55a64feb8242e02dbe79a49c"
+UNIT_SUCCESS_MESSAGE_ID: Final = "7ad2d189f7e94e70a38c781354912448"
+UNIT_FAILURE_MESSAGE_ID: Final = "d9b373ed55a64feb8242e02dbe79a49c"
 """The ids of "Deactivated successfully" and "Failed with result": SD_MESSAGE_UNIT_SUCCESS and
 SD_MESSAGE_UNIT_FAILURE_RESULT in sd-messages.h."""
 
-LOOP_RESTARTS: Final = 3
-STABLE: Final = 600.0
-"""Crashes in a row make a loop if there are `LOOP_RESTARTS` of them, and the unit has not run for this many seconds
-between them."""
+MIN_RESTARTS_FOR_LOOP: Final = 3
+STABLE_RUN_SECONDS: Final = 600.0
+"""Crashes in a row make a loop if there are `MIN_RESTARTS_FOR_LOOP` of them, and the unit has not run for this many
+seconds between them."""
 
 MAX_UNITS: Final = 64
 _MAX_RUNS: Final = 10
-_ONLY_AFTER_FAILURE: Final = ("on-failure", "on-abnormal", "on-abort", "on-watchdog")
-_NOT_FOUND: Final = 127  # env says "No such file" also if stty is missing
-_NO_PORT: Final = re.compile(rb"Input/output error|No such (?:device|file)|Inappropriate ioctl")
-_SERIAL_GETTY: Final = re.compile(r"serial-getty@(\w+)\.service", re.ASCII)
+_RESTART_ON_FAILURE_POLICIES: Final = ("on-failure", "on-abnormal", "on-abort", "on-watchdog")
+_COMMAND_NOT_FOUND_STATUS: Final = 127  # env says "No such file" also if stty is missing
+_NO_SERIAL_PORT_RE: Final = re.compile(rb"Input/output error|No such (?:device|file)|Inappropriate ioctl")
+_SERIAL_GETTY_RE: Final = re.compile(r"serial-getty@(\w+)\.service", re.ASCII)
 
 
 @dataclass(frozen=True)
-class Endings:
+class RunOutcomes:
     """How a unit's last runs have ended. If neither attribute is set, that is unknown.
 
     Attributes:
@@ -52,7 +52,7 @@ class Endings:
         return bool(self.crashes) or self.has_good_run
 
 
-def restarts_between(earlier: Units | None, units: Units) -> dict[str, int]:
+def restarts_between(earlier: UnitsSnapshot | None, units: UnitsSnapshot) -> dict[str, int]:
     """Return how often systemd has restarted each unit since an earlier reading. Without one, its whole counter."""
     found = {}
     for name, unit in units.loaded.items():
@@ -63,31 +63,31 @@ def restarts_between(earlier: Units | None, units: Units) -> dict[str, int]:
     return found
 
 
-def endings_of(unit: Unit, runs: int, journal: str, since: float = 0.0) -> Endings:
+def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> RunOutcomes:
     """Return how a unit's last `runs` runs have ended.
 
     Args:
         journal: its last messages about the end of a run, as JSON lines, the oldest first.
         since: when the first of these runs began. A journal that keeps only warnings also gives older failures.
     """
-    endings = Endings()
+    endings = RunOutcomes()
     records_failures = False
     for line in journal.splitlines():
         message, result, at = _parse_entry(line)
         if at < since:
-            records_failures |= message == ENDED_BADLY
+            records_failures |= message == UNIT_FAILURE_MESSAGE_ID
             continue
-        if message == ENDED_WELL or unit.is_planned_end(result):
-            endings = Endings(has_good_run=True)
-        elif message == ENDED_BADLY:
+        if message == UNIT_SUCCESS_MESSAGE_ID or unit.is_runtime_limit_end(result):
+            endings = RunOutcomes(has_good_run=True)
+        elif message == UNIT_FAILURE_MESSAGE_ID:
             endings = replace(endings, crashes=endings.crashes + 1)
     if endings.is_known:
         return endings
     # The journal may be switched off or closed to this login. Most values of `Restart=` allow only one answer.
-    restarts_only_after_failure = unit.restart_policy in _ONLY_AFTER_FAILURE and not unit.may_request_restart
-    if unit.crashed or restarts_only_after_failure:
-        return Endings(crashes=runs)
-    return Endings(has_good_run=records_failures or unit.waits_to_restart or unit.restart_policy == "on-success")
+    restarts_only_after_failure = unit.restart_policy in _RESTART_ON_FAILURE_POLICIES and not unit.may_request_restart
+    if unit.is_restarting_after_crash or restarts_only_after_failure:
+        return RunOutcomes(crashes=runs)
+    return RunOutcomes(has_good_run=records_failures or unit.waits_to_restart or unit.restart_policy == "on-success")
 
 
 def _parse_entry(line: str) -> tuple[object, object, float]:
@@ -99,59 +99,64 @@ def _parse_entry(line: str) -> tuple[object, object, float]:
         return None, None, 0.0
 
 
-def ending_matches(unit: str) -> tuple[str, ...]:
+def run_end_matches(unit: str) -> tuple[str, ...]:
     """Return the matches with which journalctl selects systemd's messages about the end of a unit's runs."""
     of_unit = ("_PID=1", f"UNIT={unit}")
-    return (*of_unit, f"MESSAGE_ID={ENDED_WELL}", "+", *of_unit, f"MESSAGE_ID={ENDED_BADLY}")
+    return (*of_unit, f"MESSAGE_ID={UNIT_SUCCESS_MESSAGE_ID}", "+", *of_unit, f"MESSAGE_ID={UNIT_FAILURE_MESSAGE_ID}")
 
 
 def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
     shown = ("--quiet", "--no-pager", "--output=json", "--output-fields=MESSAGE_ID,UNIT_RESULT")
-    return ("journalctl", *shown, "--boot", f"--lines={min(runs, _MAX_RUNS)}", *options, *ending_matches(unit))
+    return ("journalctl", *shown, "--boot", f"--lines={min(runs, _MAX_RUNS)}", *options, *run_end_matches(unit))
 
 
-async def ask_endings(
-    host: Host, units: Units, restarts: Mapping[str, int], earlier: Units | None = None
-) -> dict[str, Endings]:
+async def read_run_outcomes(
+    host: Host, units: UnitsSnapshot, restarts: Mapping[str, int], earlier: UnitsSnapshot | None = None
+) -> dict[str, RunOutcomes]:
     """Return how the runs have ended that led to each unit's `restarts` since an `earlier` reading. Raises
     `CommandError`."""
     names = sorted(restarts)[:MAX_UNITS]
-    answers = await ask_apart(host, [_journal_argv(name, restarts[name]) for name in names]) if names else []
+    answers = await run_isolated_queries(host, [_journal_argv(name, restarts[name]) for name in names]) if names else []
     journals = dict(zip(names, map(output_of, answers), strict=True))
     endings = {}
     for name, runs in restarts.items():
         unit = units.loaded[name]
         before = units.earlier_state(unit, earlier)
-        endings[name] = endings_of(unit, runs, journals.get(name, ""), before.began if before else 0.0)
+        endings[name] = classify_runs(unit, runs, journals.get(name, ""), before.started_at_uptime if before else 0.0)
     return endings
 
 
-async def ask_crash_loops(host: Host, units: Units) -> set[str]:
-    """Return the units that have crashed in a loop during the last `STABLE` seconds. Raises `CommandError`."""
-    names = sorted(name for name, unit in units.loaded.items() if unit.restarts >= LOOP_RESTARTS)[:MAX_UNITS]
+async def find_crash_loops(host: Host, units: UnitsSnapshot) -> set[str]:
+    """Return the units that have crashed in a loop during the last `STABLE_RUN_SECONDS` seconds. Raises
+    `CommandError`."""
+    names = sorted(name for name, unit in units.loaded.items() if unit.restarts >= MIN_RESTARTS_FOR_LOOP)[:MAX_UNITS]
     if not names:
         return set()
-    answers = await ask_apart(host, [_journal_argv(name, LOOP_RESTARTS, f"--since=-{STABLE:.0f}s") for name in names])
+    answers = await run_isolated_queries(
+        host, [_journal_argv(name, MIN_RESTARTS_FOR_LOOP, f"--since=-{STABLE_RUN_SECONDS:.0f}s") for name in names]
+    )
     # Without a recent message, the counter may be weeks old, so `Restart=` proves nothing.
     recent = {name: output_of(answer) for name, answer in zip(names, answers, strict=True) if output_of(answer).strip()}
-    endings = {name: endings_of(units.loaded[name], 0, journal) for name, journal in recent.items()}
-    return {name for name, each in endings.items() if each.crashes >= LOOP_RESTARTS}
+    endings = {name: classify_runs(units.loaded[name], 0, journal) for name, journal in recent.items()}
+    return {name for name, each in endings.items() if each.crashes >= MIN_RESTARTS_FOR_LOOP}
 
 
-async def without_idle_gettys(host: Host, units: Units) -> Units:
+async def without_portless_gettys(host: Host, units: UnitsSnapshot) -> UnitsSnapshot:
     """Return the units without each getty that ends only because the machine lacks its serial port. Raises
     `CommandError`.
 
     `console=ttyS0` starts one on any machine. NixOS's unit counts its end as a failure, unlike systemd's own.
     """
-    restarted = (name for name, unit in units.loaded.items() if unit.restarts or unit.crashed)
-    gettys = [found for name in sorted({*restarted, *units.failed}) if (found := _SERIAL_GETTY.fullmatch(name))]
+    restarted = (name for name, unit in units.loaded.items() if unit.restarts or unit.is_restarting_after_crash)
+    gettys = [found for name in sorted({*restarted, *units.failed}) if (found := _SERIAL_GETTY_RE.fullmatch(name))]
     if not gettys:
         return units
     # The device file exists also without a UART. stty then gets the same error as agetty.
-    answers = await ask_apart(host, [("env", "LC_ALL=C", "stty", "-F", f"/dev/{getty[1]}") for getty in gettys])
-    errors = (b"" if answer is None or answer.status == _NOT_FOUND else answer.err for answer in answers)
-    idle = {getty[0] for getty, error in zip(gettys, errors, strict=True) if _NO_PORT.search(error)}
+    answers = await run_isolated_queries(
+        host, [("env", "LC_ALL=C", "stty", "-F", f"/dev/{getty[1]}") for getty in gettys]
+    )
+    errors = (b"" if answer is None or answer.status == _COMMAND_NOT_FOUND_STATUS else answer.err for answer in answers)
+    idle = {getty[0] for getty, error in zip(gettys, errors, strict=True) if _NO_SERIAL_PORT_RE.search(error)}
     return replace(
         units,
         failed=tuple(name for name in units.failed if name not in idle),

@@ -19,19 +19,19 @@ if TYPE_CHECKING:
 
 MAX_LINES: Final = 500
 MAX_LINE_LENGTH: Final = 1000
-MAX_BYTES: Final = 512 * 1024
-TIMEOUT: Final = 20.0
+MAX_OUTPUT_BYTES: Final = 512 * 1024
+JOURNALCTL_TIMEOUT: Final = 20.0
 
-_KEPT_END: Final = 300
+_KEPT_TAIL_CHARS: Final = 300
 """Characters that a long line keeps of its end, where an error follows a progress meter."""
 
-NOT_ALLOWED: Final = (
+NO_PERMISSION_MESSAGE: Final = (
     "The SSH user may not read the system journal. Add it to the group systemd-journal, or set `ssh.sudo`."
 )
-_LACKS_PERMISSION: Final = re.compile(rb"insufficient permissions|not seeing messages from")
+_NO_PERMISSION_RE: Final = re.compile(rb"insufficient permissions|not seeing messages from")
 """journalctl fails with the first if it can open no file. With the second, it succeeds and shows the user's own."""
 
-_AS_TEXT: Final = ("--output=short-iso", "--all", "--no-pager")
+_TEXT_OPTIONS: Final = ("--output=short-iso", "--all", "--no-pager")
 """Without `--all`, a message with a carriage return or in Latin-1 is printed as "[158B blob data]"."""
 
 # This runs on the node, because our own calls can outnumber all other entries by thousands.
@@ -39,7 +39,7 @@ _AS_TEXT: Final = ("--output=short-iso", "--all", "--no-pager")
 # - The further lines of an entry are indented.
 # - The spare entries let the oldest call be recognised, although its PAM entries come first.
 # - In reverse order, journalctl's separator names the earlier boot, which would read as the later one.
-_WITHOUT_OWN_SUDO: Final = r"""
+_DROP_OWN_SUDO_AWK: Final = r"""
 /^-- Boot / { $0 = "-- Reboot --" }
 /^[^ ]/ { n++; kept++; call = $3 ~ /^sudo\[/ ? $3 : ""; if (call) entries[call] = entries[call] " " n }
 { text[n] = text[n] $0 "\n" }
@@ -53,7 +53,7 @@ call && /; COMMAND=/ && !/\(command continued\)/ {
 kept > wanted + 50 { exit }
 END { while (n) printf "%s", text[n--] }
 """
-_WHOLE_JOURNAL: Final = (
+_WHOLE_JOURNAL_SCRIPT: Final = (
     'wanted=$1 filter=$2; shift 2; journalctl --reverse --lines=100000 "$@" | '
     'LC_ALL=C awk -v user="${SUDO_USER:-$USER}" -v wanted="$wanted" "$filter"'
 )
@@ -81,17 +81,17 @@ class JournalReader:
         while result.left_out and entries > 1:
             entries = max(1, entries // 8)
             result = await self._run(argv_for(entries))
-        self.problem = self.problem or _problem(result)
+        self.problem = self.problem or _journalctl_problem(result)
         lines = result.out.decode(errors="replace").split("\n")
         return [line for line in lines if line and line != "-- No entries --"]
 
     async def _run(self, argv: Sequence[str]) -> Completed:
         if not self._needs_sudo:
-            result = await self._host.run(argv, limit=TIMEOUT, most=MAX_BYTES, sudo=False)
-            if not _LACKS_PERMISSION.search(result.err):
+            result = await self._host.run(argv, timeout=JOURNALCTL_TIMEOUT, most=MAX_OUTPUT_BYTES, sudo=False)
+            if not _NO_PERMISSION_RE.search(result.err):
                 return result
             self._needs_sudo = True
-        return await self._host.run(argv, limit=TIMEOUT, most=MAX_BYTES)
+        return await self._host.run(argv, timeout=JOURNALCTL_TIMEOUT, most=MAX_OUTPUT_BYTES)
 
 
 async def read_journal(
@@ -103,18 +103,20 @@ async def read_journal(
         CommandError: as `Host.run`.
     """
     reader = JournalReader(host)
-    options = (*_AS_TEXT, "--boot=-1") if previous_boot else _AS_TEXT
+    options = (*_TEXT_OPTIONS, "--boot=-1") if previous_boot else _TEXT_OPTIONS
     lines = max(1, min(lines, MAX_LINES))
     if groups:
         share = max(1, lines // len(groups))
-        found = _merge_by_time([await _read_units(reader, units, share, options) for units in groups])
+        found = _merge_by_time([await _read_unit_lines(reader, units, share, options) for units in groups])
     else:
         found = await _read_whole_journal(reader, lines, options)
     units = tuple(unit for group in groups for unit in group)
-    return Journal(units, tuple(map(shown_line, found)), reader.problem)
+    return Journal(units, tuple(map(displayable_line, found)), reader.problem)
 
 
-async def _read_units(reader: JournalReader, units: Sequence[str], lines: int, options: Sequence[str]) -> list[str]:
+async def _read_unit_lines(
+    reader: JournalReader, units: Sequence[str], lines: int, options: Sequence[str]
+) -> list[str]:
     selection = [f"--unit={unit}" for unit in units]
     found = await reader.read(lambda count: ("journalctl", *options, f"--lines={count}", *selection), lines)
     return found[-lines:]
@@ -122,7 +124,7 @@ async def _read_units(reader: JournalReader, units: Sequence[str], lines: int, o
 
 async def _read_whole_journal(reader: JournalReader, lines: int, options: Sequence[str]) -> list[str]:
     def argv_for(count: int) -> tuple[str, ...]:
-        return ("sh", "-c", _WHOLE_JOURNAL, "plasmatui-journal", str(count), _WITHOUT_OWN_SUDO, *options)
+        return ("sh", "-c", _WHOLE_JOURNAL_SCRIPT, "plasmatui-journal", str(count), _DROP_OWN_SUDO_AWK, *options)
 
     return (await reader.read(argv_for, lines))[-lines:]
 
@@ -149,17 +151,17 @@ def _merge_by_time(journals: Sequence[Sequence[str]]) -> list[str]:
     return [line.text for line in sorted(dated, key=lambda line: line.at)]
 
 
-def shown_line(line: str) -> str:
+def displayable_line(line: str) -> str:
     """Return a line as safe text. If it is too long, its middle is cut out."""
-    text = clean_line(line, MAX_BYTES)
+    text = clean_line(line, MAX_OUTPUT_BYTES)
     if len(text) <= MAX_LINE_LENGTH:
         return text
-    return text[: MAX_LINE_LENGTH - _KEPT_END - len(ELLIPSIS)] + ELLIPSIS + text[-_KEPT_END:]
+    return text[: MAX_LINE_LENGTH - _KEPT_TAIL_CHARS - len(ELLIPSIS)] + ELLIPSIS + text[-_KEPT_TAIL_CHARS:]
 
 
-def _problem(result: Completed) -> str:
-    if _LACKS_PERMISSION.search(result.err):
-        return NOT_ALLOWED
+def _journalctl_problem(result: Completed) -> str:
+    if _NO_PERMISSION_RE.search(result.err):
+        return NO_PERMISSION_MESSAGE
     # Some versions exit with 0 if there is no previous boot.
     if message := " ".join(result.err.decode(errors="replace").split()):
         return clean_line(f"journalctl: {message}", 300) if result.status or not result.out else ""

@@ -11,27 +11,27 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
-from plasmatui.remote.answers import SYSTEMD_AWAY, NoAnswerError, until_answered
+from plasmatui.remote.answers import SYSTEMD_UNAVAILABLE_RE, NoAnswerError, retry_until_answered
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=json", "--no-pager")
+FAILED_UNITS_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=json", "--no-pager")
 
-_PROPERTIES: Final = (
+_SHOW_PROPERTIES: Final = (
     "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec,"
     "ExecMainCode,ExecMainStatus,TriggeredBy,"
     "RestartForceExitStatus,ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic,"
     "InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic"
 )
-_MULTI_USER: Final = "multi-user.target"
-_WAITS_TO_RESTART: Final = "auto-restart"
-_UNCLEAN_STOPS: Final = ("exit-code", "signal", "core-dump", "timeout")
+_MULTI_USER_TARGET: Final = "multi-user.target"
+_AUTO_RESTART_SUBSTATE: Final = "auto-restart"
+_UNCLEAN_STOP_RESULTS: Final = ("exit-code", "signal", "core-dump", "timeout")
 """The results that `systemctl stop` can leave. With "watchdog" or "oom-kill", systemd has stopped a faulty unit."""
-_UPTIME: Final = re.compile(rb"\d{1,12}\.\d{1,9}")
-_SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
-_OF_SESSIONS: Final = re.compile(
+_UPTIME_RE: Final = re.compile(rb"\d{1,12}\.\d{1,9}")
+_UNIT_SUFFIX_RE: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
+_SESSION_UNIT_RE: Final = re.compile(
     r"""
     .*\.scope
     | (?:user|user-runtime-dir|sshd?|systemd-coredump)@.*\.service
@@ -50,93 +50,97 @@ class Unit:
 
     Attributes:
         restarts: how often systemd has restarted it by itself.
-        run: an id that changes at each start.
+        invocation_id: an id that changes at each start.
         id: its main name.
         restart_policy: its `Restart=`.
         has_runtime_limit: `RuntimeMaxSec=` ends each of its runs after a while.
         may_request_restart: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says.
         has_started: its last run has become active.
-        began: when its last run began, in seconds after the kernel's start, or 0 if that is unknown.
-        was_told_to_stop: systemd has ended its last run, as opposed to its main process exiting first.
-        ending: how its last run has failed, such as "exit status 1".
+        started_at_uptime: when its last run began, in seconds after the kernel's start, or 0 if that is unknown.
+        was_stopped_by_systemd: systemd has ended its last run, as opposed to its main process exiting first.
+        failure_description: how its last run has failed, such as "exit status 1".
         has_timer: a timer starts it.
     """
 
-    active: str
-    sub: str = ""
+    active_state: str
+    sub_state: str = ""
     result: str = "success"
     restarts: int = 0
-    run: str = ""
+    invocation_id: str = ""
     id: str = ""
     restart_policy: str = ""
     has_runtime_limit: bool = False
     may_request_restart: bool = False
     has_started: bool = False
-    began: float = 0.0
-    was_told_to_stop: bool = False
-    ending: str = ""
+    started_at_uptime: float = 0.0
+    was_stopped_by_systemd: bool = False
+    failure_description: str = ""
     has_timer: bool = False
 
-    def is_planned_end(self, result: object) -> bool:
+    def is_runtime_limit_end(self, result: object) -> bool:
         """Whether a run with this result has only reached its planned end. systemd calls the end at `RuntimeMaxSec=` a
         timeout. A unit whose start times out is never active."""
-        return result == "timeout" and self.has_runtime_limit and (self.active == "active" or self.has_started)
+        return result == "timeout" and self.has_runtime_limit and (self.active_state == "active" or self.has_started)
 
     @property
     def is_stopped(self) -> bool:
         """Whether it is down without a crash. After `systemctl stop`, systemd still says "failed" if the program exits
         with an error, as Java does with 143, or has to be killed."""
-        if self.active != "failed":
-            return self.active == "inactive"
-        return self.was_told_to_stop and self.result in _UNCLEAN_STOPS and not self.is_planned_end(self.result)
+        if self.active_state != "failed":
+            return self.active_state == "inactive"
+        return (
+            self.was_stopped_by_systemd
+            and self.result in _UNCLEAN_STOP_RESULTS
+            and not self.is_runtime_limit_end(self.result)
+        )
 
     @property
     def waits_to_restart(self) -> bool:
         """Whether it has ended, and `Restart=` will start it again. systemd calls that "activating", never "failed"."""
-        return self.sub.startswith(_WAITS_TO_RESTART)
+        return self.sub_state.startswith(_AUTO_RESTART_SUBSTATE)
 
     @property
-    def crashed(self) -> bool:
+    def is_restarting_after_crash(self) -> bool:
         """Whether it waits to restart after a failure, unlike a job that is meant to end and run again."""
-        return self.waits_to_restart and self.result != "success" and not self.is_planned_end(self.result)
+        return self.waits_to_restart and self.result != "success" and not self.is_runtime_limit_end(self.result)
 
 
 @dataclass(frozen=True)
-class Units:
+class UnitsSnapshot:
     """One reading of a node's units.
 
     Attributes:
-        booting: the jobs of the boot have not all ended; sshd answers long before that.
+        is_booting: the jobs of the boot have not all ended; sshd answers long before that.
         loaded: all services, and the units that were asked for, under each of their names.
-        stopping: the system is shutting down.
+        is_shutting_down: the system is shutting down.
         uptime: seconds after the kernel's start, or 0 if they are unknown.
     """
 
-    booting: bool = False
+    is_booting: bool = False
     failed: tuple[str, ...] = ()
     loaded: Mapping[str, Unit] = field(default_factory=dict)
-    stopping: bool = False
+    is_shutting_down: bool = False
     uptime: float = 0.0
 
     @property
     def waits_for_passphrase(self) -> bool:
         """Whether its services have started, and an optional disk keeps the boot unfinished until a person unlocks
         it."""
-        target = self.loaded.get(_MULTI_USER)
-        starting = (name for name, unit in self.loaded.items() if unit.active == "activating")
+        target = self.loaded.get(_MULTI_USER_TARGET)
+        starting = (name for name, unit in self.loaded.items() if unit.active_state == "activating")
         is_unlocking = any(name.startswith("systemd-cryptsetup@") for name in starting)
-        return is_unlocking and target is not None and target.active == "active"
+        return is_unlocking and target is not None and target.active_state == "active"
 
     def get(self, name: str) -> Unit | None:
         """Return a unit by its name as systemctl takes it. None if the node has no such unit."""
-        return self.loaded.get(name if _SUFFIX.search(name) else f"{name}.service")
+        return self.loaded.get(name if _UNIT_SUFFIX_RE.search(name) else f"{name}.service")
 
-    def age_of(self, unit: Unit) -> float | None:
+    def run_age_of(self, unit: Unit) -> float | None:
         """Return the seconds since a unit's last run began, or None if they are unknown."""
         # A container may have an uptime of its own, whereas systemd uses the clock of the host.
-        return self.uptime - unit.began if 0 < unit.began <= self.uptime else None
+        return self.uptime - unit.started_at_uptime if 0 < unit.started_at_uptime <= self.uptime else None
 
-    def earlier_state(self, unit: Unit, earlier: Units | None) -> Unit | None:
+    def earlier_state(self, unit: Unit, earlier: UnitsSnapshot | None) -> Unit | None:
         """Return a unit as an earlier reading has it, unless a boot or a person has reset its counter since."""
         if earlier is None or earlier.uptime > self.uptime:
             return None
@@ -147,14 +151,14 @@ class Units:
 def is_ignored(unit: str, patterns: Iterable[str]) -> bool:
     """Whether a failure of this unit does not count: the user accepts it, or the unit is only a session. A pattern for
     services needs no suffix."""
-    if _OF_SESSIONS.fullmatch(unit):
+    if _SESSION_UNIT_RE.fullmatch(unit):
         return True
     names = (unit, unit.removesuffix(".service"))
     return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns for name in names)
 
 
-def parse_failed(output: bytes) -> tuple[str, ...]:
-    """Return the names that `FAILED_ARGV` printed, sorted. An output that cannot be read counts as none."""
+def parse_failed_units(output: bytes) -> tuple[str, ...]:
+    """Return the names that `FAILED_UNITS_ARGV` printed, sorted. An output that cannot be read counts as none."""
     try:
         return tuple(sorted(clean_line(str(unit["unit"]), 120) for unit in json.loads(output)))
     except (ValueError, TypeError, KeyError, RecursionError):
@@ -164,60 +168,60 @@ def parse_failed(output: bytes) -> tuple[str, ...]:
 def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
     """Return the command that prints what `parse_units` reads. `wanted` are named, because a pattern matches only units
     in memory."""
-    show = ("systemctl", "show", f"--property={_PROPERTIES}", "--", "*.service", _MULTI_USER, *wanted)
-    parts = ("systemctl is-system-running", shlex.join(FAILED_ARGV), shlex.join(show))
+    show = ("systemctl", "show", f"--property={_SHOW_PROPERTIES}", "--", "*.service", _MULTI_USER_TARGET, *wanted)
+    parts = ("systemctl is-system-running", shlex.join(FAILED_UNITS_ARGV), shlex.join(show))
     # The uptime comes last, so that no unit is younger. The exit status stays that of systemctl.
     return ("sh", "-c", "; echo --; ".join(parts) + " && echo -- && cat /proc/uptime")
 
 
-async def read_units(host: Host, wanted: Iterable[str], limit: float) -> Units:
+async def read_units(host: Host, wanted: Iterable[str], timeout: float) -> UnitsSnapshot:
     """Return a node's units; none if it has no systemd. Raises `CommandError`."""
     argv = units_argv(wanted)
 
-    async def question() -> Units:
-        ran = await host.run(argv, limit=limit)
+    async def attempt() -> UnitsSnapshot:
+        ran = await host.run(argv, timeout=timeout)
         # A missing part would read as "no unit has failed".
-        _, failed, shown, _ = (part.strip() for part in _parts(ran.out))
+        _, failed, shown, _ = (part.strip() for part in _split_sections(ran.out))
         missing = not ran.err.strip() and not (failed and (shown or ran.status == 0))
-        if missing or SYSTEMD_AWAY.search(ran.err):
+        if missing or SYSTEMD_UNAVAILABLE_RE.search(ran.err):
             raise NoAnswerError(host.node, ("systemctl",), ran)
         return parse_units(ran.out)
 
-    return await until_answered(question)
+    return await retry_until_answered(attempt)
 
 
-def units_of(done: Completed | None) -> Units | None:
+def units_from_result(done: Completed | None) -> UnitsSnapshot | None:
     """Return the units from a result of `units_argv`, or None if systemd has not listed the failed ones."""
-    if done is None or not _parts(done.out)[1].strip().startswith(b"["):
+    if done is None or not _split_sections(done.out)[1].strip().startswith(b"["):
         return None
     return parse_units(done.out)
 
 
-def _parts(output: bytes) -> list[bytes]:
+def _split_sections(output: bytes) -> list[bytes]:
     return [*re.split(rb"^--$", output, maxsplit=3, flags=re.MULTILINE), b"", b"", b""][:4]
 
 
-def _timestamp(values: Mapping[str, str], name: str) -> float:
+def _monotonic_timestamp(values: Mapping[str, str], name: str) -> float:
     """Return seconds after the kernel's start, or 0."""
     digits = values.get(f"{name}TimestampMonotonic", "")[:20]
     return int(digits) / 1e6 if digits.isdecimal() else 0.0
 
 
 def _has_started(values: Mapping[str, str]) -> bool:
-    return 0 < _timestamp(values, "ExecMainStart") <= _timestamp(values, "ActiveEnter")
+    return 0 < _monotonic_timestamp(values, "ExecMainStart") <= _monotonic_timestamp(values, "ActiveEnter")
 
 
-def _was_told_to_stop(values: Mapping[str, str]) -> bool:
+def _was_stopped_by_systemd(values: Mapping[str, str]) -> bool:
     """Whether systemd has ended the unit's last run. In a crash, the main process exits while the unit is active. In a
     stop, the unit leaves that state first. The process of a oneshot unit has exited before the unit becomes active."""
-    became_active, left_active = _timestamp(values, "ActiveEnter"), _timestamp(values, "ActiveExit")
-    if not 0 < _timestamp(values, "InactiveExit") <= became_active <= left_active:
+    became_active, left_active = _monotonic_timestamp(values, "ActiveEnter"), _monotonic_timestamp(values, "ActiveExit")
+    if not 0 < _monotonic_timestamp(values, "InactiveExit") <= became_active <= left_active:
         return False  # its last start has failed, so these times belong to an earlier run
-    exited = _timestamp(values, "ExecMainExit")
+    exited = _monotonic_timestamp(values, "ExecMainExit")
     return exited > 0 and not became_active < exited <= left_active
 
 
-def _ending(values: Mapping[str, str]) -> str:
+def _describe_failure(values: Mapping[str, str]) -> str:
     """Return how the last run has failed, or "". The main process has no status if an `ExecStartPre=` has failed.
     `ExecMainCode` is the si_code of waitid(2)."""
     result, status = clean_line(values.get("Result", ""), 40), values.get("ExecMainStatus", "")[:3]
@@ -229,18 +233,18 @@ def _ending(values: Mapping[str, str]) -> str:
     return how if result in ("exit-code", "signal") else f"{how} ({result})"
 
 
-def _began(values: Mapping[str, str]) -> float:
+def _last_start_uptime(values: Mapping[str, str]) -> float:
     """Return when the last run began. A unit also leaves the inactive state when it begins to wait for its restart. It
     has no main process until its `ExecStartPre=` has ended."""
-    left_inactive = _timestamp(values, "InactiveExit")
-    if values.get("SubState", "").startswith(_WAITS_TO_RESTART):
-        return _timestamp(values, "ExecMainStart") or left_inactive
+    left_inactive = _monotonic_timestamp(values, "InactiveExit")
+    if values.get("SubState", "").startswith(_AUTO_RESTART_SUBSTATE):
+        return _monotonic_timestamp(values, "ExecMainStart") or left_inactive
     return left_inactive
 
 
-def parse_units(output: bytes) -> Units:
+def parse_units(output: bytes) -> UnitsSnapshot:
     """Parse the output of `units_argv`. What is missing counts as unknown."""
-    state, failed, shown, uptime = _parts(output)
+    state, failed, shown, uptime = _split_sections(output)
     loaded: dict[str, Unit] = {}
     for block in shown.decode(errors="replace").split("\n\n"):
         values = dict(line.partition("=")[::2] for line in block.splitlines())
@@ -258,13 +262,13 @@ def parse_units(output: bytes) -> Units:
             values.get("RuntimeMaxUSec", "infinity") != "infinity",
             bool(values.get("RestartForceExitStatus")),
             _has_started(values),
-            _began(values),
-            _was_told_to_stop(values),
-            _ending(values),
+            _last_start_uptime(values),
+            _was_stopped_by_systemd(values),
+            _describe_failure(values),
             any(trigger.endswith(".timer") for trigger in values.get("TriggeredBy", "").split()),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")
-    seconds = _UPTIME.match(uptime.strip())
+    seconds = _UPTIME_RE.match(uptime.strip())
     stopping = state.strip() == b"stopping"
-    return Units(booting, parse_failed(failed), loaded, stopping, float(seconds[0]) if seconds else 0.0)
+    return UnitsSnapshot(booting, parse_failed_units(failed), loaded, stopping, float(seconds[0]) if seconds else 0.0)

@@ -19,20 +19,21 @@ from plasmatui.model.judgement import Fault
 from plasmatui.model.messages import group_messages
 from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
-from plasmatui.report.failure_cause import aftermath, finding_behind_failure, is_advised_by_diagnosis
-from plasmatui.report.fault_text import below_fault, fault_text, fix_of
-from plasmatui.report.next_step_text import step_text
-from plasmatui.report.next_steps import Situation, merged
-from plasmatui.report.problems import urgency
+from plasmatui.report.failure_cause import describe_aftermath, finding_behind_failed_operation, is_advised_by_diagnosis
+from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced, without_shown_facts
+from plasmatui.report.merged_steps import merge_steps
+from plasmatui.report.next_step_text import describe_next_step
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.problems import urgency_sort_key
 from plasmatui.text import clean_line
 
-MAX_EVIDENCE: Final = 10
-MAX_STEPS: Final = 3
-MAX_LINE: Final = 900
+MAX_EVIDENCE_LINES: Final = 10
+MAX_NEXT_STEPS: Final = 3
+MAX_LINE_BYTES: Final = 900
 """A line of a mail has at most 998 bytes (RFC 5322, section 2.1.1)."""
 
 
-class Subject(NamedTuple):
+class AlertSubject(NamedTuple):
     """What a message is about. `id` is that of a finding, or the state of an `operation`."""
 
     node: str
@@ -41,7 +42,7 @@ class Subject(NamedTuple):
     operation: int = 0
 
 
-class Ending(Enum):
+class FaultEnding(Enum):
     """Why a fault is no longer reported: the first word of its paragraph, and an explanation."""
 
     RESOLVED = ("RESOLVED", "")
@@ -49,29 +50,31 @@ class Ending(Enum):
     PART_REMOVED = ("REMOVED", "No recovery was observed. The part is gone, or is no longer monitored.")
     NODE_REMOVED = ("REMOVED", "The node is no longer in the inventory.")
     OUT_OF_SERVICE = ("CLOSED", "No recovery was observed. The node is now off, or out of service.")
-    OVER = ("", "")
+    NEEDS_NO_MESSAGE = ("", "")
     """The end of an event, or of a problem with an operation that a person has dealt with. It needs no message."""
 
 
-def message(cluster: str, now: float, lines: Iterable[str]) -> bytes:
+def format_alert_message(cluster: str, now: float, lines: Iterable[str]) -> bytes:
     """Return a whole message, without secrets and control characters."""
     every = (f"plasmatui, cluster {cluster}, {units.dated(now)}", *lines, "")
-    return "".join(f"{_wrapped(clean_line(line, 4000, own=True))}\n" for line in every).encode()
+    return "".join(f"{_wrap_long_line(clean_line(line, 4000, own=True))}\n" for line in every).encode()
 
 
-def _wrapped(line: str) -> str:
-    if len(line.encode()) <= MAX_LINE:
+def _wrap_long_line(line: str) -> str:
+    if len(line.encode()) <= MAX_LINE_BYTES:
         return line
-    width = MAX_LINE if line.isascii() else MAX_LINE // 4
+    width = MAX_LINE_BYTES if line.isascii() else MAX_LINE_BYTES // 4
     return textwrap.fill(line, width, subsequent_indent="    ", break_on_hyphens=False)
 
 
-def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situation | None = None) -> Iterator[str]:
+def problem_lines(
+    faults: Mapping[AlertSubject, Fault], now: float, situation: NextStepAdvisor | None = None
+) -> Iterator[str]:
     """Yield a paragraph for each kind of fault, the worst first. With a `situation`, each has its next step."""
-    alike: dict[tuple[tuple[bool, int, int], str, int, str], list[Subject]] = {}
+    alike: dict[tuple[tuple[bool, int, int], str, int, str], list[AlertSubject]] = {}
     for subject, fault in faults.items():
         alike.setdefault(
-            (urgency(fault.finding, fault.verdict), subject.id, subject.operation, fault.finding.remedy), []
+            (urgency_sort_key(fault.finding, fault.verdict), subject.id, subject.operation, fault.finding.remedy), []
         ).append(subject)
     for (_, id_, operation, remedy), subjects in sorted(alike.items()):
         nodes = fold({subject.node for subject in subjects if subject.node})
@@ -79,88 +82,98 @@ def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situat
         yield ""
         yield f"PROBLEM {nodes or 'cluster'}: {title}"
         own = {subject: faults[subject] for subject in subjects}
-        if situation is not None and (lines := _stopped_by_faults(subjects, faults, situation)):
+        if situation is not None and (lines := _cross_reference_lines(subjects, faults, situation)):
             yield from lines
             yield f"  More: `plasmatui ops show {operation}`"
             continue
         if operation:
             yield f"  {own[subjects[0]].finding.cause}"
-            yield from _by_nodes((each.node, line) for each, fault in own.items() for line in fault.evidence)
+            yield from _lines_grouped_by_nodes(
+                (each.node, line) for each, fault in own.items() for line in fault.evidence
+            )
         else:
-            yield from _facts_and_evidence(own, situation.states if situation is not None else {}, now)
-        steps = _next_steps(subjects, situation)[:MAX_STEPS] if situation is not None else []
+            yield from _fact_and_evidence_lines(own, situation.state_by_node if situation is not None else {}, now)
+        steps = _next_steps(subjects, situation)[:MAX_NEXT_STEPS] if situation is not None else []
         is_replaced = situation is not None and _is_advised_by_diagnosis(subjects, situation)
-        if remedy and (not steps or (fix_of(own[subjects[0]].finding) and not is_replaced)):
+        if remedy and (not steps or (remedy_unless_replaced(own[subjects[0]].finding) and not is_replaced)):
             yield f"  {remedy.replace('NODE', nodes)}"
         for step in steps:
-            rest = below_fault(step, (id_,), (operation,))
+            rest = without_shown_facts(step, (id_,), (operation,))
             if isinstance(rest, ByHand) and not rest.fact and fold(rest.nodes) != nodes:
                 rest = replace(rest, fact=f"{fold(rest.nodes)}:")
-            yield f"  Next: {step_text(rest)}"
+            yield f"  Next: {describe_next_step(rest)}"
         yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
 
 
-def _failure_of(subjects: list[Subject], situation: Situation) -> FailedOperation | None:
+def _failed_operation_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> FailedOperation | None:
     """Return the operation of a paragraph, if it has failed and ended, and all its nodes are known."""
-    if not all(subject.id == "failed" and subject.node in situation.states for subject in subjects):
+    if not all(subject.id == "failed" and subject.node in situation.state_by_node for subject in subjects):
         return None
-    return next((each for each in situation.failed if each.number == subjects[0].operation), None)
+    return next((each for each in situation.failed_operations if each.number == subjects[0].operation), None)
 
 
-def _is_advised_by_diagnosis(subjects: list[Subject], situation: Situation) -> bool:
-    failure = _failure_of(subjects, situation)
+def _is_advised_by_diagnosis(subjects: list[AlertSubject], situation: NextStepAdvisor) -> bool:
+    failure = _failed_operation_of(subjects, situation)
     if failure is None:
         return False
     return all(
-        is_advised_by_diagnosis(situation.states[row.node], row, failure.end)
+        is_advised_by_diagnosis(situation.state_by_node[row.node], row, failure.end)
         for row in failure.nodes
-        if row.node in situation.states
+        if row.node in situation.state_by_node
     )
 
 
-def _stopped_by_faults(subjects: list[Subject], faults: Collection[Subject], situation: Situation) -> list[str]:
+def _cross_reference_lines(
+    subjects: list[AlertSubject], faults: Collection[AlertSubject], situation: NextStepAdvisor
+) -> list[str]:
     """Return the text for a failed operation if the same message reports the faults that have stopped all its nodes.
     Otherwise return nothing, since each message must be complete by itself."""
-    failure = _failure_of(subjects, situation)
+    failure = _failed_operation_of(subjects, situation)
     if failure is None:
         return []
     reported = {(subject.node, subject.id) for subject in faults}
-    causes = {each.node: finding_behind_failure(situation.states[each.node], failure) for each in subjects}
+    causes = {
+        each.node: finding_behind_failed_operation(situation.state_by_node[each.node], failure) for each in subjects
+    }
     ids = sorted({cause.id for node, cause in causes.items() if cause is not None})
     if not all(cause is not None and (node, cause.id) in reported for node, cause in causes.items()):
         return []
-    return [f"  {aftermath(failure, causes)} For the cause, see {', '.join(ids)} in this message."]
+    return [f"  {describe_aftermath(failure, causes)} For the cause, see {', '.join(ids)} in this message."]
 
 
-def _facts_and_evidence(faults: Mapping[Subject, Fault], states: Mapping[str, NodeState], now: float) -> Iterator[str]:
+def _fact_and_evidence_lines(
+    faults: Mapping[AlertSubject, Fault], states: Mapping[str, NodeState], now: float
+) -> Iterator[str]:
     by_node: dict[str, list[Fault]] = {}
     for subject, fault in faults.items():
         by_node.setdefault(subject.node, []).append(fault)
-    texts = {node: fault_text(states.get(node) or NodeState(node), own, now) for node, own in by_node.items()}
-    yield from _by_nodes((node, text.cause or text.fact) for node, text in texts.items())
-    yield from _by_nodes((node, line) for node, text in texts.items() for line in text.evidence)
+    texts = {node: build_fault_text(states.get(node) or NodeState(node), own, now) for node, own in by_node.items()}
+    yield from _lines_grouped_by_nodes((node, text.cause or text.fact) for node, text in texts.items())
+    yield from _lines_grouped_by_nodes((node, line) for node, text in texts.items() for line in text.evidence)
 
 
-def _by_nodes(lines: Iterable[tuple[str, str]]) -> Iterator[str]:
+def _lines_grouped_by_nodes(lines: Iterable[tuple[str, str]]) -> Iterator[str]:
     groups = group_messages(dict.fromkeys(lines), addresses=True)
-    for group in groups[:MAX_EVIDENCE]:
+    for group in groups[:MAX_EVIDENCE_LINES]:
         yield f"  {fold(group.nodes)}: {group.text}"
-    if len(groups) > MAX_EVIDENCE:
-        yield f"  And {len(groups) - MAX_EVIDENCE} more."
+    if len(groups) > MAX_EVIDENCE_LINES:
+        yield f"  And {len(groups) - MAX_EVIDENCE_LINES} more."
 
 
-def _next_steps(subjects: list[Subject], situation: Situation) -> list[NextStep]:
+def _next_steps(subjects: list[AlertSubject], situation: NextStepAdvisor) -> list[NextStep]:
     if subjects[0].operation:
-        return merged((situation.step_after(subjects[0].operation),))
+        return merge_steps((situation.step_after_operation(subjects[0].operation),))
     nodes = dict.fromkeys(subject.node for subject in subjects)
-    return merged(situation.next_step(node, subjects[0].id) for node in nodes)
+    return merge_steps(situation.next_step(node, subjects[0].id) for node in nodes)
 
 
-def ending_lines(endings: Mapping[Subject, Ending], restarts: Mapping[Subject, Fault]) -> Iterator[str]:
+def ended_fault_lines(
+    endings: Mapping[AlertSubject, FaultEnding], restarts: Mapping[AlertSubject, Fault]
+) -> Iterator[str]:
     """Yield a paragraph for each fault that has ended. `restarts`: the unclean restart of each outage that had one."""
     alike: dict[tuple[str, str, tuple[str, str]], set[str]] = {}
     for subject, ending in endings.items():
-        if ending is not Ending.OVER:
+        if ending is not FaultEnding.NEEDS_NO_MESSAGE:
             alike.setdefault((subject.id, subject.part, ending.value), set()).add(subject.node)
     for (id_, part, (word, explanation)), nodes in sorted(alike.items()):
         yield ""
@@ -177,6 +190,6 @@ def _restart_lines(restarts: Mapping[str, Fault]) -> Iterator[str]:
         return
     yield f"  {fold(restarts)} restarted without a shutdown."
     lines = ((node, line) for node, fault in restarts.items() for line in fault.evidence)
-    for group in group_messages(lines)[:MAX_EVIDENCE]:
+    for group in group_messages(lines)[:MAX_EVIDENCE_LINES]:
         yield f"  {fold(group.nodes)}: {group.text}"
     yield "  More: `plasmatui explain restarted`"

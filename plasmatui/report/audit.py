@@ -10,7 +10,7 @@ from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, text_line
 
 
-def audit_line(
+def format_audit_line(
     glyph: Glyphs, now: float, line: AuditLine, widths: tuple[int, int] = (12, 14), *, origin: bool = True
 ) -> TextLine:
     """Return one line of the audit log. `widths`: of user and node, 0 for no node. `origin`: with terminal and uid."""
@@ -36,6 +36,6 @@ def audit_lines(glyph: Glyphs, now: float, lines: Sequence[AuditLine], *, nodes:
     widths = users, max((len(line.node) for line in lines if nodes), default=0)
     origins = [(line.by, line.client, line.uid) for line in lines]
     return [
-        audit_line(glyph, now, line, widths, origin=origin != before)
+        format_audit_line(glyph, now, line, widths, origin=origin != before)
         for line, origin, before in zip(lines, origins, [None, *origins], strict=False)
     ]

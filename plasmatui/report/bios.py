@@ -10,19 +10,21 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.bios import SECURE_BOOT, Bios
 from plasmatui.report.lines import TextLine, text_line
 
-ABSENT: Final = "(absent)"
-_ALWAYS: Final = ("BIOS", "BMC", SECURE_BOOT)
-_OWN: Final = re.compile(r"serial.?num|service.?tag|asset.?tag|uuid|guid|mac.?addr|server.?name|initiator.?name", re.I)
+ABSENT_VALUE: Final = "(absent)"
+_ALWAYS_SHOWN: Final = ("BIOS", "BMC", SECURE_BOOT)
+_PER_MACHINE_SETTING_RE: Final = re.compile(
+    r"serial.?num|service.?tag|asset.?tag|uuid|guid|mac.?addr|server.?name|initiator.?name", re.I
+)
 """Settings that name the machine. They differ on each."""
 
 
-def spread(values: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, list[str]]]:
+def group_nodes_by_value(values: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, list[str]]]:
     """Return for each name the nodes by value, the most common value first."""
     found = {}
     for name in sorted({name for own in values.values() for name in own}, key=str.lower):
         nodes: dict[str, list[str]] = {}
         for node, own in values.items():
-            nodes.setdefault(own.get(name, ABSENT), []).append(node)
+            nodes.setdefault(own.get(name, ABSENT_VALUE), []).append(node)
         found[name] = dict(sorted(nodes.items(), key=lambda item: -len(item[1])))
     return found
 
@@ -32,18 +34,18 @@ def bios_lines(machines: Mapping[str, Bios], *, everything: bool = False) -> lis
     models: dict[str, dict[str, Bios]] = {}
     for node, bios in machines.items():
         models.setdefault(bios.model or "unknown model", {})[node] = bios
-    return [line for model, same in models.items() for line in _model(model, same, everything)]
+    return [line for model, same in models.items() for line in _lines_for_model(model, same, everything)]
 
 
-def _model(model: str, machines: Mapping[str, Bios], everything: bool) -> Iterator[TextLine]:
+def _lines_for_model(model: str, machines: Mapping[str, Bios], everything: bool) -> Iterator[TextLine]:
     yield text_line((model, "bold"), (f"  {fold(list(machines))}", ""))
     for title, values in (
         ("firmware", {node: bios.versions for node, bios in machines.items()}),
         ("settings", {node: bios.settings for node, bios in machines.items() if bios.has_settings or not bios.unread}),
     ):
-        found = spread(values)
-        odd = {name for name, nodes in found.items() if len(nodes) > 1 and not _OWN.search(name)}
-        shown = [name for name in found if everything or name in odd or name in _ALWAYS]
+        found = group_nodes_by_value(values)
+        odd = {name for name, nodes in found.items() if len(nodes) > 1 and not _PER_MACHINE_SETTING_RE.search(name)}
+        shown = [name for name in found if everything or name in odd or name in _ALWAYS_SHOWN]
         differ = f", {len(odd) or 'none'} differ" if len(values) > 1 else ""
         yield text_line((f"  {title}: {len(found)}{differ}", "role-muted"))
         width = min(max(map(len, shown), default=0), 44)
@@ -53,9 +55,9 @@ def _model(model: str, machines: Mapping[str, Bios], everything: bool) -> Iterat
             yield text_line((f"    {name:<{width}}  {usual}", ""), (who if others else "", "role-muted"))
             for value, nodes in others:
                 yield text_line((f"    {'':<{width}}  {value}  {fold(nodes)}", "role-warning" if name in odd else ""))
-    for name, nodes_by_value in spread({node: bios.pending for node, bios in machines.items()}).items():
+    for name, nodes_by_value in group_nodes_by_value({node: bios.pending for node, bios in machines.items()}).items():
         for value, nodes in nodes_by_value.items():
-            if value != ABSENT:
+            if value != ABSENT_VALUE:
                 yield text_line((f"  pending until the next boot: {name} = {value}  {fold(nodes)}", "role-warning"))
     for node, bios in machines.items():
         for why in bios.unread[:3]:

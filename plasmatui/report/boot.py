@@ -8,36 +8,38 @@ from functools import lru_cache
 from plasmatui import units
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.words import Stage
-from plasmatui.report.finding import finding_lines, of_node
+from plasmatui.report.finding import finding_lines, with_nodes_in_remedy
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.overdue import slow
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.overdue import describe_if_slow
 
-_STATES = {"done": ("ok", "ok"), "running": ("busy", "busy"), "failed": ("error", "error")}
-DONE = ("installer-up", "healthy")
+_GLYPH_AND_ROLE_BY_STATE = {"done": ("ok", "ok"), "running": ("busy", "busy"), "failed": ("error", "error")}
+SUCCESSFUL_OUTCOMES = ("installer-up", "healthy")
 """Outcomes of successful boots."""
 
-_OUTCOMES = {"running": "busy", "stopped": "error", "installer-up": "ok", "healthy": "ok"}
+_ROLE_BY_OUTCOME = {"running": "busy", "stopped": "error", "installer-up": "ok", "healthy": "ok"}
 
 
-def head(boot: BootTimeline, *, why: bool = True, words: bool = False) -> list[Part]:
+def boot_headline(boot: BootTimeline, *, why: bool = True, words: bool = False) -> list[TextPart]:
     """Summarise a boot in one line. With `why`, add the ids of its findings. With `words`, use words instead of the ids
     of its stage and outcome, which commands print because options and JSON use them."""
     when = f", started {units.moment(boot.begin)}" if boot.begin is not None else ""
     stage = boot.reached.words if words and boot.reached is not None else boot.reached
     reached = (
-        f", {'last done:' if words else 'reached'} {stage}" if stage is not None and boot.outcome not in DONE else ""
+        f", {'last done:' if words else 'reached'} {stage}"
+        if stage is not None and boot.outcome not in SUCCESSFUL_OUTCOMES
+        else ""
     )
     outcome = "installer ready" if words and boot.outcome == "installer-up" else boot.outcome
     found = "".join(f", {finding.id}" for finding in boot.findings) if why else ""
-    role = _OUTCOMES.get(boot.outcome, "muted")
+    role = _ROLE_BY_OUTCOME.get(boot.outcome, "muted")
     return [(f" boot {boot.number}", "bold"), (when, "role-muted"), (f"  {outcome}", f"role-{role}"),
             (f"{reached}{found}", "")]  # fmt: skip
 
 
-def recorded_head(boot: BootTimeline, *, last: bool) -> list[Part]:
+def recorded_boot_headline(boot: BootTimeline, *, last: bool) -> list[TextPart]:
     """Summarise a boot from files, where nothing runs any more. `last`: no other boot follows it."""
-    parts = head(boot)
+    parts = boot_headline(boot)
     if boot.outcome == "stopped" or not (boot.finished or boot.outcome == "running"):
         return parts
     found = "".join(f", {finding.id}" for finding in boot.findings)
@@ -47,70 +49,77 @@ def recorded_head(boot: BootTimeline, *, last: bool) -> list[Part]:
     return [*parts[:2], (f"  {'the log ends' if last else 'restarted'}{where}", "role-warning"), (found, "")]
 
 
-def findings(glyph: Glyphs, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
+def boot_finding_lines(glyph: Glyphs, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
     """Return why a boot stopped and what to do. With `evidence`, add all log lines that prove it and a link to the
     explanation."""
-    named = (of_node(finding, boot.node) for finding in boot.findings)
+    named = (with_nodes_in_remedy(finding, boot.node) for finding in boot.findings)
     return [line for finding in named for line in finding_lines(glyph, finding, whole=evidence)]
 
 
-def stages(glyph: Glyphs, now: float | None, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
+def stage_lines(glyph: Glyphs, now: float | None, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
     """Return the stages of a boot. With `evidence`, add all log and console lines that prove them. `now`:
     None for a boot from files, whose open stages have no duration."""
     lines = []
     for span in boot.stages:
         if span.inferred and span.begin is None:
-            lines.append(_unseen(glyph, span))
+            lines.append(_inferred_stage_line(glyph, span))
             continue
-        stage, proof = _stage(glyph, now, span), () if span.inferred else span.evidence
+        stage, proof = _stage_parts(glyph, now, span), () if span.inferred else span.evidence
         if proof and not evidence:
-            stage.append((f"  {short_place(_place(proof[0])) if proof[0].line else proof[0].text}", "role-muted"))
+            stage.append(
+                (
+                    f"  {shorten_evidence_path(_file_and_line(proof[0])) if proof[0].line else proof[0].text}",
+                    "role-muted",
+                )
+            )
         lines.append(text_line(*stage))
         if evidence:
-            lines += [text_line((f"     {glyph['sep']} {_place(each)}  {each.text}", "role-muted")) for each in proof]
+            lines += [
+                text_line((f"     {glyph['sep']} {_file_and_line(each)}  {each.text}", "role-muted")) for each in proof
+            ]
     return lines
 
 
 @lru_cache(256)
-def _unseen(glyph: Glyphs, span: StageSpan) -> TextLine:
+def _inferred_stage_line(glyph: Glyphs, span: StageSpan) -> TextLine:
     """Return the line of a stage without a time. It is the same for many boots."""
-    return text_line(*_stage(glyph, 0.0, span))
+    return text_line(*_stage_parts(glyph, 0.0, span))
 
 
-def short_place(evidence: str) -> str:
+def shorten_evidence_path(evidence: str) -> str:
     """Return a line of evidence with the file name instead of its full path."""
     return re.sub(r"^/(?:[^/\s:]+/)+", "", evidence) if evidence.startswith("/") else evidence
 
 
-def _place(item: Evidence) -> str:
+def _file_and_line(item: Evidence) -> str:
     return f"{item.file}:{item.line}" if item.line else item.file
 
 
-def _stage(glyph: Glyphs, now: float | None, span: StageSpan) -> list[Part]:
+def _stage_parts(glyph: Glyphs, now: float | None, span: StageSpan) -> list[TextPart]:
     end = span.end if span.end is not None else now if span.state == "running" else None
     seconds = end - span.begin if end is not None and span.begin is not None else None
     begin = units.clock(span.begin) if span.begin is not None else ""
     took = "" if seconds is None else units.duration(seconds)
     state = "begun" if now is None and span.state == "running" else span.state
-    parts = [*_names(glyph, span.stage, state), (begin.ljust(9), "role-muted"), (took.rjust(7), "")]
-    return parts + notes(span, slow(seconds, span.usual))
+    parts = [*_state_and_stage_columns(glyph, span.stage, state), (begin.ljust(9), "role-muted"), (took.rjust(7), "")]
+    return parts + stage_note_parts(span, describe_if_slow(seconds, span.usual))
 
 
 @lru_cache(256)
-def _names(glyph: Glyphs, stage: Stage, state: str) -> tuple[Part, Part]:
+def _state_and_stage_columns(glyph: Glyphs, stage: Stage, state: str) -> tuple[TextPart, TextPart]:
     """Return the columns that name the state and the stage."""
-    sign, role = _STATES.get(state, ("unknown", "unknown"))
+    sign, role = _GLYPH_AND_ROLE_BY_STATE.get(state, ("unknown", "unknown"))
     return (f" {glyph[sign]} {state:<7} ", f"role-{role}"), (f"{stage:<13} ", "bold" if state != "done" else "")
 
 
-def notes(span: StageSpan, late: str) -> list[Part]:
+def stage_note_parts(span: StageSpan, late: str) -> list[TextPart]:
     """Return what else is known about a stage. `late`: how much slower than usual it is."""
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     if late:
         parts.append((f"  {late} ({units.duration(span.usual or 0)})", "role-warning"))
     elif span.usual is not None and span.usual >= 0.05:
         parts.append((f"  usual {units.duration(span.usual)}", "role-muted"))
-    if amount := _amount(span):
+    if amount := _format_transferred(span):
         parts.append((f"  {amount}", ""))
     if span.tries > 1:
         parts.append((f"  {span.tries} tries", "role-warning"))
@@ -119,7 +128,7 @@ def notes(span: StageSpan, late: str) -> list[Part]:
     return parts
 
 
-def _amount(span: StageSpan) -> str:
+def _format_transferred(span: StageSpan) -> str:
     sizes = [units.size(count) for count in (span.bytes, span.total) if count is not None]
     words = [" of ".join(dict.fromkeys(sizes))] if sizes else []
     if span.percent is not None and span.state != "done":

@@ -10,59 +10,63 @@ from plasmatui.model.checks import CheckAnswer, CheckState
 from plasmatui.model.words import without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 
-WORST_FIRST = (CheckState.FAILED, CheckState.UNKNOWN, CheckState.WARNING, CheckState.OK, CheckState.SKIPPED)
+STATES_WORST_FIRST = (CheckState.FAILED, CheckState.UNKNOWN, CheckState.WARNING, CheckState.OK, CheckState.SKIPPED)
 
-_BELOW = " " * 6
+_DETAIL_INDENT = " " * 6
 """Indent of lines below a check."""
-HANG = 13
+HANGING_INDENT = 13
 """Width of the state before a check."""
 
 
-def state_part(glyph: Glyphs, state: CheckState) -> Part:
+def check_state_part(glyph: Glyphs, state: CheckState) -> TextPart:
     """Return glyph and word of a state in its colour."""
-    sign, role = glyphs.CHECK[state]
+    sign, role = glyphs.CHECK_SIGNS[state]
     return (f"{glyph[sign]} {state:<7} ", f"role-{role}" if state is CheckState.OK else f"bold role-{role}")
 
 
-def answer_lines(glyph: Glyphs, answer: CheckAnswer, seen: str = "", *, key: str = "") -> list[TextLine]:
-    """Return a check with its result. Problems have additional lines for reason, nodes and remedy. `seen`: age of
+def check_result_lines(glyph: Glyphs, answer: CheckAnswer, age: str = "", *, key: str = "") -> list[TextLine]:
+    """Return a check with its result. Problems have additional lines for reason, nodes and remedy. `age`: age of
     the answer, if relevant."""
-    name: Part = (f"{answer.id}  ", "bold")
-    head = [("   ", ""), state_part(glyph, answer.state), name, (answer.what, ""), (seen, "role-muted")]
+    name: TextPart = (f"{answer.id}  ", "bold")
+    head = [("   ", ""), check_state_part(glyph, answer.state), name, (answer.what, ""), (age, "role-muted")]
     if answer.state in (CheckState.OK, CheckState.SKIPPED):
-        return [text_line(*head, (f": {answer.reason}" if answer.reason else "", "role-muted"), key=key, hang=HANG)]
-    lines = [text_line(*head, key=key, hang=HANG)]
+        return [
+            text_line(
+                *head, (f": {answer.reason}" if answer.reason else "", "role-muted"), key=key, hang=HANGING_INDENT
+            )
+        ]
+    lines = [text_line(*head, key=key, hang=HANGING_INDENT)]
     if answer.reason:
-        lines.append(text_line((f"{_BELOW}{answer.reason}", "")))
+        lines.append(text_line((f"{_DETAIL_INDENT}{answer.reason}", "")))
     if answer.nodes and without_node(answer.reason, fold(answer.nodes)) == answer.reason:
-        lines.append(text_line((f"{_BELOW}nodes ", "role-muted"), (fold(answer.nodes), "bold")))
+        lines.append(text_line((f"{_DETAIL_INDENT}nodes ", "role-muted"), (fold(answer.nodes), "bold")))
     if answer.fix:
-        lines.append(text_line((f"{_BELOW}fix: ", "role-muted"), (answer.fix, "role-busy")))
+        lines.append(text_line((f"{_DETAIL_INDENT}fix: ", "role-muted"), (answer.fix, "role-busy")))
     return lines
 
 
-def count_parts(
-    glyph: Glyphs, answers: Iterable[CheckAnswer], states: Sequence[CheckState] = WORST_FIRST
-) -> list[Part]:
+def state_count_parts(
+    glyph: Glyphs, answers: Iterable[CheckAnswer], states: Sequence[CheckState] = STATES_WORST_FIRST
+) -> list[TextPart]:
     """Return the number of answers of each kind."""
     counts = Counter(answer.state for answer in answers)
     return [
-        (f"{glyph[glyphs.CHECK[state][0]]} {counts[state]} {state}  ", f"role-{glyphs.CHECK[state][1]}")
+        (f"{glyph[glyphs.CHECK_SIGNS[state][0]]} {counts[state]} {state}  ", f"role-{glyphs.CHECK_SIGNS[state][1]}")
         for state in states
         if counts[state]
     ]
 
 
-def answers_lines(glyph: Glyphs, answers: Sequence[CheckAnswer]) -> list[TextLine]:
+def checklist_lines(glyph: Glyphs, answers: Sequence[CheckAnswer]) -> list[TextLine]:
     """Return all answers by group, problems first, then the number of each kind."""
     groups: dict[str, list[CheckAnswer]] = {}
     answers = [answer for answer in answers if answer.applies] or answers
-    for answer in sorted(answers, key=lambda each: WORST_FIRST.index(each.state)):
+    for answer in sorted(answers, key=lambda each: STATES_WORST_FIRST.index(each.state)):
         groups.setdefault(answer.group, []).append(answer)
     lines: list[TextLine] = []
     for group, found in groups.items():
         lines.append(text_line((f" {group}", "bold")))
-        lines += [line for answer in found for line in answer_lines(glyph, answer)]
-    return [*lines, text_line(("", "")), text_line((" ", ""), *count_parts(glyph, answers))]
+        lines += [line for answer in found for line in check_result_lines(glyph, answer)]
+    return [*lines, text_line(("", "")), text_line((" ", ""), *state_count_parts(glyph, answers))]

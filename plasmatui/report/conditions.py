@@ -47,7 +47,7 @@ class Condition(StrEnum):
     OFF = "off"
     UNKNOWN = "unknown"
 
-    def words(self, nodes: int = 1) -> str:
+    def label(self, nodes: int = 1) -> str:
         """Return what follows a number of nodes: `down`, `need a part`."""
         if self is Condition.NEEDS_PART:
             return "needs a part" if nodes == 1 else "need a part"
@@ -56,39 +56,41 @@ class Condition(StrEnum):
         return "in rescue" if self is Condition.RESCUE else str(self)
 
 
-class _Look(msgspec.Struct, frozen=True):
+class _Appearance(msgspec.Struct, frozen=True):
     sign: str
     ascii: str
     style: str
     meaning: str
 
 
-_LOOKS: Final = {
-    Condition.DOWN: _Look("⊘", "#", "bold role-error", "it should be up, but is off or not responding"),
-    Condition.FAILED: _Look("✗", "X", "bold role-error", "a boot, a service or an operation has failed"),
-    Condition.HELD: _Look("▲", "!", "bold role-warning", "an operation is waiting for your answer"),
-    Condition.NEEDS_PART: _Look("◪", "P", "bold role-warning", "a disk, PSU, fan or file system needs repair"),
-    Condition.UNWATCHED: _Look("▽", "u", "bold role-unknown", "its BMC, console, login or sensors cannot be used"),
-    Condition.WARNING: _Look("△", "w", "role-warning", "it is working, but something is unusual"),
-    Condition.INSTALLING: _Look("▼", "v", "role-busy", "a system is being installed"),
-    Condition.BOOTING: _Look("◐", "b", "role-busy", "it is booting from the network or its disk"),
-    Condition.WORKING: _Look("~", "~", "bold role-busy", "an operation is running on it"),
-    Condition.QUEUED: _Look("·", ".", "role-busy", "it is waiting for its turn in an operation"),
-    Condition.RESCUE: _Look("◈", "R", "role-mark", "in the installer, with a system on its disks"),
-    Condition.DRAINED: _Look("◌", "d", "role-mark", "taken out of service, here or by another tool"),
-    Condition.LOCKED: _Look("■", "L", "role-mark", "a user has locked it against changes by others"),
-    Condition.READY: _Look("◇", "r", "role-ok", "in the installer, with no system installed"),
-    Condition.HEALTHY: _Look("●", "*", "role-ok", "its services are healthy"),
-    Condition.ON: _Look("◉", "+", "", "it is powered on, but its health is unknown"),
-    Condition.OFF: _Look("○", "o", "role-down", "it is powered off"),
-    Condition.UNKNOWN: _Look("?", "?", "role-unknown", "its power state is unknown"),
+_APPEARANCE_BY_CONDITION: Final = {
+    Condition.DOWN: _Appearance("⊘", "#", "bold role-error", "it should be up, but is off or not responding"),
+    Condition.FAILED: _Appearance("✗", "X", "bold role-error", "a boot, a service or an operation has failed"),
+    Condition.HELD: _Appearance("▲", "!", "bold role-warning", "an operation is waiting for your answer"),
+    Condition.NEEDS_PART: _Appearance("◪", "P", "bold role-warning", "a disk, PSU, fan or file system needs repair"),
+    Condition.UNWATCHED: _Appearance(
+        "▽", "u", "bold role-unknown", "its BMC, console, login or sensors cannot be used"
+    ),
+    Condition.WARNING: _Appearance("△", "w", "role-warning", "it is working, but something is unusual"),
+    Condition.INSTALLING: _Appearance("▼", "v", "role-busy", "a system is being installed"),
+    Condition.BOOTING: _Appearance("◐", "b", "role-busy", "it is booting from the network or its disk"),
+    Condition.WORKING: _Appearance("~", "~", "bold role-busy", "an operation is running on it"),
+    Condition.QUEUED: _Appearance("·", ".", "role-busy", "it is waiting for its turn in an operation"),
+    Condition.RESCUE: _Appearance("◈", "R", "role-mark", "in the installer, with a system on its disks"),
+    Condition.DRAINED: _Appearance("◌", "d", "role-mark", "taken out of service, here or by another tool"),
+    Condition.LOCKED: _Appearance("■", "L", "role-mark", "a user has locked it against changes by others"),
+    Condition.READY: _Appearance("◇", "r", "role-ok", "in the installer, with no system installed"),
+    Condition.HEALTHY: _Appearance("●", "*", "role-ok", "its services are healthy"),
+    Condition.ON: _Appearance("◉", "+", "", "it is powered on, but its health is unknown"),
+    Condition.OFF: _Appearance("○", "o", "role-down", "it is powered off"),
+    Condition.UNKNOWN: _Appearance("?", "?", "role-unknown", "its power state is unknown"),
 }
 """How each condition is shown. No two signs are equal, so that the grid can be read without colours."""
-BROKEN: Final = frozenset((Condition.DOWN, Condition.FAILED))
-IMPAIRED: Final = frozenset((Condition.NEEDS_PART, Condition.UNWATCHED))
+BROKEN_CONDITIONS: Final = frozenset((Condition.DOWN, Condition.FAILED))
+IMPAIRED_CONDITIONS: Final = frozenset((Condition.NEEDS_PART, Condition.UNWATCHED))
 """Errors that do not keep a node from its work."""
-URGENT: Final = BROKEN | IMPAIRED | {Condition.HELD, Condition.WARNING}
-OF_VERDICT: Final = {
+URGENT_CONDITIONS: Final = BROKEN_CONDITIONS | IMPAIRED_CONDITIONS | {Condition.HELD, Condition.WARNING}
+CONDITION_BY_VERDICT: Final = {
     Verdict.DOWN: Condition.DOWN,
     Verdict.FAILED: Condition.FAILED,
     Verdict.NEEDS_PART: Condition.NEEDS_PART,
@@ -96,17 +98,17 @@ OF_VERDICT: Final = {
     Verdict.WARNING: Condition.WARNING,
     Verdict.WELL: Condition.HEALTHY,
 }
-MOVING: Final = frozenset((Condition.INSTALLING, Condition.BOOTING, Condition.WORKING))
-_BEFORE_THE_INSTALLER: Final = frozenset(tuple(Stage)[: tuple(Stage).index(Stage.INSTALLER_UP) + 1])
+BUSY_CONDITIONS: Final = frozenset((Condition.INSTALLING, Condition.BOOTING, Condition.WORKING))
+_STAGES_UP_TO_INSTALLER: Final = frozenset(tuple(Stage)[: tuple(Stage).index(Stage.INSTALLER_UP) + 1])
 
 
 def sign_of(condition: Condition, glyph: glyphs.Glyphs) -> str:
-    look = _LOOKS[condition]
-    return look.ascii if glyph.ascii else look.sign
+    look = _APPEARANCE_BY_CONDITION[condition]
+    return look.ascii if glyph.is_ascii_only else look.sign
 
 
 def style_of(condition: Condition) -> str:
-    return _LOOKS[condition].style
+    return _APPEARANCE_BY_CONDITION[condition].style
 
 
 def colour_of(condition: Condition) -> str:
@@ -114,9 +116,12 @@ def colour_of(condition: Condition) -> str:
     return style_of(condition).removeprefix("bold ")
 
 
-def legend(glyph: glyphs.Glyphs) -> list[TextLine]:
+def legend_lines(glyph: glyphs.Glyphs) -> list[TextLine]:
     """Return a line for each sign that a node can have, with its name and meaning, the most urgent first."""
-    rows = [(sign_of(each, glyph), style_of(each), each.words(), _LOOKS[each].meaning) for each in Condition]
+    rows = [
+        (sign_of(each, glyph), style_of(each), each.label(), _APPEARANCE_BY_CONDITION[each].meaning)
+        for each in Condition
+    ]
     rows.append((glyph["none"], "role-muted", "silenced", "before a part: its fault is known and ignored"))
     rows.append((glyph["mark"], "role-mark", "marked", "after a name: the next command applies to this node"))
     return [
@@ -125,7 +130,7 @@ def legend(glyph: glyphs.Glyphs) -> list[TextLine]:
     ]
 
 
-class Work(msgspec.Struct, frozen=True):
+class NodeActivity(msgspec.Struct, frozen=True):
     """A node's part in its current or last operation. It has only what a cell or row shows, because the full record
     changes whenever any of its nodes makes progress.
 
@@ -145,19 +150,19 @@ class Work(msgspec.Struct, frozen=True):
     times: Mapping[Phase, float] | None = None
 
 
-def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
+def activity_by_node(operations: Mapping[int, OperationRecord]) -> dict[str, NodeActivity]:
     """Return what operations do on each node, or what has failed there last."""
     parts: dict[str, list[tuple[OperationRecord, NodeRecord]]] = {}
     for _, record in sorted(operations.items()):
         for node in record.nodes:
             parts.setdefault(node.node, []).append((record, node))
     times = {record.number: times_of(record.nodes) for record in operations.values() if not record.state.ended}
-    return {name: work for name, own in parts.items() if (work := work_of(own, times)) is not None}
+    return {name: work for name, own in parts.items() if (work := activity_of(own, times)) is not None}
 
 
-def work_of(
+def activity_of(
     parts: Sequence[tuple[OperationRecord, NodeRecord]], times: Mapping[int, Mapping[Phase, float]]
-) -> Work | None:
+) -> NodeActivity | None:
     """Return the activity of a node with these parts in operations, oldest first. An operation that works on it comes
     before those that wait for it. `times`: those of each running operation."""
     if not parts:
@@ -168,7 +173,7 @@ def work_of(
             record, node = later, row
     if node.state in (OperationState.DONE, OperationState.CANCELLED):
         return None
-    return Work(
+    return NodeActivity(
         record.number,
         "" if node.state.ended else record.held,
         node,
@@ -180,17 +185,17 @@ def work_of(
     )
 
 
-def condition_of(state: NodeState, work: Work | None) -> Condition:
+def condition_of(state: NodeState, work: NodeActivity | None) -> Condition:
     """Return the most important condition: a question, an outage, something that runs, a lesser fault, the normal
     state."""
     if work is not None and (work.node.state is OperationState.HELD or work.held):
         return Condition.HELD
-    judged = OF_VERDICT[judge(state).verdict]
+    judged = CONDITION_BY_VERDICT[judge(state).verdict]
     workloads = state.facts.workloads
-    if judged in BROKEN and not _is_retried(state, work):
+    if judged in BROKEN_CONDITIONS and not _is_boot_being_retried(state, work):
         return judged
-    moving = _moving(state, work)
-    if judged in IMPAIRED and moving in (None, Condition.QUEUED):  # a node can wait for its turn for hours
+    moving = _busy_condition(state, work)
+    if judged in IMPAIRED_CONDITIONS and moving in (None, Condition.QUEUED):  # a node can wait for its turn for hours
         return judged
     if moving is not None:
         return moving
@@ -203,10 +208,10 @@ def condition_of(state: NodeState, work: Work | None) -> Condition:
     unready = state.health is Health.OK and any(each.ready is False for each in workloads)
     if judged is Condition.WARNING or state.health is Health.DEGRADED or unready:
         return Condition.WARNING
-    return Condition.LOCKED if state.lock is not None else _resting(state)
+    return Condition.LOCKED if state.lock is not None else _idle_condition(state)
 
 
-def _is_retried(state: NodeState, work: Work | None) -> bool:
+def _is_boot_being_retried(state: NodeState, work: NodeActivity | None) -> bool:
     """Return whether a boot has stopped before the operation began that will boot the node again. Its finding stays
     until then, and a build comes first."""
     stage = state.stage
@@ -217,30 +222,30 @@ def _is_retried(state: NodeState, work: Work | None) -> bool:
     return stage is not None and stage.outcome == "stopped" and not begun
 
 
-def _moving(state: NodeState, work: Work | None) -> Condition | None:
+def _busy_condition(state: NodeState, work: NodeActivity | None) -> Condition | None:
     stage = state.stage.stage if state.stage is not None and state.stage.outcome == "running" else None
     if work is None or work.node.state.ended:
         return Condition.BOOTING if stage is not None else Condition.WORKING if state.operation and not work else None
     if is_queued(work.node):
         return Condition.QUEUED
     if work.installs:
-        return Condition.BOOTING if stage in _BEFORE_THE_INSTALLER else Condition.INSTALLING
+        return Condition.BOOTING if stage in _STAGES_UP_TO_INSTALLER else Condition.INSTALLING
     return Condition.BOOTING if stage is not None or work.boots else Condition.WORKING
 
 
-def _resting(state: NodeState) -> Condition:
+def _idle_condition(state: NodeState) -> Condition:
     if state.power.value is Power.OFF:
         return Condition.OFF
     if state.in_rescue:
         return Condition.RESCUE
     if state.health is Health.OK:
-        return Condition.ON if is_unread(state) else Condition.HEALTHY
+        return Condition.ON if is_unchecked_over_ssh(state) else Condition.HEALTHY
     if state.power.value is Power.UNKNOWN:
         return Condition.UNKNOWN
     return Condition.READY if state.runs_installer else Condition.ON
 
 
-def is_unread(state: NodeState) -> bool:
+def is_unchecked_over_ssh(state: NodeState) -> bool:
     """Whether a node was found running, and no login has read it yet. Its services say nothing of its disks."""
     return state.lifecycle is Lifecycle.ENROLLED and state.facts.system is None
 

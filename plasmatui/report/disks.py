@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 
-DISK_STYLES: Final = {
+STYLE_BY_DISK_CONDITION: Final = {
     DiskCondition.FAILING: "bold role-error",
     DiskCondition.WARNING: "role-warning",
     DiskCondition.UNKNOWN: "role-muted",
@@ -16,10 +16,10 @@ DISK_STYLES: Final = {
 }
 
 
-def disk_parts(disk: DiskHealth) -> list[Part]:
+def disk_line_parts(disk: DiskHealth) -> list[TextPart]:
     """Return a line about one disk."""
     title = "  ".join(filter(None, (disk.device, disk.model, disk.serial)))
-    return [(f"{title}  ", ""), (disk.summary, DISK_STYLES[disk.condition])]
+    return [(f"{title}  ", ""), (disk.summary, STYLE_BY_DISK_CONDITION[disk.condition])]
 
 
 def disks_summary(disks: Sequence[DiskHealth]) -> str:

@@ -15,13 +15,15 @@ from plasmatui.model.operation import NodeRecord
 from plasmatui.model.retry_evidence import has_logged_in_since, was_skipped_for_storage
 from plasmatui.model.words import Power
 
-NOTICED_WITHIN: Final = 45.0
+MAX_DETECTION_DELAY: Final = 45.0
 """Seconds after a failure within which monitoring has asked the node's services again."""
 
-_SILENCES: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
+_UNREACHABLE_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
 
 
-def finding_behind(state: NodeState, row: NodeRecord, end: float, *, has_rolled_back: bool = False) -> Finding | None:
+def finding_behind_node_failure(
+    state: NodeState, row: NodeRecord, end: float, *, has_rolled_back: bool = False
+) -> Finding | None:
     """Return the node's finding that explains why its part of an operation had failed by `end` (Unix seconds).
 
     None if the operation has a cause of its own, if the fault is over, or if the node's faults began later.
@@ -29,40 +31,40 @@ def finding_behind(state: NodeState, row: NodeRecord, end: float, *, has_rolled_
     same = state.finding(row.error)
     if has_rolled_back:  # it has passed its checks since
         return same if same is not None and same.since <= end else None
-    if _is_still_lost(state, row, end) and (outage := _outage_at(state, row, end)) is not None:
+    if _is_machine_still_lost(state, row, end) and (outage := _outage_finding_at(state, row, end)) is not None:
         return outage
     return same
 
 
-def finding_behind_failure(state: NodeState, failure: FailedOperation) -> Finding | None:
-    """Return the node's finding that explains why an ended operation has failed on it; see `finding_behind`. None for a
-    node on which it has not failed."""
+def finding_behind_failed_operation(state: NodeState, failure: FailedOperation) -> Finding | None:
+    """Return the node's finding that explains why an ended operation has failed on it; see
+    `finding_behind_node_failure`. None for a node on which it has not failed."""
     row = failure.row_of(state.name)
     if row is None:
         return None
-    return finding_behind(state, row, failure.end, has_rolled_back=state.name in failure.went_back)
+    return finding_behind_node_failure(state, row, failure.end, has_rolled_back=state.name in failure.went_back)
 
 
 def is_advised_by_diagnosis(state: NodeState, row: NodeRecord, end: float) -> bool:
     """Whether the node's next step replaces the operation's remedy. It does so before monitoring has a finding."""
     is_silent = state.signs.is_silent and not state.signs.answers
     is_down = is_silent or state.power.value is Power.OFF
-    return state.holds_system and is_down and _is_still_lost(state, row, end)
+    return state.holds_system and is_down and _is_machine_still_lost(state, row, end)
 
 
-def _is_still_lost(state: NodeState, row: NodeRecord, end: float) -> bool:
+def _is_machine_still_lost(state: NodeState, row: NodeRecord, end: float) -> bool:
     has_booted_again = state.stage is not None and state.stage.begin > end
     return may_have_lost_machine(row.error) and not has_booted_again and not has_logged_in_since(state, end)
 
 
-def _outage_at(state: NodeState, row: NodeRecord, end: float) -> Finding | None:
+def _outage_finding_at(state: NodeState, row: NodeRecord, end: float) -> Finding | None:
     """Return the finding for an outage that had begun by `end`, although monitoring may have raised it later."""
     if (off := state.finding(POWER_LOST)) is not None:
         return off if min(off.since, state.power.since) <= end else None
     if (stopped := boot_fault(state)) is not None:
         return stopped.finding
-    silences = (each for each in state.findings if each.id in _SILENCES)
-    was_silent = row.error in OF_LOGIN or any(each.since <= end + NOTICED_WITHIN for each in silences)
+    silences = (each for each in state.findings if each.id in _UNREACHABLE_FINDINGS)
+    was_silent = row.error in OF_LOGIN or any(each.since <= end + MAX_DETECTION_DELAY for each in silences)
     return (state.finding(NODE_DOWN) or state.finding(LOGIN_LOST)) if was_silent or row.machine_fault else None
 
 
@@ -71,7 +73,7 @@ def operation_name(failure: FailedOperation) -> str:
     return f"{failure.words} ({failure.number})" if " " in failure.words else f"{failure.words} {failure.number}"
 
 
-def aftermath(failure: FailedOperation, nodes: Collection[str], *, are_obvious: bool = False) -> str:
+def describe_aftermath(failure: FailedOperation, nodes: Collection[str], *, are_obvious: bool = False) -> str:
     """Return what became of an operation on these nodes: `Reboot 4 stopped here; node[09-10] not started.`"""
     name = operation_name(failure)
     name = name[0].upper() + name[1:]
@@ -88,8 +90,8 @@ def aftermath(failure: FailedOperation, nodes: Collection[str], *, are_obvious: 
     return f"{text}; {fold(failure.not_begun)} not started." if failure.not_begun else f"{text}."
 
 
-def aftermaths(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[str]:
+def aftermaths_of_finding(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[str]:
     """Return what became of each operation that a node's finding with this id has made fail."""
-    causes = ((failure, finding_behind_failure(state, failure)) for failure in failed)
+    causes = ((failure, finding_behind_failed_operation(state, failure)) for failure in failed)
     explained = (failure for failure, cause in causes if cause is not None and cause.id == finding)
-    return [aftermath(failure, (state.name,), are_obvious=True) for failure in explained]
+    return [describe_aftermath(failure, (state.name,), are_obvious=True) for failure in explained]

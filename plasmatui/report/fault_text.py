@@ -1,7 +1,7 @@
 """A fault as fact, evidence and next step, each once. The node pane, dialogs, commands and alerts all use this.
 
 A step is complete by itself, because JSON shows it alone. Its `Basis` says which finding or operation it quotes, so
-that `below_fault` can leave out what a view has already shown.
+that `without_shown_facts` can leave out what a view has already shown.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from plasmatui.model.parts import PartKind
 from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.why_off import WhyOff, bmc_lines
 from plasmatui.model.words import without_node
-from plasmatui.report.faults import fault_words, fits_on_tile, parts_of, serials_of
-from plasmatui.report.finding import SHOWN, gist
+from plasmatui.report.faults import distinct_parts_of, fault_label, fits_on_tile, serials_of
+from plasmatui.report.finding import SHORT_EVIDENCE_LINES, log_name_and_message
 
 
 @dataclass(frozen=True)
@@ -33,13 +33,13 @@ class FaultText:
         fact: a few words, as on the node's tile.
         cause: what we have concluded from log lines, as for a failed boot. Empty for a fault that monitoring reads.
         evidence: what the machine has reported.
-        fix: the finding's remedy, unless the next step replaces it.
+        remedy: the finding's remedy, unless the next step replaces it.
     """
 
     fact: str
     cause: str
     evidence: tuple[str, ...]
-    fix: str
+    remedy: str
 
     @property
     def details(self) -> tuple[str, ...]:
@@ -47,19 +47,21 @@ class FaultText:
         return (self.cause,) if self.cause else self.evidence
 
 
-def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> FaultText:
+def build_fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> FaultText:
     """Return the text for the `faults` of one finding. With `now`, an old reading begins with its age."""
     finding = faults[0].finding
-    fact = fault_words(state, faults)
+    fact = fault_label(state, faults)
     if serials := serials_of(faults):
         fact += f", serial number {serials}"
-    fix = fix_of(finding)
+    fix = remedy_unless_replaced(finding)
     if not _is_read_by_monitoring(state, finding):
-        log_lines = (": ".join(filter(None, gist(line))) for line in finding.evidence[:SHOWN])
+        log_lines = (
+            ": ".join(filter(None, log_name_and_message(line))) for line in finding.evidence[:SHORT_EVIDENCE_LINES]
+        )
         return FaultText(fact, finding.cause, tuple(dict.fromkeys(log_lines)), fix)
-    if len(parts_of(faults)) == 1:  # with several, each line must say which part it is about
+    if len(distinct_parts_of(faults)) == 1:  # with several, each line must say which part it is about
         faults = [_without_serial(fault, serials) for fault in faults]
-    lines = [line for fault in faults for line in _evidence(state, fault, now, is_alone=len(faults) == 1)]
+    lines = [line for fault in faults for line in _evidence_lines(state, fault, now, is_alone=len(faults) == 1)]
     lines += (line for fault in faults for line in fault.array_evidence)
     if finding.id in OF_SERVICES:
         lines[:0] = (f"{unit}: {ending}" for unit, ending in state.units_down.endings)
@@ -84,16 +86,16 @@ def _without_serial(fault: Fault, shown: str) -> Fault:
     return replace(fault, evidence=(": ".join(filter(None, (name, part.model, part.detail))),))
 
 
-def fix_of(finding: Finding) -> str:
+def remedy_unless_replaced(finding: Finding) -> str:
     """Return the remedy of a finding or a failed operation, or "" if its next step replaces it."""
     return "" if finding.id in ACTIONS or finding.id in (RUN_FAILED, RUN_LEFT_PROCESSES) else finding.remedy
 
 
-def _evidence(state: NodeState, fault: Fault, now: float, *, is_alone: bool) -> tuple[str, ...]:
+def _evidence_lines(state: NodeState, fault: Fault, now: float, *, is_alone: bool) -> tuple[str, ...]:
     """Return the evidence of one fault. `is_alone` means that the fact names this fault's part, and no other."""
     part = fault.part
     if fault.finding.id == POWER_LOST:
-        return _why_off(state.why_off)
+        return _why_off_lines(state.why_off)
     if fault.finding.id == IN_INSTALLER:
         return ()
     if part is None or not fault.evidence:
@@ -110,20 +112,20 @@ def short_detail(state: NodeState, faults: Sequence[Fault]) -> str:
         return part.ending
     if part is not None and part.serial and part.detail:
         return part.detail
-    detail = next(iter(fault_text(state, faults).details), "")
+    detail = next(iter(build_fault_text(state, faults).details), "")
     if part is None:
         return detail
     return detail.removeprefix(f"{part.name}: ").removeprefix(f"{part.short_name}: ")
 
 
-def _why_off(why_off: WhyOff | None) -> tuple[str, ...]:
+def _why_off_lines(why_off: WhyOff | None) -> tuple[str, ...]:
     if why_off is None:
         return ()
     is_named_by_fact = len(why_off.reasons) == 1 and (why_off.is_dangerous or why_off.has_only_lost_mains)
     return bmc_lines(why_off) or (() if is_named_by_fact else (why_off.sentence(),))
 
 
-def below_fault(step: NextStep, findings: Collection[str] = (), operations: Collection[int] = ()) -> NextStep:
+def without_shown_facts(step: NextStep, findings: Collection[str] = (), operations: Collection[int] = ()) -> NextStep:
     """Return a step without what a view already shows of these findings and failed operations."""
     if isinstance(step, Wait):
         return step
@@ -137,17 +139,17 @@ def below_fault(step: NextStep, findings: Collection[str] = (), operations: Coll
     return replace(step, fact="", what="" if basis.has_own_fix else step.what, basis=Basis())
 
 
-def first_lines(evidence: Sequence[str]) -> tuple[str, ...]:
+def shorten_evidence(evidence: Sequence[str]) -> tuple[str, ...]:
     """Return the first few lines, and count the others."""
-    if len(evidence) <= SHOWN + 1:
+    if len(evidence) <= SHORT_EVIDENCE_LINES + 1:
         return tuple(evidence)
-    return (*evidence[:SHOWN], f"and {len(evidence) - SHOWN} more")
+    return (*evidence[:SHORT_EVIDENCE_LINES], f"and {len(evidence) - SHORT_EVIDENCE_LINES} more")
 
 
-def with_evidence(fact: str, evidence: Sequence[str]) -> str:
+def fact_with_evidence(fact: str, evidence: Sequence[str]) -> str:
     """Return a fact and its evidence as one sentence. Backticks are replaced, so that a machine's text cannot pose as
     our command."""
     if not evidence:
         return fact
-    quoted = "; ".join(line.removesuffix(".") for line in first_lines(evidence)).replace("`", "'")
+    quoted = "; ".join(line.removesuffix(".") for line in shorten_evidence(evidence)).replace("`", "'")
     return f"{fact.removesuffix('.')} ({quoted})."

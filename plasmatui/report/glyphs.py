@@ -8,7 +8,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.step import PhaseState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationState, Power, Severity, StepResult
 
-_UNICODE = {
+_UNICODE_GLYPHS = {
     "on": "●",
     "off": "○",
     "unknown": "?",
@@ -40,7 +40,7 @@ _UNICODE = {
     "right": "›",
 }
 
-_ASCII = {
+_ASCII_GLYPHS = {
     "on": "*",
     "off": "o",
     "unknown": "?",
@@ -77,24 +77,24 @@ class Glyphs:
     """The current set of glyphs: `glyphs["on"]`."""
 
     def __init__(self, ascii_only: bool = False) -> None:
-        self.ascii = ascii_only
-        self._set = _ASCII if ascii_only else _UNICODE
+        self.is_ascii_only = ascii_only
+        self._glyph_by_name = _ASCII_GLYPHS if ascii_only else _UNICODE_GLYPHS
 
     def __getitem__(self, name: str) -> str:
-        return self._set[name]
+        return self._glyph_by_name[name]
 
-    def text(self, text: str) -> str:
+    def to_displayable(self, text: str) -> str:
         """Return a text for the screen. In ASCII mode, replace other characters with `?`."""
-        return text.encode("ascii", "replace").decode() if self.ascii and not text.isascii() else text
+        return text.encode("ascii", "replace").decode() if self.is_ascii_only and not text.isascii() else text
 
 
-PLAIN = Glyphs(ascii_only=True)
+PLAIN_GLYPHS = Glyphs(ascii_only=True)
 """Glyphs for the output of commands, which must be easy to search and paste."""
 
-POWER = {Power.ON: ("on", "ok"), Power.OFF: ("off", "down"), Power.UNKNOWN: ("unknown", "unknown")}
+POWER_SIGNS = {Power.ON: ("on", "ok"), Power.OFF: ("off", "down"), Power.UNKNOWN: ("unknown", "unknown")}
 """The glyph and the colour role of each power state."""
 
-BMC = {
+BMC_SIGNS = {
     BmcStatus.NONE: ("none", "muted"),
     BmcStatus.UNKNOWN: ("unknown", "unknown"),
     BmcStatus.CONNECTING: ("busy", "busy"),
@@ -103,7 +103,7 @@ BMC = {
     BmcStatus.REFUSED: ("error", "error"),
 }
 
-CONSOLE = {
+CONSOLE_SIGNS = {
     ConsoleStatus.CLOSED: ("none", "muted"),
     ConsoleStatus.CONNECTING: ("busy", "busy"),
     ConsoleStatus.OPEN: ("ok", "ok"),
@@ -112,20 +112,20 @@ CONSOLE = {
     ConsoleStatus.UNAVAILABLE: ("error", "muted"),
 }
 
-HEALTH = {
+HEALTH_SIGNS = {
     Health.UNKNOWN: ("unknown", "unknown"),
     Health.OK: ("ok", "ok"),
     Health.DEGRADED: ("warning", "warning"),
     Health.FAILED: ("error", "error"),
 }
 
-SEVERITY = {
+SEVERITY_SIGNS = {
     Severity.INFO: ("info", "busy"),
     Severity.WARNING: ("warning", "warning"),
     Severity.ERROR: ("error", "error"),
 }
 
-OPERATION = {
+OPERATION_SIGNS = {
     OperationState.PLANNED: ("wait", "muted"),
     OperationState.WAITING: ("wait", "warning"),
     OperationState.RUNNING: ("busy", "busy"),
@@ -135,14 +135,14 @@ OPERATION = {
     OperationState.DONE: ("ok", "ok"),
 }
 
-STEP = {
+STEP_SIGNS = {
     StepResult.DONE: ("ok", "ok"),
     StepResult.SKIPPED: ("none", "muted"),
     StepResult.FAILED: ("error", "error"),
     StepResult.UNCERTAIN: ("warning", "warning"),
 }
 
-PHASE = {
+PHASE_SIGNS = {
     PhaseState.PENDING: ("pending", "muted"),
     PhaseState.RUNNING: ("running", "busy"),
     PhaseState.DONE: ("ok", "ok"),
@@ -150,7 +150,7 @@ PHASE = {
     PhaseState.FAILED: ("error", "error"),
 }
 
-CHECK = {
+CHECK_SIGNS = {
     CheckState.OK: ("ok", "ok"),
     CheckState.WARNING: ("warning", "warning"),
     CheckState.FAILED: ("error", "error"),
@@ -158,14 +158,14 @@ CHECK = {
     CheckState.SKIPPED: ("none", "muted"),
 }
 
-_RANK = {Severity.INFO: 0, Severity.WARNING: 1, Severity.ERROR: 2}
+_RANK_BY_SEVERITY = {Severity.INFO: 0, Severity.WARNING: 1, Severity.ERROR: 2}
 
 
-def worst(state: NodeState) -> Severity | None:
+def worst_severity(state: NodeState) -> Severity | None:
     """Return the highest severity among the findings of a node, None if it has no findings."""
-    return max((finding.severity for finding in state.findings), key=_RANK.__getitem__, default=None)
+    return max((finding.severity for finding in state.findings), key=_RANK_BY_SEVERITY.__getitem__, default=None)
 
 
-def rank(severity: Severity | None) -> int:
+def severity_rank(severity: Severity | None) -> int:
     """Return the severity for sorting, from 0 (no problem) to 3 (error)."""
-    return 0 if severity is None else 1 + _RANK[severity]
+    return 0 if severity is None else 1 + _RANK_BY_SEVERITY[severity]

@@ -9,26 +9,28 @@ from plasmatui.model import wire
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, text_line
 
-_HEALTH = {"ok": "ok", "warning": "warning", "critical": "error", "failed": "error"}
+_ROLE_BY_SENSOR_HEALTH = {"ok": "ok", "warning": "warning", "critical": "error", "failed": "error"}
 
 
-def faults_first(answer: wire.NodeAnswer) -> wire.NodeAnswer:
+def sort_faulty_sensors_first(answer: wire.NodeAnswer) -> wire.NodeAnswer:
     """Put failed sensors first, then those that warn. A server has more sensors than a screen has lines."""
     if not answer.sensors:
         return answer
     ranks = {"error": 0, "warning": 1}
-    sensors = sorted(answer.sensors, key=lambda sensor: ranks.get(_HEALTH.get(sensor.health, ""), len(ranks)))
+    sensors = sorted(
+        answer.sensors, key=lambda sensor: ranks.get(_ROLE_BY_SENSOR_HEALTH.get(sensor.health, ""), len(ranks))
+    )
     return msgspec.structs.replace(answer, sensors=tuple(sensors))
 
 
-def answer_lines(glyph: Glyphs, answer: wire.NodeAnswer) -> list[TextLine]:
+def hardware_lines(glyph: Glyphs, answer: wire.NodeAnswer) -> list[TextLine]:
     """Return sensors, event log or hardware inventory of a BMC."""
     if answer.problem is not None:
         return [text_line((f"{glyph['error']} {answer.problem.message}", "role-error"))]
     lines: list[TextLine] = []
     for sensor in answer.sensors or ():
         value = "-" if sensor.value is None else f"{sensor.value:g} {sensor.units}"
-        role = _HEALTH.get(sensor.health, "unknown")
+        role = _ROLE_BY_SENSOR_HEALTH.get(sensor.health, "unknown")
         lines.append(
             text_line(
                 (f" {glyph[role]} {sensor.health:<9} ", f"role-{role}"),
@@ -39,7 +41,7 @@ def answer_lines(glyph: Glyphs, answer: wire.NodeAnswer) -> list[TextLine]:
         )
     for entry in answer.sel or ():
         when = "clock not set" if entry.time is None else units.dated(entry.time)
-        role = _HEALTH.get(entry.severity, "unknown")
+        role = _ROLE_BY_SENSOR_HEALTH.get(entry.severity, "unknown")
         lines.append(
             text_line(
                 (f" {entry.record:>5} {when:<20} ", "role-muted"),

@@ -25,30 +25,30 @@ from plasmatui.model.words import Health, Power, Severity
 from plasmatui.report import glyphs
 from plasmatui.report.disks import disks_summary
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.node import stage_words
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.node import describe_stage
 
-URGENCY = {Health.FAILED: 0, Health.DEGRADED: 1, Health.UNKNOWN: 2, Health.OK: 3}
+SORT_KEY_BY_HEALTH = {Health.FAILED: 0, Health.DEGRADED: 1, Health.UNKNOWN: 2, Health.OK: 3}
 """Sort order of states, worst first."""
 
-SOON = 30 * 86400.0
+CERTIFICATE_WARNING_SECONDS = 30 * 86400.0
 """A certificate that expires within this number of seconds is shown as a warning."""
 
-SKEW = 5.0
+MAX_CLOCK_SKEW = 5.0
 """Tolerated clock difference in seconds."""
 
-BUSIEST = 10
+MAX_USAGE_LINES = 10
 """Nodes whose usage `health --systems` lists."""
 
-SIGNS = {"ok": "ok", "warning": "warning", "error": "error", "unknown": "unknown", "muted": "none"}
+GLYPH_BY_ROLE = {"ok": "ok", "warning": "warning", "error": "error", "unknown": "unknown", "muted": "none"}
 
-_OTHER_WORDS = {"certificate-ends-soon": "cert", "clock-skew": "clock"}
-_JOINED = ("joined", "voter")
+_SHORT_WORD_BY_FINDING = {"certificate-ends-soon": "cert", "clock-skew": "clock"}
+_JOINED_STATES = ("joined", "voter")
 
 
-def short_word(finding: str) -> str:
+def short_finding_word(finding: str) -> str:
     """Return a word for a node's finding that is not about its services or its boot, and "" for others."""
-    return _OTHER_WORDS.get(finding) or machine_word(finding)
+    return _SHORT_WORD_BY_FINDING.get(finding) or machine_word(finding)
 
 
 def service_label(word: str) -> str:
@@ -56,10 +56,10 @@ def service_label(word: str) -> str:
     return "no reply" if word == "silent" else word
 
 
-def look(health: Health, word: str) -> tuple[str, str]:
+def glyph_and_role_of(health: Health, word: str) -> tuple[str, str]:
     """Return the glyph and the colour role for a node's health and the word that describes it."""
     if word in ("off", "drained", "stopped"):
-        return glyphs.POWER[Power.OFF]
+        return glyphs.POWER_SIGNS[Power.OFF]
     if word == "busy":
         return "busy", "busy"
     if word in ("-", "installer"):
@@ -70,20 +70,20 @@ def look(health: Health, word: str) -> tuple[str, str]:
         return "error", "error"
     if word in ("expired", "untrusted"):
         return "error", "error"
-    return glyphs.HEALTH[health]
+    return glyphs.HEALTH_SIGNS[health]
 
 
-def not_booted(state: NodeState) -> str:
+def describe_stopped_boot(state: NodeState) -> str:
     """Return why a boot stopped: `not booted: loading initrd failed, initrd-missing: The initrd is missing.`"""
     causes = [
         f"{finding.id}: {finding.cause}"
         for finding in state.findings
-        if finding.severity is Severity.ERROR and not short_word(finding.id)
+        if finding.severity is Severity.ERROR and not short_finding_word(finding.id)
     ]
-    return f"not booted: {', '.join((stage_words(state.stage), *causes))}"
+    return f"not booted: {', '.join((describe_stage(state.stage), *causes))}"
 
 
-def certificate(services: NodeServices, now: float) -> tuple[str, str]:
+def certificate_expiry_and_role(services: NodeServices, now: float) -> tuple[str, str]:
     """Return when the first certificate of a node expires, and its colour."""
     if any(each.finding == "certificate-expired" for each in services.services):
         return "expired", "error"
@@ -93,19 +93,22 @@ def certificate(services: NodeServices, now: float) -> tuple[str, str]:
         return "-", "muted"
     if services.ends <= now:
         return "expired", "error"
-    return f"{int((services.ends - now) // 86400)}d", "warning" if services.ends - now < SOON else "muted"
+    return (
+        f"{int((services.ends - now) // 86400)}d",
+        "warning" if services.ends - now < CERTIFICATE_WARNING_SECONDS else "muted",
+    )
 
 
-def clock(services: NodeServices) -> tuple[str, str]:
+def clock_skew_and_role(services: NodeServices) -> tuple[str, str]:
     """Return the difference of a node's clock, and its colour."""
     if services.skew is None:
         return "-", "muted"
-    if abs(services.skew) <= SKEW:
+    if abs(services.skew) <= MAX_CLOCK_SKEW:
         return "ok", "muted"
     return f"{'+' if services.skew > 0 else '-'}{units.age(abs(services.skew))}", "warning"
 
 
-def system(seen: NodeSystem | None) -> tuple[str, str]:
+def system_state_and_role(seen: NodeSystem | None) -> tuple[str, str]:
     """Return the state of a node's system in a word, and its colour."""
     if seen is None:
         return "-", "muted"
@@ -126,14 +129,14 @@ def system(seen: NodeSystem | None) -> tuple[str, str]:
     return ("reboot", "warning") if seen.reboot_needed else ("ok", "muted")
 
 
-def group_word(group: GroupState) -> str:
+def raft_group_state(group: GroupState) -> str:
     """Return the state of a raft group in one or two words."""
     if group.lost:
         return "majority lost"
     return "failed" if group.fault else "at risk" if group.at_risk else str(group.health)
 
 
-def group_lines(
+def raft_group_lines(
     glyph: Glyphs,
     groups: Sequence[GroupState],
     replications: Mapping[str, tuple[float, Replication]],
@@ -145,8 +148,8 @@ def group_lines(
     unhealthy members to the line of the group, for wide screens."""
     lines: list[TextLine] = []
     name = max((len(group.name) for group in groups), default=0)
-    for group in sorted(groups, key=lambda each: URGENCY[each.health]):
-        lines.append(_group_line(glyph, group, name, members))
+    for group in sorted(groups, key=lambda each: SORT_KEY_BY_HEALTH[each.health]):
+        lines.append(_raft_group_line(glyph, group, name, members))
         missing = [
             f"{each.node or each.id} {each.condition}" for each in group.members if each.voter and not each.healthy
         ]
@@ -165,12 +168,12 @@ def group_lines(
     return lines
 
 
-def _group_line(glyph: Glyphs, group: GroupState, name: int, members: bool) -> TextLine:
-    sign, colour = glyphs.HEALTH[group.health]
-    head: list[Part] = [
+def _raft_group_line(glyph: Glyphs, group: GroupState, name_width: int, members: bool) -> TextLine:
+    sign, colour = glyphs.HEALTH_SIGNS[group.health]
+    head: list[TextPart] = [
         (f" {glyph[sign]} ", f"role-{colour}"),
-        (f"{group.name:<{name}} ", "bold"),
-        (f"{group_word(group)} ", f"role-{colour}"),
+        (f"{group.name:<{name_width}} ", "bold"),
+        (f"{raft_group_state(group)} ", f"role-{colour}"),
     ]
     since = f"  since {units.clock(group.since)}" if group.since and members else ""
     if group.lost and not group.readable:
@@ -179,8 +182,8 @@ def _group_line(glyph: Glyphs, group: GroupState, name: int, members: bool) -> T
         return text_line(*head, (f" nothing is known{since}", "role-muted"))
     shown = members and any(each.role == "leader" and group.leader in (each.node, each.id) for each in group.members)
     leader = "" if shown else f" leader {group.leader} " if group.leader else " no leader "
-    silent = sum(not each.voter for each in group.members)
-    beside = f" (+{silent})" if silent else ""
+    non_voters = sum(not each.voter for each in group.members)
+    beside = f" (+{non_voters})" if non_voters else ""
     counts = f"{group.healthy}/{group.voters} voters{beside}, margin {group.margin}"
     return text_line(
         *head,
@@ -188,22 +191,22 @@ def _group_line(glyph: Glyphs, group: GroupState, name: int, members: bool) -> T
         (f" {counts}", "role-warning" if group.margin <= 0 and group.voters > 1 else ""),
         (f", not a member: {', '.join(group.missing)}" if group.missing else "", "role-warning"),
         (since, "role-muted"),
-        *(_members(glyph, group) if members else []),
+        *(_member_parts(glyph, group) if members else []),
     )
 
 
-def _members(glyph: Glyphs, group: GroupState) -> list[Part]:
-    parts: list[Part] = []
+def _member_parts(glyph: Glyphs, group: GroupState) -> list[TextPart]:
+    parts: list[TextPart] = []
     for each in group.members:
         if each.healthy and each.role != "leader":
             continue  # the number of voters counts it
-        text = f"{each.node or each.id} {_role(each) if each.healthy else each.condition}"
+        text = f"{each.node or each.id} {_member_role(each) if each.healthy else each.condition}"
         colour = "role-muted" if each.healthy else "role-warning"
         parts.append((f"  {glyph['ok' if each.healthy else 'warning']} {text}", colour))
     return parts
 
 
-def _role(member: MemberState) -> str:
+def _member_role(member: MemberState) -> str:
     role = member.role or ("voter" if member.voter else "learner")
     return role if member.voter or not member.role else f"{role}, no vote"
 
@@ -222,14 +225,14 @@ def replication_line(glyph: Glyphs, at: float, found: Replication) -> TextLine:
     return text_line(head, (f"written at {found.writer}; {text}", "" if found.ok else "role-error"))
 
 
-def system_parts(glyph: Glyphs, seen: NodeSystem) -> list[Part]:
+def system_status_parts(glyph: Glyphs, seen: NodeSystem) -> list[TextPart]:
     """Return a node's running and next system, the one declared in the flake, its first boot, failed units, and its
     usage."""
     if seen.problem:
-        return [(f" system {glyph['unknown']} {glyph.text(seen.problem)}", "role-unknown")]
-    text, colour = system(seen)
-    sign = glyph["ok" if text == "ok" else SIGNS[colour]]
-    parts: list[Part] = [(f" system {sign} {text} ", f"role-{colour}")]
+        return [(f" system {glyph['unknown']} {glyph.to_displayable(seen.problem)}", "role-unknown")]
+    text, colour = system_state_and_role(seen)
+    sign = glyph["ok" if text == "ok" else GLYPH_BY_ROLE[colour]]
+    parts: list[TextPart] = [(f" system {sign} {text} ", f"role-{colour}")]
     if seen.active != seen.next:
         parts.append((f" runs {seen.active}, boots next {seen.next} ", "role-warning"))
     elif seen.active:
@@ -239,8 +242,8 @@ def system_parts(glyph: Glyphs, seen: NodeSystem) -> list[Part]:
     elif seen.declared:
         parts.append((f" as the flake declared at {units.clock(seen.evaluated)} ", "role-muted"))
     if seen.undeclared:
-        parts.append((f" {glyph['unknown']} {glyph.text(seen.undeclared)} ", "role-unknown"))
-    if seen.joins and all(each.state in _JOINED for each in seen.joins):
+        parts.append((f" {glyph['unknown']} {glyph.to_displayable(seen.undeclared)} ", "role-unknown"))
+    if seen.joins and all(each.state in _JOINED_STATES for each in seen.joins):
         parts.append((" first boot joined ", "role-muted"))
     else:
         parts += [_join_part(glyph, each) for each in seen.joins]
@@ -248,32 +251,32 @@ def system_parts(glyph: Glyphs, seen: NodeSystem) -> list[Part]:
         parts.append((f" {glyph['error']} failed: {', '.join(seen.unexcused)} ", "role-error"))
     if seen.excused:
         parts.append((f" failed, but ignored: {', '.join(seen.excused)} ", "role-muted"))
-    parts += [(f" {glyph['unknown']} {glyph.text(line)} ", "role-unknown") for line in seen.unreadable]
+    parts += [(f" {glyph['unknown']} {glyph.to_displayable(line)} ", "role-unknown") for line in seen.unreadable]
     if seen.usage is not None:
-        parts.append((f" {glyph.text(str(seen.usage))} ", "role-muted"))
+        parts.append((f" {glyph.to_displayable(str(seen.usage))} ", "role-muted"))
         parts += _disks_part(seen)
     return parts
 
 
-def _disks_part(seen: NodeSystem) -> list[Part]:
+def _disks_part(seen: NodeSystem) -> list[TextPart]:
     summary = disks_summary(seen.disks)
     return [(f" {summary} ", "role-muted")] if summary else []
 
 
-def _join_part(glyph: Glyphs, join: JoinSeen) -> Part:
+def _join_part(glyph: Glyphs, join: JoinSeen) -> TextPart:
     if join.state == "refused":
-        return (f" {glyph['error']} {join.group} join refused: {glyph.text(join.message)} ", "role-error")
-    return (f" {join.group} first boot {join.state} ", "role-muted" if join.state in _JOINED else "role-unknown")
+        return (f" {glyph['error']} {join.group} join refused: {glyph.to_displayable(join.message)} ", "role-error")
+    return (f" {join.group} first boot {join.state} ", "role-muted" if join.state in _JOINED_STATES else "role-unknown")
 
 
-def systems_lines(glyph: Glyphs, systems: Iterable[NodeSystem]) -> list[TextLine]:
+def system_status_lines(glyph: Glyphs, systems: Iterable[NodeSystem]) -> list[TextLine]:
     """Return the systems of nodes. Nodes with the same text share a line. Then comes the usage of the busiest."""
-    alike: dict[tuple[Part, ...], list[str]] = {}
+    alike: dict[tuple[TextPart, ...], list[str]] = {}
     usages: list[tuple[NodeSystem, NodeUsage]] = []
     for each in systems:
-        alike.setdefault(tuple(system_parts(glyph, replace(each, usage=None))), []).append(each.node)
+        alike.setdefault(tuple(system_status_parts(glyph, replace(each, usage=None))), []).append(each.node)
         usages += [(each, each.usage)] if each.usage is not None else []
-    busiest = sorted(usages, key=lambda each: -each[1].load / each[1].cpus)[:BUSIEST]
+    busiest = sorted(usages, key=lambda each: -each[1].load / each[1].cpus)[:MAX_USAGE_LINES]
     return [
         *(text_line((f" {fold(names)} ", "bold"), *parts) for parts, names in alike.items()),
         *(_usage_line(glyph, seen, usage) for seen, usage in busiest),
@@ -282,4 +285,4 @@ def systems_lines(glyph: Glyphs, systems: Iterable[NodeSystem]) -> list[TextLine
 
 def _usage_line(glyph: Glyphs, seen: NodeSystem, usage: NodeUsage) -> TextLine:
     text = "; ".join(filter(None, (str(usage), disks_summary(seen.disks))))
-    return text_line((f" {seen.node} ", "bold"), (f" {glyph.text(text)}", "role-muted"))
+    return text_line((f" {seen.node} ", "bold"), (f" {glyph.to_displayable(text)}", "role-muted"))

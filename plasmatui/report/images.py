@@ -9,26 +9,26 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.pxe import ImageVersion
 
 
-class VersionWords(NamedTuple):
+class ImageVersionCells(NamedTuple):
     """The table cells of an image's version. `nodes` are those that booted it last, "" for none."""
 
     active: str
     size: str
-    kernel: str
-    initrd: str
+    kernel_size: str
+    initrd_size: str
     age: str
     revision: str
     nodes: str
 
 
-def version_words(version: ImageVersion, now: float) -> VersionWords:
+def image_version_cells(version: ImageVersion, now: float) -> ImageVersionCells:
     """Describe a version. An unknown size or age is "?", an unknown revision "-"."""
     sizes = {file.name: units.size(file.size) for file in version.files}
-    return VersionWords(
+    return ImageVersionCells(
         active="active" if version.active else "-",
         size=units.size(version.size) if version.files else "?",
-        kernel=sizes.get("bzImage", "?"),
-        initrd=sizes.get("initrd", "?"),
+        kernel_size=sizes.get("bzImage", "?"),
+        initrd_size=sizes.get("initrd", "?"),
         age=units.age(now - version.deployed) if version.deployed else "?",
         revision=(version.revision[:12] or "-") + ("-dirty" if version.dirty else ""),
         nodes=fold(version.nodes) if version.nodes else "",

@@ -8,11 +8,11 @@ import msgspec
 
 from plasmatui.text import clean_line, is_clean
 
-Part = tuple[str, str]
+TextPart = tuple[str, str]
 """Text and its style: "" or names such as "role-ok", "bold", "bold role-error"."""
 
 
-def clean_parts(parts: Sequence[Part]) -> tuple[Part, ...]:
+def sanitise_parts(parts: Sequence[TextPart]) -> tuple[TextPart, ...]:
     """Return the parts with sanitised text."""
     if is_clean("".join([text for text, _ in parts])):
         return tuple(parts)
@@ -20,7 +20,7 @@ def clean_parts(parts: Sequence[Part]) -> tuple[Part, ...]:
 
 
 class Cell(msgspec.Struct, frozen=True):
-    """Text of a table's cell, with a style as that of a `Part`."""
+    """Text of a table's cell, with a style as that of a `TextPart`."""
 
     text: str = ""
     style: str = ""
@@ -34,7 +34,7 @@ class TextLine(msgspec.Struct, frozen=True):
         cut: shorten it with an ellipsis instead of wrapping it.
     """
 
-    parts: tuple[Part, ...]
+    parts: tuple[TextPart, ...]
     key: str = ""
     hang: int = 0
     cut: bool = False
@@ -44,11 +44,11 @@ class TextLine(msgspec.Struct, frozen=True):
         return "".join([text for text, _ in self.parts])
 
 
-def text_line(*parts: Part, key: str = "", hang: int = 0, cut: bool = False) -> TextLine:
+def text_line(*parts: TextPart, key: str = "", hang: int = 0, cut: bool = False) -> TextLine:
     """Create a line. The text of its parts is sanitised."""
-    return TextLine(clean_parts(parts), key, hang, cut)
+    return TextLine(sanitise_parts(parts), key, hang, cut)
 
 
-def plain(lines: Iterable[TextLine]) -> str:
+def to_plain_text(lines: Iterable[TextLine]) -> str:
     """Return the lines as plain text."""
     return "\n".join([line.plain.rstrip() for line in lines])

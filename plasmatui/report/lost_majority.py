@@ -14,32 +14,32 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Power
-from plasmatui.report.faults import fault_words, faults_to_show, words_of
+from plasmatui.report.faults import fault_label, faults_to_show, finding_title
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.problems import Problem, Source, problems
+from plasmatui.report.problems import ListedProblem, ProblemSource, list_problems
 
 QUORUM_LOST: Final = "quorum-lost"
-EFFECTS: Final = frozenset((QUORUM_LOST, "quorum-at-risk", "service-unhealthy"))
+CONSEQUENT_FINDINGS: Final = frozenset((QUORUM_LOST, "quorum-at-risk", "service-unhealthy"))
 """What a voter reports because the majority is lost, although nothing is wrong with its machine."""
 
 
-def site_problems(
+def list_site_problems(
     states: Mapping[str, NodeState],
     groups: Sequence[GroupState],
     running: Iterable[OperationRecord],
     failed: Sequence[FailedOperation],
     notices: Iterable[str],
     now: float,
-) -> list[Problem]:
-    """Return the result of `problems`, with a lost majority in place of its causes and effects."""
-    majority = lost_majority(states, groups)
+) -> list[ListedProblem]:
+    """Return the result of `list_problems`, with a lost majority in place of its causes and effects."""
+    majority = lost_majority_problem(states, groups)
     if majority is None:
-        return problems(states, groups, running, failed, notices, now)
-    others = {**states, **{name: without_outage(states[name]) for name in majority.nodes}}
-    return [majority, *problems(others, (), running, failed, notices, now)]
+        return list_problems(states, groups, running, failed, notices, now)
+    others = {**states, **{name: with_unrelated_faults_only(states[name]) for name in majority.nodes}}
+    return [majority, *list_problems(others, (), running, failed, notices, now)]
 
 
-def lost_majority(states: Mapping[str, NodeState], groups: Sequence[GroupState]) -> Problem | None:
+def lost_majority_problem(states: Mapping[str, NodeState], groups: Sequence[GroupState]) -> ListedProblem | None:
     """Return the problem, whose nodes are all voters. None if no majority is lost."""
     findings = {
         name: found for name, state in states.items() if state.findings and (found := state.finding(QUORUM_LOST))
@@ -52,37 +52,38 @@ def lost_majority(states: Mapping[str, NodeState], groups: Sequence[GroupState])
     finding = min(findings.values(), key=lambda each: each.since)
     subject = ", ".join(group.name for group in lost) or "raft"
     # The next step takes the place of the catalogue's remedy.
-    return Problem(
+    return ListedProblem(
         QUORUM_LOST,
-        Source.NODE,
+        ProblemSource.NODE,
         subject,
-        words_of(QUORUM_LOST),
+        finding_title(QUORUM_LOST),
         replace(finding, remedy=""),
         voters,
         verdict=Verdict.FAILED,
     )
 
 
-def without_outage(state: NodeState) -> NodeState:
+def with_unrelated_faults_only(state: NodeState) -> NodeState:
     """Return a voter with only those faults that have nothing to do with the lost majority, such as a dead fan."""
     unrelated = (Verdict.NEEDS_PART, Verdict.UNWATCHED, Verdict.WARNING)
-    kept = {fault.finding.id for fault in faults_to_show(state) if fault.verdict in unrelated} - EFFECTS
+    kept = {fault.finding.id for fault in faults_to_show(state) if fault.verdict in unrelated} - CONSEQUENT_FINDINGS
     return replace(state, findings=tuple(finding for finding in state.findings if finding.id in kept))
 
 
-def voter_lines(majority: Problem, states: Mapping[str, NodeState]) -> list[TextLine]:
+def voter_lines(majority: ListedProblem, states: Mapping[str, NodeState]) -> list[TextLine]:
     """Return a line for each voter: why it is missing, or that it must stay on."""
     width = max(map(len, majority.nodes))
     return [
-        text_line((f"   {name:<{width}}  ", "bold"), _voter_words(states[name]), cut=True) for name in majority.nodes
+        text_line((f"   {name:<{width}}  ", "bold"), _voter_status_part(states[name]), cut=True)
+        for name in majority.nodes
     ]
 
 
-def _voter_words(state: NodeState) -> tuple[str, str]:
-    own = [fault for fault in judge(state).faults if fault.finding.id not in EFFECTS]
+def _voter_status_part(state: NodeState) -> tuple[str, str]:
+    own = [fault for fault in judge(state).faults if fault.finding.id not in CONSEQUENT_FINDINGS]
     outages = [fault for fault in own if fault.verdict in (Verdict.DOWN, Verdict.FAILED)]
     if outages:
-        return fault_words(state, outages[:1]), "role-error"
+        return fault_label(state, outages[:1]), "role-error"
     if state.power.value is Power.OFF:
         return "off", "role-error"
     if state.is_drained:

@@ -11,13 +11,13 @@ from plasmatui.model.messages import for_each, group_messages, without_name
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 
 
-def merged(steps: Iterable[NextStep | None]) -> list[NextStep]:
+def merge_steps(steps: Iterable[NextStep | None]) -> list[NextStep]:
     """Return these steps in their order, with one step for all nodes that need the same."""
     alike: dict[object, list[NextStep]] = {}
     for step in steps:
         if step is not None:
             alike.setdefault(without_nodes(step), []).append(step)
-    return list(dict.fromkeys(_for_all(same) for same in alike.values()))
+    return list(dict.fromkeys(_merge_equal_steps(same) for same in alike.values()))
 
 
 def without_nodes(step: NextStep) -> NextStep:
@@ -27,37 +27,37 @@ def without_nodes(step: NextStep) -> NextStep:
     if isinstance(step, Wait) or len(step.nodes) != 1:
         return step
     then = None if step.then is None else Run(step.then.name, options=step.then.options)
-    pattern = _reworded(step, lambda text: without_name(step.nodes[0], text))
+    pattern = _map_texts(step, lambda text: without_name(step.nodes[0], text))
     return replace(pattern, nodes=(), then=then, basis=replace(step.basis, evidence=()))
 
 
-def _for_all(same: Sequence[NextStep]) -> NextStep:
+def _merge_equal_steps(same: Sequence[NextStep]) -> NextStep:
     first = same[0]
     nodes = tuple(dict.fromkeys(node for step in same if not isinstance(step, Wait) for node in step.nodes))
     if isinstance(first, Wait) or nodes == first.nodes:
         return first
     if isinstance(first, Run):
-        return _on_all(first, nodes)
-    then = None if first.then is None else _on_all(first.then, nodes)
-    basis = replace(first.basis, evidence=_evidence_of_all([step for step in same if isinstance(step, ByHand)]))
+        return _command_for_nodes(first, nodes)
+    then = None if first.then is None else _command_for_nodes(first.then, nodes)
+    basis = replace(first.basis, evidence=_merge_evidence([step for step in same if isinstance(step, ByHand)]))
     name, node_set = first.nodes[0], fold(nodes)
-    shared = _reworded(first, lambda text: for_each(without_name(name, text), node_set))
+    shared = _map_texts(first, lambda text: for_each(without_name(name, text), node_set))
     return replace(shared, nodes=nodes, then=then, basis=basis)
 
 
-def _reworded(step: ByHand, reword: Callable[[str], str]) -> ByHand:
+def _map_texts(step: ByHand, reword: Callable[[str], str]) -> ByHand:
     notes, hazards = tuple(map(reword, step.notes)), tuple(map(reword, step.hazards))
     return replace(step, fact=reword(step.fact), what=reword(step.what), notes=notes, hazards=hazards)
 
 
-def _evidence_of_all(steps: Sequence[ByHand]) -> tuple[str, ...]:
+def _merge_evidence(steps: Sequence[ByHand]) -> tuple[str, ...]:
     """Return the evidence of all these steps. A line that only some of the nodes have begins with their names."""
     lines = dict.fromkeys((step.nodes[0], line) for step in steps for line in step.basis.evidence)
     groups = group_messages(lines)
     return tuple(each.text if len(each.nodes) == len(steps) else f"{fold(each.nodes)}: {each.text}" for each in groups)
 
 
-def _on_all(step: Run, nodes: tuple[str, ...]) -> Run:
+def _command_for_nodes(step: Run, nodes: tuple[str, ...]) -> Run:
     if not step.nodes or step.retry_of:
         return step
     return replace(step, nodes=nodes, why="", node_set=fold(nodes), basis=Basis())

@@ -8,34 +8,34 @@ from typing import Any
 from plasmatui import units
 from plasmatui.base.pages import help_command
 from plasmatui.model.next_step import NextStep, Run, Wait
-from plasmatui.report.fault_text import with_evidence
+from plasmatui.report.fault_text import fact_with_evidence
 
 
-def command_of(step: Run) -> str:
+def command_line_of(step: Run) -> str:
     return f"plasmatui {step.line}"
 
 
-def step_text(step: NextStep) -> str:
+def describe_next_step(step: NextStep) -> str:
     """Return a step in whole sentences. Its commands can be pasted."""
     if isinstance(step, Run):
-        return f"{with_evidence(step.why, step.basis.evidence)} Run `{command_of(step)}`.".lstrip()
+        return f"{fact_with_evidence(step.why, step.basis.evidence)} Run `{command_line_of(step)}`.".lstrip()
     if isinstance(step, Wait):
         if step.operation:
             return f"{step.why} Wait for it to finish: `plasmatui ops follow {step.operation}`."
         return f"{step.why} Wait until {units.moment(step.until)} at the latest."
-    then = f" Then run `{command_of(step.then)}`." if step.then is not None else ""
+    then = f" Then run `{command_line_of(step.then)}`." if step.then is not None else ""
     recipe = f"See `{help_command(step.recipe.page, step.recipe.heading)}`."
-    sentences = (with_evidence(step.fact, step.basis.evidence), *step.notes, step.what, *step.hazards, recipe)
+    sentences = (fact_with_evidence(step.fact, step.basis.evidence), *step.notes, step.what, *step.hazards, recipe)
     return " ".join(filter(None, sentences)) + then
 
 
-def step_json(step: NextStep | None, complete: Callable[[str], str] = str) -> dict[str, Any] | None:
+def next_step_json(step: NextStep | None, complete: Callable[[str], str] = str) -> dict[str, Any] | None:
     """Return a step in its form for JSON. `complete` adds the global options in use to the commands in a text."""
     if step is None:
         return None
-    text = complete(step_text(step))
+    text = complete(describe_next_step(step))
     if isinstance(step, Run):
-        return {"kind": "run", "text": text, "command": complete(command_of(step)), "nodes": list(step.nodes)}
+        return {"kind": "run", "text": text, "command": complete(command_line_of(step)), "nodes": list(step.nodes)}
     if isinstance(step, Wait):
         return {"kind": "wait", "text": text, "until": step.until or None, "operation": step.operation or None}
     return {
@@ -44,5 +44,5 @@ def step_json(step: NextStep | None, complete: Callable[[str], str] = str) -> di
         "recipe": help_command(step.recipe.page, step.recipe.heading),
         "nodes": list(step.nodes),
         "parts": list(step.parts),
-        "then": None if step.then is None else complete(command_of(step.then)),
+        "then": None if step.then is None else complete(command_line_of(step.then)),
     }

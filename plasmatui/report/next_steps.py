@@ -51,109 +51,127 @@ from plasmatui.model.repairs import RESCUE as RESCUE  # released under this modu
 from plasmatui.model.retry_evidence import allows_undrain, unread_changes
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Power, Severity
-from plasmatui.report.merged_steps import merged as merged  # released under this module
+from plasmatui.report.merged_steps import merge_steps
+from plasmatui.report.merged_steps import merge_steps as merged  # noqa: F401 - released here
 from plasmatui.report.operation import is_queued
 from plasmatui.report.operation_steps import (
-    after_early_failure,
     after_failure,
-    basis_of,
-    has_gone_off,
-    recipe_after,
-    run,
-    while_running,
+    command_step,
+    failed_by_power_loss,
+    failure_evidence_of,
+    recipe_after_failure,
+    step_after_early_failure,
+    step_while_running,
 )
-from plasmatui.report.outages import what_they_share
-from plasmatui.report.repair_steps import by_finding, once, remedy_of, treatment_of
-from plasmatui.report.switch_ports import last_known_ports
+from plasmatui.report.outages import describe_common_factors
+from plasmatui.report.repair_steps import command_at_most_once, manual_step_for_finding, step_for_cause, step_for_faults
+from plasmatui.report.switch_ports import describe_last_known_ports
 
-ELECTION: Final = 20.0
+READING_AFTER_ELECTION_DELAY: Final = 20.0
 """Seconds after a change of a raft group within which monitoring has read its members again."""
 
-NEXT_READING: Final = 45.0
+NEXT_READING_DELAY: Final = 45.0
 """Seconds after a repair or a boot within which monitoring has read the node again."""
 
-PLANNING: Final = 30.0
+PLANNER_ANSWER_TIMEOUT: Final = 30.0
 """Seconds within which the guards have answered, even if they must wait for an unresponsive cluster."""
 
-_CHECK_FIRST: Final = "Check that it is safe to continue."
-_VERDICTS: Final = tuple(Verdict)
-_REPAIRS: Final = frozenset(each.command for each in TREATMENTS.values() if each.command is not None)
+_CHECK_FIRST_ADVICE: Final = "Check that it is safe to continue."
+_VERDICTS_WORST_FIRST: Final = tuple(Verdict)
+_REPAIR_ORDERS: Final = frozenset(each.command for each in TREATMENTS.values() if each.command is not None)
 
 
 @dataclass(frozen=True)
-class Situation:
+class NextStepAdvisor:
     """Derives next steps, and holds all that they depend on.
 
     Attributes:
-        running: the operations that have not ended, by number.
-        nodes: the entries of the inventory.
-        cluster: its name.
-        is_unchecked: commands are returned before the planner has been asked, so that it can be.
+        running_operations: the operations that have not ended, by number.
+        inventory_nodes: the entries of the inventory.
+        cluster_name: its name.
+        skips_planner_check: commands are returned before the planner has been asked, so that it can be.
     """
 
-    states: Mapping[str, NodeState]
-    groups: Sequence[GroupState]
-    running: Mapping[int, OperationRecord]
-    failed: Sequence[FailedOperation]
+    state_by_node: Mapping[str, NodeState]
+    raft_groups: Sequence[GroupState]
+    running_operations: Mapping[int, OperationRecord]
+    failed_operations: Sequence[FailedOperation]
     now: float
-    nodes: Mapping[str, Node] = field(default_factory=dict)
-    cluster: str = "CLUSTER"
-    is_unchecked: bool = False
+    inventory_nodes: Mapping[str, Node] = field(default_factory=dict)
+    cluster_name: str = "CLUSTER"
+    skips_planner_check: bool = False
 
     def next_step(self, node: str, finding: str = "") -> NextStep | None:
         """Return what helps a node now, or None if nothing is wrong with it. `finding`: the id of one of its faults,
         which need not be its worst."""
-        state = self.states.get(node)
+        state = self.state_by_node.get(node)
         if state is None:
             return None
-        step = self._for_finding(state, finding) if finding else self._for_node(state)
-        is_checked = step is None or step is self._for_voters
-        return step if is_checked else self._checked(step)
+        step = self._step_for_finding(state, finding) if finding else self._step_for_node(state)
+        is_checked = step is None or step is self._step_for_quorum
+        return step if is_checked else self._apply_planner_checks(step)
 
-    def step_after(self, operation: int) -> NextStep | None:
+    def step_after_operation(self, operation: int) -> NextStep | None:
         """Return what follows an operation that has failed or waits for a person, from where its nodes are now."""
-        if operation in self.running:
-            return self._of_running[operation]
-        failure = next((each for each in self.failed if each.number == operation), None)
+        if operation in self.running_operations:
+            return self._step_by_running_operation[operation]
+        failure = next((each for each in self.failed_operations if each.number == operation), None)
         if failure is None:
             return None
-        return next(iter(self.steps(row.node for row in failure.nodes)), None)
+        return next(iter(self.next_steps(row.node for row in failure.nodes)), None)
 
-    def steps(self, nodes: Iterable[str] | None = None) -> list[NextStep]:
+    def next_steps(self, nodes: Iterable[str] | None = None) -> list[NextStep]:
         """Return the steps for these nodes or for all, each once and the most urgent first."""
-        known = self.states.keys() if nodes is None else [node for node in nodes if node in self.states]
-        names = sorted(known, key=lambda node: _VERDICTS.index(judge(self.states[node]).verdict))
+        known = self.state_by_node.keys() if nodes is None else [node for node in nodes if node in self.state_by_node]
+        names = sorted(known, key=lambda node: _VERDICTS_WORST_FIRST.index(judge(self.state_by_node[node]).verdict))
         steps = [step for step in map(self.next_step, names) if step is not None]
-        steps.sort(key=lambda step: step != self._for_voters)
-        return merged(steps)
+        steps.sort(key=lambda step: step != self._step_for_quorum)
+        return merge_steps(steps)
 
-    def commands(self) -> list[Run]:
+    def candidate_commands(self) -> list[Run]:
         """Return every command that a node's step or one of its findings would show if the planner accepted it, and
         the repairs and retries that follow work by hand."""
-        unchecked = Situation(self.states, self.groups, self.running, self.failed, self.now, self.nodes, "", True)
+        unchecked = NextStepAdvisor(
+            self.state_by_node,
+            self.raft_groups,
+            self.running_operations,
+            self.failed_operations,
+            self.now,
+            self.inventory_nodes,
+            "",
+            True,
+        )
         steps: list[NextStep | None] = []
-        for node, state in self.states.items():
+        for node, state in self.state_by_node.items():
             warnings = (each.id for each in state.findings if each.severity is Severity.WARNING)
             steps += (unchecked.next_step(node, id_) for id_ in ("", *warnings))  # errors share the node's command
-        steps += map(unchecked._for_missing_voter, unchecked._missing_voters)
-        commands = (step if isinstance(step, Run) else _repair_afterwards(step) for step in steps)
-        return [step for step in merged(commands) if isinstance(step, Run)]
+        steps += map(unchecked._step_for_missing_voter, unchecked._missing_voters)
+        commands = (step if isinstance(step, Run) else _follow_up_repair(step) for step in steps)
+        return [step for step in merge_steps(commands) if isinstance(step, Run)]
 
     def awaits_planner(self) -> bool:
         """Whether a step is held back, because the planner has yet to check its command."""
-        return any(self._check_of(node, step) is None for step in self.commands() for node in self._known(step))
+        return any(
+            self._plan_check_of(node, step) is None
+            for step in self.candidate_commands()
+            for node in self._known_nodes_of(step)
+        )
 
-    def _for_node(self, state: NodeState) -> NextStep | None:
+    def _step_for_node(self, state: NodeState) -> NextStep | None:
         # The readings of a node lag behind the operation that has just changed it.
         faults = [each for each in judge(state).faults if each.finding.id != "drain-ended" or state.is_drained]
         errors = [each for each in faults if each.finding.severity is Severity.ERROR]
-        step = self._treatment(state) if is_in_trouble(state) or state.name in self._last_failures else None
+        step = (
+            self._step_for_diagnosis(state)
+            if is_in_trouble(state) or state.name in self._last_failure_by_node
+            else None
+        )
         if step is None and errors:
-            step = self._for_faults(state, errors)
-        step = step or self._for_operations(state)
-        return step if step is not None or state.operation else self._for_faults(state, faults)
+            step = self._step_for_faults(state, errors)
+        step = step or self._step_for_operations(state)
+        return step if step is not None or state.operation else self._step_for_faults(state, faults)
 
-    def _for_finding(self, state: NodeState, id_: str) -> NextStep | None:
+    def _step_for_finding(self, state: NodeState, id_: str) -> NextStep | None:
         """Return the step for one finding of a node. A part and a warning have a step of their own. Any other fault may
         be the effect of the node's diagnosis."""
         faults = [each for each in judge(state).faults if each.finding.id == id_]
@@ -163,38 +181,42 @@ class Situation:
         if is_warning and state.operation:
             return None
         is_own = is_warning or faults[0].verdict is Verdict.NEEDS_PART or id_ == state.bmc.finding
-        return (None if is_own else self._treatment(state)) or self._for_faults(state, faults)
+        return (None if is_own else self._step_for_diagnosis(state)) or self._step_for_faults(state, faults)
 
     # The diagnosis and its treatment
 
-    def _treatment(self, state: NodeState) -> NextStep | None:
+    def _step_for_diagnosis(self, state: NodeState) -> NextStep | None:
         if not state.holds_system:
-            return self._for_blank(state)
-        cause = self._cause_of(state)
+            return self._step_for_blank_machine(state)
+        cause = self._diagnose(state)
         if cause is None or (state.expected is Expected.DRAINED and not self._needs_help_while_drained(state, cause)):
             return None
-        failure = None if state.operation else self._last_failures.get(state.name)
+        failure = None if state.operation else self._last_failure_by_node.get(state.name)
         may_be_half_done = cause is Cause.CORDON or cause.is_of_service
         if may_be_half_done and failure is not None and failure.has_unfinished_command(state.name):
-            return after_failure(state, failure, recipe_after(failure))
+            return after_failure(state, failure, recipe_after_failure(failure))
         is_of_parts = TREATMENTS[cause].findings and cause is not Cause.UNIT
-        if not is_of_parts and (waiting := self._waiting(state, cause)) is not None:
+        if not is_of_parts and (waiting := self._step_while_busy(state, cause)) is not None:
             return waiting
         if cause is Cause.SHARED_OUTAGE:
-            return self._for_outages[state.signs.outage]
-        if cause is Cause.OTHER_VOTERS and self._for_voters is not None:
-            return self._for_voters
-        behind = self._against_undrain(state) if cause is Cause.CORDON else self._last_failures.get(state.name)
-        return treatment_of(state, cause, behind, is_rented=self._is_rented(state.name))
+            return self._step_by_outage[state.signs.outage]
+        if cause is Cause.OTHER_VOTERS and self._step_for_quorum is not None:
+            return self._step_for_quorum
+        behind = (
+            self._failure_blocking_undrain(state)
+            if cause is Cause.CORDON
+            else self._last_failure_by_node.get(state.name)
+        )
+        return step_for_cause(state, cause, behind, is_rented=self._is_rented(state.name))
 
-    def _against_undrain(self, state: NodeState) -> FailedOperation | None:
+    def _failure_blocking_undrain(self, state: NodeState) -> FailedOperation | None:
         """Return the failed operation that blocks an undrain, or None. A later failure does not hide the one that has
         left the node out of service."""
-        own = (each for each in reversed(self.failed) if each.row_of(state.name) is not None)
+        own = (each for each in reversed(self.failed_operations) if each.row_of(state.name) is not None)
         return next((each for each in own if not allows_undrain(state, each)), None)
 
-    def _cause_of(self, state: NodeState) -> Cause | None:
-        return diagnose(evidence_of(state, self.groups, self.now, is_rented=self._is_rented(state.name)))
+    def _diagnose(self, state: NodeState) -> Cause | None:
+        return diagnose(evidence_of(state, self.raft_groups, self.now, is_rented=self._is_rented(state.name)))
 
     def _needs_help_while_drained(self, state: NodeState, cause: Cause) -> bool:
         """A drained node may be off, or in pieces. But an operation that has failed on it was meant to use it."""
@@ -202,38 +224,40 @@ class Situation:
             return True
         is_down = cause.precedes(Cause.LOST_STORAGE) or cause is Cause.LOGIN
         may_be_off_on_purpose = state.power.value is Power.OFF and not (state.why_off and state.why_off.reasons)
-        return is_down and state.name in self._last_failures and not may_be_off_on_purpose
+        return is_down and state.name in self._last_failure_by_node and not may_be_off_on_purpose
 
-    def _waiting(self, state: NodeState, cause: Cause | None = None) -> NextStep | None:
+    def _step_while_busy(self, state: NodeState, cause: Cause | None = None) -> NextStep | None:
         """Return the step for a node on which something is under way, or None."""
-        if (state.operation, state.name) in self._occupied:
-            return self._of_running[state.operation]
+        if (state.operation, state.name) in self._occupied_nodes:
+            return self._step_by_running_operation[state.operation]
         if cause is not None and cause.precedes(Cause.POWER):  # nothing that is under way would end it
             return None
-        if cause is not Cause.UNIT and (booting := self._while_booting(state)) is not None:
+        if cause is not Cause.UNIT and (booting := self._step_while_booting(state)) is not None:
             return booting
         if cause is not None and TREATMENTS[cause].is_seen_at_once:
             is_unasked = cause is Cause.POWER and state.why_off is None and state.power.value is Power.OFF
-            end = end_of_wait(state.power.since, NEXT_READING, self.now) if is_unasked else 0.0
+            end = end_of_wait(state.power.since, NEXT_READING_DELAY, self.now) if is_unasked else 0.0
             return Wait(f"Asking the BMC why {state.name} is off.", end) if end else None
         stage = state.stage
         changes = [attempt.end for attempt in state.attempts if attempt.succeeded]
         changes += [stage.since] if stage is not None and stage.outcome == "healthy" else []
         changes += [state.power.since] if state.power.value is Power.ON else []  # its BMC may have been away
         # After an election, a member catches up and its services reconnect.
-        groups = (group for group in self.groups if any(each.node == state.name for each in group.members))
+        groups = (group for group in self.raft_groups if any(each.node == state.name for each in group.members))
         elections = [group.since for group in groups] if is_up(state) else []
-        return self._until_read(state, changes, elections)
+        return self._step_until_next_reading(state, changes, elections)
 
-    def _until_read(self, state: NodeState, changes: Iterable[float], elections: Iterable[float] = ()) -> Wait | None:
+    def _step_until_next_reading(
+        self, state: NodeState, changes: Iterable[float], elections: Iterable[float] = ()
+    ) -> Wait | None:
         """Return the wait for the reading that monitoring has announced, or that follows these Unix seconds."""
-        ends = [end_of_wait(since, NEXT_READING, self.now) for since in changes]
-        ends += [end_of_wait(since, ELECTION, self.now) for since in elections]
+        ends = [end_of_wait(since, NEXT_READING_DELAY, self.now) for since in changes]
+        ends += [end_of_wait(since, READING_AFTER_ELECTION_DELAY, self.now) for since in elections]
         if state.signs.awaits_reading:
-            ends.append(self.now + NEXT_READING)
+            ends.append(self.now + NEXT_READING_DELAY)
         return Wait(f"{state.name} is about to be checked again.", max(ends)) if any(ends) else None
 
-    def _while_booting(self, state: NodeState) -> Wait | None:
+    def _step_while_booting(self, state: NodeState) -> Wait | None:
         if state.stage is None or not (end := end_of_boot(state, self.now)):
             return None
         if state.stage.outcome == "running":
@@ -241,10 +265,10 @@ class Situation:
         return Wait(f"The boot of {state.name} may still continue on its own.", end)
 
     @cached_property
-    def _for_outages(self) -> dict[int, ByHand]:
+    def _step_by_outage(self) -> dict[int, ByHand]:
         silent: dict[int, list[NodeState]] = {}
-        for state in self.states.values():
-            if state.signs.outage and self._cause_of(state) is Cause.SHARED_OUTAGE:
+        for state in self.state_by_node.values():
+            if state.signs.outage and self._diagnose(state) is Cause.SHARED_OUTAGE:
                 silent.setdefault(state.signs.outage, []).append(state)
         treatment, steps = TREATMENTS[Cause.SHARED_OUTAGE], {}
         for outage, states in silent.items():
@@ -252,105 +276,107 @@ class Situation:
             if len(nodes) > 1:
                 fact = f"{fold(nodes)} became unreachable at about the same time."
                 what = FOR_WHOLE_OUTAGE
-                note = what_they_share(states, self.states, self.nodes)
+                note = describe_common_factors(states, self.state_by_node, self.inventory_nodes)
             else:
                 fact = treatment.fact.replace("NODE", nodes[0])
                 what = treatment.by_hand.replace("NODE", nodes[0])
-                note = last_known_ports(states[0])
+                note = describe_last_known_ports(states[0])
             notes = (note,) if note else ()
             steps[outage] = ByHand(what, treatment.recipe or DOWN, nodes, fact=fact, notes=notes)
         return steps
 
     # The planner
 
-    def _checked(self, step: NextStep | None) -> NextStep | None:
-        if self.is_unchecked:
+    def _apply_planner_checks(self, step: NextStep | None) -> NextStep | None:
+        if self.skips_planner_check:
             return step
         if isinstance(step, Run) and step.retry_of:  # each of its nodes asks, and each answer concerns them all
-            if step not in self._retries:
-                self._retries[step] = self._if_all_are_ready(step)
-            return self._retries[step]
+            if step not in self._retry_step_cache:
+                self._retry_step_cache[step] = self._retry_if_all_ready(step)
+            return self._retry_step_cache[step]
         if isinstance(step, Run):
-            return self._if_accepted(step)
-        then = _repair_afterwards(step)
+            return self._command_if_accepted(step)
+        then = _follow_up_repair(step)
         if not isinstance(step, ByHand) or then is None:
             return step
         # A retry may take thousands of other nodes. Their own steps, and its plan, say what blocks those.
         own = replace(then, nodes=step.nodes)
-        for node in self._known(own):
-            if (check := self._check_of(node, then)) is not None and check.override:
-                voters = self._for_other_voters(node) if check.protects_quorum else None
+        for node in self._known_nodes_of(own):
+            if (check := self._plan_check_of(node, then)) is not None and check.override:
+                voters = self._step_for_other_voters(node) if check.protects_quorum else None
                 return voters or _with_refusal(self._with_hazards(step, own), then, check)
         return self._with_hazards(step, own)
 
     @cached_property
-    def _retries(self) -> dict[Run, NextStep]:
+    def _retry_step_cache(self) -> dict[Run, NextStep]:
         return {}
 
-    def _if_all_are_ready(self, retry: Run) -> NextStep:
+    def _retry_if_all_ready(self, retry: Run) -> NextStep:
         """A node has one step. So a retry is proposed only if none of its nodes needs something else first."""
-        nodes = self._known(retry)
-        own_steps = {node: self._for_node(self.states[node]) for node in nodes}
+        nodes = self._known_nodes_of(retry)
+        own_steps = {node: self._step_for_node(self.state_by_node[node]) for node in nodes}
         others = {node: step for node, step in own_steps.items() if step is not None and step != retry}
         if not others:
-            return self._if_accepted(retry)
+            return self._command_if_accepted(retry)
         if (wait := next((step for step in others.values() if isinstance(step, Wait)), None)) is not None:
             return wait
         doubt = f"A retry also includes {fold(others)}, which needs another step first."
         ready = tuple(node for node in nodes if node not in others)
-        failure = next(each for each in self.failed if each.number == retry.retry_of)
-        return self._with_hazards(_doubted(retry, doubt, recipe_after(failure), ready or nodes), retry)
+        failure = next(each for each in self.failed_operations if each.number == retry.retry_of)
+        return self._with_hazards(_as_manual_step(retry, doubt, recipe_after_failure(failure), ready or nodes), retry)
 
-    def _if_accepted(self, step: Run) -> NextStep:
+    def _command_if_accepted(self, step: Run) -> NextStep:
         """Return a command only if the planner accepts it for all its nodes, and no hazard blocks it."""
-        nodes = self._known(step)
+        nodes = self._known_nodes_of(step)
         for node in nodes:
-            if (lock := self.states[node].lock) is not None:
-                return _doubted(step, f"{lock.who} has locked {node}, so ask them first.", OTHER_WORK, (node,))
+            if (lock := self.state_by_node[node].lock) is not None:
+                return _as_manual_step(step, f"{lock.who} has locked {node}, so ask them first.", OTHER_WORK, (node,))
         for node in nodes:
-            check = self._check_of(node, step)
+            check = self._plan_check_of(node, step)
             if check is None:
-                return Wait(f"Checking whether `{step.name}` is safe.", self.now + PLANNING)
-            if check.protects_quorum and (voters := self._for_other_voters(node)) is not None:
+                return Wait(f"Checking whether `{step.name}` is safe.", self.now + PLANNER_ANSWER_TIMEOUT)
+            if check.protects_quorum and (voters := self._step_for_other_voters(node)) is not None:
                 return voters  # with the majority back, no override is needed
             if check.refusal:
-                refused = _doubted(step, _CHECK_FIRST, FAILED_OPERATION, nodes)
+                refused = _as_manual_step(step, _CHECK_FIRST_ADVICE, FAILED_OPERATION, nodes)
                 return _with_refusal(self._with_hazards(refused, step), step, check)
-        return self._unless_hazardous(step) or step
+        return self._as_manual_if_hazardous(step) or step
 
-    def _unless_hazardous(self, step: NextStep | None) -> NextStep | None:
-        if not isinstance(step, Run) or not (hazards := self._hazards(step)):
+    def _as_manual_if_hazardous(self, step: NextStep | None) -> NextStep | None:
+        if not isinstance(step, Run) or not (hazards := self._hazards_of_command(step)):
             return step
-        nodes = self._known(step)
-        doubted = _doubted(step, _CHECK_FIRST, hazards[0].recipe, nodes)
-        failure = self._last_failures.get(nodes[0]) if step.retry_of and len(nodes) == 1 else None
-        if failure is None or not has_gone_off(nodes[0], failure):
-            return _warning_of(doubted, hazards)
+        nodes = self._known_nodes_of(step)
+        doubted = _as_manual_step(step, _CHECK_FIRST_ADVICE, hazards[0].recipe, nodes)
+        failure = self._last_failure_by_node.get(nodes[0]) if step.retry_of and len(nodes) == 1 else None
+        if failure is None or not failed_by_power_loss(nodes[0], failure):
+            return _add_hazard_warnings(doubted, hazards)
         # The failure says why the machine is off, and views leave that out where they have shown it.
         short = Hazard(HazardKind.UNSAFE_TO_START, unsafe_start_warning(nodes[0]))
         hazards = [short if each.kind is short.kind else each for each in hazards]
-        return _warning_of(replace(doubted, basis=basis_of(nodes[0], failure)), hazards)
+        return _add_hazard_warnings(replace(doubted, basis=failure_evidence_of(nodes[0], failure)), hazards)
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
         """Add the hazards of a command to a step. The step of a failed `--run` command says already that it has failed,
         and that of a node that is off says why."""
         explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN) else None
-        return _warning_of(step, [each for each in self._hazards(command) if each.recipe != explained])
+        return _add_hazard_warnings(
+            step, [each for each in self._hazards_of_command(command) if each.recipe != explained]
+        )
 
-    def _hazards(self, command: Run) -> list[Hazard]:
+    def _hazards_of_command(self, command: Run) -> list[Hazard]:
         """Return the hazards of a command. Without an answer from the planner, it may have any effect."""
         found: list[Hazard] = []
-        for node in self._known(command):
-            check = self._check_of(node, command) or PlanCheck(command.without_nodes)
+        for node in self._known_nodes_of(command):
+            check = self._plan_check_of(node, command) or PlanCheck(command.without_nodes)
             effects = tuple(Effect) if check.effects is None else check.effects
-            found += hazards_of(effects, self.states[node], self.failed, blockers=check.blockers)
+            found += hazards_of(effects, self.state_by_node[node], self.failed_operations, blockers=check.blockers)
         return found
 
-    def _known(self, step: Run) -> tuple[str, ...]:
-        return tuple(node for node in step.nodes if node in self.states)
+    def _known_nodes_of(self, step: Run) -> tuple[str, ...]:
+        return tuple(node for node in step.nodes if node in self.state_by_node)
 
-    def _check_of(self, node: str, step: Run) -> PlanCheck | None:
-        checks = self.states[node].plan_checks
+    def _plan_check_of(self, node: str, step: Run) -> PlanCheck | None:
+        checks = self.state_by_node[node].plan_checks
         if checks is None:
             return PlanCheck(step.without_nodes)
         return next((each for each in checks if each.command == step.without_nodes), None)
@@ -359,133 +385,137 @@ class Situation:
 
     @cached_property
     def _endangered_voters(self) -> list[NodeState]:
-        return [state for state in self.states.values() if state.findings and any(map(state.finding, OF_QUORUM))]
+        return [state for state in self.state_by_node.values() if state.findings and any(map(state.finding, OF_QUORUM))]
 
     @cached_property
     def _missing_voters(self) -> tuple[str, ...]:
         """The voters whose absence endangers a majority."""
-        return tuple(state.name for state in self._endangered_voters if not may_vote(state, self.groups))
+        return tuple(state.name for state in self._endangered_voters if not may_vote(state, self.raft_groups))
 
     @cached_property
-    def _for_voters(self) -> NextStep | None:
+    def _step_for_quorum(self) -> NextStep | None:
         """The step that is likeliest to bring a missing voter back soon."""
         if not any(state.expected.runs_system for state in self._endangered_voters):
             return None  # the whole cluster was shut down
-        steps = (self._checked(self._for_missing_voter(node)) for node in self._missing_voters)
-        return min(merged(steps), key=_effort, default=None)
+        steps = (self._apply_planner_checks(self._step_for_missing_voter(node)) for node in self._missing_voters)
+        return min(merge_steps(steps), key=_effort_rank, default=None)
 
-    def _for_other_voters(self, node: str) -> NextStep | None:
+    def _step_for_other_voters(self, node: str) -> NextStep | None:
         """Return a step that soon brings another voter back, if the planner accepts its command, or the wait for one.
         A node that still votes also waits for other work by hand."""
-        steps = (self._for_missing_voter(other) for other in self._missing_voters if other != node)
+        steps = (self._step_for_missing_voter(other) for other in self._missing_voters if other != node)
         kinds = Wait if node in self._missing_voters else Wait | ByHand
         helpful = (step for step in steps if isinstance(step, kinds) or self._is_accepted(_power_on_or_same(step)))
-        return min(merged(map(self._unless_hazardous, helpful)), key=_effort, default=None)
+        return min(merge_steps(map(self._as_manual_if_hazardous, helpful)), key=_effort_rank, default=None)
 
     def _is_accepted(self, step: NextStep | None) -> bool:
         if not isinstance(step, Run):
             return False
-        checks = [self._check_of(node, step) for node in step.nodes if self.states[node].lock is None]
+        checks = [self._plan_check_of(node, step) for node in step.nodes if self.state_by_node[node].lock is None]
         return len(checks) == len(step.nodes) and all(each is not None and not each.refusal for each in checks)
 
-    def _for_missing_voter(self, node: str) -> NextStep | None:
-        state = self.states[node]
-        step = self._treatment(state) or self._waiting(state, Cause.MAINS_LOST)
+    def _step_for_missing_voter(self, node: str) -> NextStep | None:
+        state = self.state_by_node[node]
+        step = self._step_for_diagnosis(state) or self._step_while_busy(state, Cause.MAINS_LOST)
         if step is not None or state.expected not in (Expected.OFF, Expected.DRAINED):
             return step
         fact = f"{node} is {state.expected.value} on purpose, but quorum needs it."
-        then = run(POWER_ON if state.expected is Expected.OFF else UNDRAIN, node)
+        then = command_step(POWER_ON if state.expected is Expected.OFF else UNDRAIN, node)
         return ByHand("Check that it can return to service.", DOWN, (node,), then=then, fact=fact)
 
     # What has no diagnosis
 
-    def _for_faults(self, state: NodeState, faults: Sequence[Fault]) -> NextStep | None:
+    def _step_for_faults(self, state: NodeState, faults: Sequence[Fault]) -> NextStep | None:
         """Return the step for the worst of these faults."""
         own = [each for each in faults if each.finding.id not in OF_QUORUM]
         if not own:
-            if not faults or (self._for_voters is None and not state.expected.runs_system):
+            if not faults or (self._step_for_quorum is None and not state.expected.runs_system):
                 return None
-            return self._for_voters or by_finding(state, faults)
-        failure = self._last_failures.get(state.name)
-        return remedy_of(state, own, was_rolled_back=failure is not None and state.name in failure.went_back)
+            return self._step_for_quorum or manual_step_for_finding(state, faults)
+        failure = self._last_failure_by_node.get(state.name)
+        return step_for_faults(state, own, was_rolled_back=failure is not None and state.name in failure.went_back)
 
-    def _for_blank(self, state: NodeState) -> NextStep | None:
+    def _step_for_blank_machine(self, state: NodeState) -> NextStep | None:
         """Return the step for a machine without a system, where a retry can lose nothing."""
         stopped = boot_fault(state)
         faults = [each for each in judge(state).faults if each == stopped or each.verdict is Verdict.DOWN]
         if not faults:
             return None
-        if (waiting := self._waiting(state, None if stopped is None else Cause.BOOT)) is not None:
+        if (waiting := self._step_while_busy(state, None if stopped is None else Cause.BOOT)) is not None:
             return waiting
-        by_hand = by_finding(state, faults)
-        if (failure := self._last_failures.get(state.name)) is not None:
+        by_hand = manual_step_for_finding(state, faults)
+        if (failure := self._last_failure_by_node.get(state.name)) is not None:
             return after_failure(state, failure, by_hand.recipe)
-        return by_hand if stopped is None else once(state, BootOrder(), by_hand)
+        return by_hand if stopped is None else command_at_most_once(state, BootOrder(), by_hand)
 
-    def _for_operations(self, state: NodeState) -> NextStep | None:
+    def _step_for_operations(self, state: NodeState) -> NextStep | None:
         """Return the step for a node without a fault, where an operation has failed or is held."""
         node = state.name
-        if (step := self._of_running.get(state.operation)) is not None:
+        if (step := self._step_by_running_operation.get(state.operation)) is not None:
             return None if isinstance(step, Wait) else step
-        failure = self._last_failures.get(node)
-        if failure is None and node in self._early_failures:
-            return after_early_failure(state, self._early_failures[node])
+        failure = self._last_failure_by_node.get(node)
+        if failure is None and node in self._early_failure_by_node:
+            return step_after_early_failure(state, self._early_failure_by_node[node])
         if state.is_draining and (failure is None or failure.kind != "drain"):
-            return treatment_of(state, Cause.UNFINISHED_DRAIN, failure, is_rented=self._is_rented(node))
+            return step_for_cause(state, Cause.UNFINISHED_DRAIN, failure, is_rented=self._is_rented(node))
         if failure is None or state.expected is Expected.OFF:
             return None
         if (failure.has_turned_back(node) or failure.kind == "reboot") and state.finding(GENERATION_DRIFT):
             return None  # its next boot would start another system, and that warning has the step
-        step = after_failure(state, failure, recipe_after(failure))
+        step = after_failure(state, failure, recipe_after_failure(failure))
         offers_retry = not isinstance(step, ByHand) or step.then is not None
         if not offers_retry or not state.holds_system:
             return step
-        return self._while_booting(state) or self._until_read(state, unread_changes(state, failure)) or step
+        return (
+            self._step_while_booting(state)
+            or self._step_until_next_reading(state, unread_changes(state, failure))
+            or step
+        )
 
     def _is_rented(self, node: str) -> bool:
-        return node in self.nodes and bool(self.nodes[node].outside_address)
+        return node in self.inventory_nodes and bool(self.inventory_nodes[node].outside_address)
 
     @cached_property
-    def _of_running(self) -> dict[int, NextStep]:
-        return {number: while_running(record) for number, record in self.running.items()}
+    def _step_by_running_operation(self) -> dict[int, NextStep]:
+        return {number: step_while_running(record) for number, record in self.running_operations.items()}
 
     @cached_property
-    def _occupied(self) -> set[tuple[int, str]]:
+    def _occupied_nodes(self) -> set[tuple[int, str]]:
         """Each operation with the nodes that it works on or holds. One that only waits for its turn can be repaired."""
-        records = self.running.values()
+        records = self.running_operations.values()
         return {(each.number, row.node) for each in records for row in each.nodes if each.held or not is_queued(row)}
 
     @cached_property
-    def _early_failures(self) -> dict[str, OperationRecord]:
-        records = self.running.values()
+    def _early_failure_by_node(self) -> dict[str, OperationRecord]:
+        records = self.running_operations.values()
         return {row.node: each for each in records for row in each.nodes if row.state is OperationState.FAILED}
 
     @cached_property
-    def _last_failures(self) -> dict[str, FailedOperation]:
-        return {row.node: failure for failure in self.failed for row in failure.nodes}
+    def _last_failure_by_node(self) -> dict[str, FailedOperation]:
+        return {row.node: failure for failure in self.failed_operations for row in failure.nodes}
 
 
-def _repair_afterwards(step: NextStep | None) -> Run | None:
+def _follow_up_repair(step: NextStep | None) -> Run | None:
     """Return the command that follows work by hand, if it is a retry or that of a treatment, without an override."""
     then = step.then if isinstance(step, ByHand) else None
     if then is not None and then.retry_of:
         return then if then.options == (str(then.retry_of),) else None
-    if then is None or then.order is None or then.order not in _REPAIRS:
+    if then is None or then.order is None or then.order not in _REPAIR_ORDERS:
         return None
-    return then if then.options == run(then.order, "").options else None
+    return then if then.options == command_step(then.order, "").options else None
 
 
 def _power_on_or_same(step: NextStep | None) -> NextStep | None:
-    then = _repair_afterwards(step)
+    then = _follow_up_repair(step)
     return then if then is not None and then.order == POWER_ON else step
 
 
-def _doubted(command: Run, doubt: str, recipe: Recipe, nodes: tuple[str, ...]) -> ByHand:
+def _as_manual_step(command: Run, doubt: str, recipe: Recipe, nodes: tuple[str, ...]) -> ByHand:
     """Return a command as work by hand, since a person must decide about it."""
     return ByHand(doubt, recipe, nodes, then=replace(command, why=""), fact=command.why, basis=command.basis)
 
 
-def _warning_of(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
+def _add_hazard_warnings(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
     """Add hazards to a step. A plan does not warn that a node was taken out of service, so that hazard becomes a
     note."""
     notes = (each.text for each in hazards if each.kind is HazardKind.TAKEN_OUT)
@@ -500,7 +530,7 @@ def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
     return replace(step, hazards=(*step.hazards, refusal), then=then)
 
 
-def _effort(step: NextStep) -> int:
+def _effort_rank(step: NextStep) -> int:
     """Return the sort key of a step for a missing voter. A voter that is already coming back is waited for only if no
     other needs a command. Of the work by hand, a voter that is only off comes before one that hangs, and that before a
     dead one."""

@@ -12,18 +12,32 @@ from plasmatui.model.progress import Overdue, estimate, spent
 from plasmatui.model.step import Effect, Phase, StepRecord
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, Stage, without_node
 from plasmatui.report import glyphs
-from plasmatui.report.conditions import MOVING, OF_VERDICT, Condition, Work, colour_of, condition_of
-from plasmatui.report.fault_text import fault_text
-from plasmatui.report.faults import fault_words, faults_to_show, serials_of
-from plasmatui.report.faults import words_of as words_of  # released under this module
+from plasmatui.report.conditions import (
+    BUSY_CONDITIONS,
+    CONDITION_BY_VERDICT,
+    Condition,
+    NodeActivity,
+    colour_of,
+    condition_of,
+)
+from plasmatui.report.fault_text import build_fault_text
+from plasmatui.report.faults import fault_label, faults_to_show, serials_of
+from plasmatui.report.faults import finding_title as words_of  # noqa: F401 - released here
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Cell
-from plasmatui.report.operation import activity, asks, question, reason, running_step, watches_boot
-from plasmatui.report.overdue import is_late, ratio_of, times
+from plasmatui.report.operation import (
+    awaits_answer,
+    failure_reason,
+    is_visible_on_console,
+    question_text,
+    running_step,
+    step_activity,
+)
+from plasmatui.report.overdue import format_ratio, is_late, ratio_to_usual
 from plasmatui.text import clean_line
 
-_USUAL = frozenset((Lifecycle.ACTIVE, Lifecycle.READY, Lifecycle.ENROLLED, Lifecycle.INSTALLED))
-_DOING = {
+_NORMAL_LIFECYCLES = frozenset((Lifecycle.ACTIVE, Lifecycle.READY, Lifecycle.ENROLLED, Lifecycle.INSTALLED))
+_ACTIVITY_BY_PHASE = {
     Phase.BUILD: "building",
     Phase.COPY: "copying system",
     Phase.DRAIN: "draining",
@@ -42,61 +56,61 @@ _DOING = {
 }
 """Phases in words that fit a tile. During the other phases, the tile names the operation."""
 
-_STAGES = tuple(Stage)
-_BOOTS = (
-    _STAGES[: _STAGES.index(Stage.SSH_READY) + 1],
-    (*_STAGES[: _STAGES.index(Stage.FIRMWARE) + 1], *_STAGES[_STAGES.index(Stage.REBOOT) :]),
+_ALL_STAGES = tuple(Stage)
+_BOOT_STAGE_SEQUENCES = (
+    _ALL_STAGES[: _ALL_STAGES.index(Stage.SSH_READY) + 1],
+    (*_ALL_STAGES[: _ALL_STAGES.index(Stage.FIRMWARE) + 1], *_ALL_STAGES[_ALL_STAGES.index(Stage.REBOOT) :]),
 )
 """The stages of a boot from the network, and of one from the disk."""
 
-LOCKED = "locked"
+LOCKED_FLAG = "locked"
 """Flag of a locked node."""
-_REPEATED = frozenset(("bmc", "console", "health", "stage"))
+_REDUNDANT_EVENT_KINDS = frozenset(("bmc", "console", "health", "stage"))
 """Kinds of events that repeat other columns or are soon out of date."""
 
 
-def role(name: str) -> str:
+def role_style(name: str) -> str:
     """Return the style name of a colour role, "" for plain text."""
     return f"role-{name}" if name else ""
 
 
-def cell(text: str, name: str = "") -> Cell:
-    return Cell(text, role(name))
+def role_cell(text: str, name: str = "") -> Cell:
+    return Cell(text, role_style(name))
 
 
 def name_cell(state: NodeState) -> Cell:
     """Return a node's name in the colour of its worst fault."""
     worst = judge(state).worst
-    return Cell(clean_line(state.name, 64), "" if worst is None else colour_of(OF_VERDICT[worst.verdict]))
+    return Cell(clean_line(state.name, 64), "" if worst is None else colour_of(CONDITION_BY_VERDICT[worst.verdict]))
 
 
 def bmc_cell(state: NodeState, glyph: Glyphs) -> Cell:
-    name, role = glyphs.BMC[state.bmc.status]
+    name, role = glyphs.BMC_SIGNS[state.bmc.status]
     word = clean_line(state.bmc.finding, 40) or str(state.bmc.status)
     if state.bmc.status is BmcStatus.UP and state.bmc.latency_ms:
         word += f" {state.bmc.latency_ms:.0f}ms"
-    return cell(f"{glyph[name]} {word}", role)
+    return role_cell(f"{glyph[name]} {word}", role)
 
 
 def lifecycle_cell(state: NodeState, glyph: Glyphs) -> Cell:
-    implied = (LOCKED, "cordoned") if state.lifecycle is Lifecycle.DRAINED else (LOCKED,)
+    implied = (LOCKED_FLAG, "cordoned") if state.lifecycle is Lifecycle.DRAINED else (LOCKED_FLAG,)
     flags = [clean_line(flag, 16) for flag in state.flags if flag not in implied]
-    locked = [LOCKED] if LOCKED in state.flags else []  # first, since the column is narrow
+    locked = [LOCKED_FLAG] if LOCKED_FLAG in state.flags else []  # first, since the column is narrow
     text = " ".join((*locked, str(state.lifecycle), *flags))
-    usual = state.lifecycle in _USUAL and not state.flags
+    usual = state.lifecycle in _NORMAL_LIFECYCLES and not state.flags
     busy = state.lifecycle.at_work
-    return cell(text, "busy" if busy else "muted" if usual else "warning")
+    return role_cell(text, "busy" if busy else "muted" if usual else "warning")
 
 
 def health_cell(state: NodeState, glyph: Glyphs) -> Cell:
     word = state_word(state)
     if word in ON_PURPOSE:
-        return cell(glyph["none"] if word == "off" else word, "muted")
-    name, role = glyphs.HEALTH[state.health]
-    return cell(f"{glyph[name]} {word}", role)
+        return role_cell(glyph["none"] if word == "off" else word, "muted")
+    name, role = glyphs.HEALTH_SIGNS[state.health]
+    return role_cell(f"{glyph[name]} {word}", role)
 
 
-class Standing(msgspec.Struct, frozen=True):
+class NodeStatus(msgspec.Struct, frozen=True):
     """The status that a node's tile and row show.
 
     Attributes:
@@ -114,74 +128,78 @@ class Standing(msgspec.Struct, frozen=True):
     spent: str = ""
 
 
-def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = None) -> Standing:
+def node_status(state: NodeState, glyph: Glyphs, now: float, work: NodeActivity | None = None) -> NodeStatus:
     """Return the status that a node's tile and row show. `now` is in Unix seconds; times are left out if it is 0."""
     condition = condition_of(state, work)
-    if condition in MOVING:
-        return _running(condition, state, now, work)
+    if condition in BUSY_CONDITIONS:
+        return _status_while_busy(condition, state, now, work)
     if work is not None and condition is Condition.HELD:
-        word = "needs an answer" if asks(work.node) else "held"
-        return Standing(condition, word, "role-warning", cell(question(work.node) or work.held, "warning"))
+        word = "needs an answer" if awaits_answer(work.node) else "held"
+        return NodeStatus(condition, word, "role-warning", role_cell(question_text(work.node) or work.held, "warning"))
     if work is not None and condition is Condition.QUEUED:
         why = work.node.message or f"{work.order}, operation {work.number}"
-        return Standing(condition, "queued", "role-muted", cell(why, "muted"))
+        return NodeStatus(condition, "queued", "role-muted", role_cell(why, "muted"))
     if state.in_rescue and not state.finding(IN_INSTALLER):
         detail = f"It is running the installer. `plasmatui boot {state.name} --disk` starts its system."
-        return Standing(condition, "in rescue", "role-mark", Cell(reason(work.node) if work else detail))
+        return NodeStatus(condition, "in rescue", "role-mark", Cell(failure_reason(work.node) if work else detail))
     failed = condition is Condition.FAILED
     faults = faults_to_show(state)
-    if faults and OF_VERDICT[faults[0].verdict] is condition:
-        return _found(condition, state, faults, now)
+    if faults and CONDITION_BY_VERDICT[faults[0].verdict] is condition:
+        return _status_with_faults(condition, state, faults, now)
     if work is not None and failed:
-        return Standing(condition, f"{work.order} failed", "role-error", Cell(reason(work.node) or work.node.error))
-    return _quiet(condition, state, glyph, now, failed=work is not None)
+        return NodeStatus(
+            condition, f"{work.order} failed", "role-error", Cell(failure_reason(work.node) or work.node.error)
+        )
+    return _status_when_idle(condition, state, glyph, now, failed=work is not None)
 
 
-def _found(condition: Condition, state: NodeState, faults: list[Fault], now: float) -> Standing:
+def _status_with_faults(condition: Condition, state: NodeState, faults: list[Fault], now: float) -> NodeStatus:
     worst = faults[0]
     time = f"for {units.age(now - worst.since)}" if worst.since and now else ""
     of_worst = [worst] if worst.read else [each for each in faults if each.finding.id == worst.finding.id]
-    details = "; ".join(fault_text(state, of_worst, now).details)
+    details = "; ".join(build_fault_text(state, of_worst, now).details)
     serial = serials_of((worst,))  # it comes first, because the end may be cut off
     detail = Cell(clean_line(f"{serial}: {details}" if serial else details, 240))
-    return Standing(condition, fault_words(state, faults), colour_of(condition), detail, time)
+    return NodeStatus(condition, fault_label(state, faults), colour_of(condition), detail, time)
 
 
-def silenced_words(state: NodeState) -> str:
+def silenced_parts_label(state: NodeState) -> str:
     """Name the parts whose faults are silenced: `PSU2 silenced`, "" if there are none."""
     silenced = judge(state).silenced
-    return fault_words(state, silenced) if silenced else ""
+    return fault_label(state, silenced) if silenced else ""
 
 
-def _running(condition: Condition, state: NodeState, now: float, work: Work | None) -> Standing:
+def _status_while_busy(condition: Condition, state: NodeState, now: float, work: NodeActivity | None) -> NodeStatus:
     """Return the status of a node that boots, or on which an operation runs. Time and progress are those of the node's
     whole part in an operation, else those of the boot."""
     work = None if work is None or work.node.state.ended else work
     stage = state.stage if state.stage is not None and state.stage.outcome == "running" else None
     step = running_step(work.node) if work is not None else None
-    seconds, time, progress, overdue = _times(stage, now, work) if now else (0.0, "", None, None)
+    seconds, time, progress, overdue = _elapsed_and_progress(stage, now, work) if now else (0.0, "", None, None)
     word, detail, slow = work.order if work is not None else f"operation {state.operation}", "", False
     if step is not None:
-        word = _doing(state, step) or word
+        word = _activity_word(state, step) or word
     if stage is not None:
-        ratio = ratio_of(stage, now) or 0.0
+        ratio = ratio_to_usual(stage, now) or 0.0
         word, slow = stage.stage.words, bool(ratio) and is_late(now - stage.since, stage.usual)
-        detail = f"{times(ratio)}  {_amount(stage, now)}" if slow else _amount(stage, now)
-    if step is not None and not detail and (stage is None or not watches_boot(step)):
-        detail = activity(step) or ("" if stage is not None else step.text)
+        detail = f"{format_ratio(ratio)}  {_describe_transfer(stage, now)}" if slow else _describe_transfer(stage, now)
+    if step is not None and not detail and (stage is None or not is_visible_on_console(step)):
+        detail = step_activity(step) or ("" if stage is not None else step.text)
     if overdue is not None and not slow:
         slow, detail = True, f"{overdue}  {detail}"
     colour, duration = "warning" if slow else "busy", units.duration(seconds) if seconds else ""
-    return Standing(
-        condition, word, role(colour), cell(detail, colour), duration and duration + time, progress, duration
+    return NodeStatus(
+        condition, word, role_style(colour), role_cell(detail, colour), duration and duration + time, progress, duration
     )
 
 
-def _times(stage: StageState | None, now: float, work: Work | None) -> tuple[float, str, float | None, Overdue | None]:
+def _elapsed_and_progress(
+    stage: StageState | None, now: float, work: NodeActivity | None
+) -> tuple[float, str, float | None, Overdue | None]:
     """Return the seconds so far, what follows them in words, the progress, and the phase that is overdue."""
     if work is not None and work.node.phases:
         found = estimate((work.node,), now, others=work.times)
-        progress = _passed(stage) if work.boots and stage is not None else found.fraction
+        progress = _boot_progress(stage) if work.boots and stage is not None else found.fraction
         if not (found.guessed and work.boots and stage is not None and stage.whole):
             known = found.left >= 1 and not found.guessed and found.overdue is None
             left = f", {units.age(found.left)} left" if known else ""
@@ -190,23 +208,27 @@ def _times(stage: StageState | None, now: float, work: Work | None) -> tuple[flo
         return 0.0, "", None, None
     seconds = max(0.0, now - stage.begin)
     usual = f"{' of' if seconds <= stage.whole else ', usual'} {units.duration(stage.whole)}" if stage.whole else ""
-    return seconds, usual, _passed(stage), None
+    return seconds, usual, _boot_progress(stage), None
 
 
-def _passed(stage: StageState) -> float | None:
+def _boot_progress(stage: StageState) -> float | None:
     """Return the share of a boot's stages that come before this one, and of its transfer."""
-    for stages in _BOOTS:
+    for stages in _BOOT_STAGE_SEQUENCES:
         if stage.stage in stages:
             return (stages.index(stage.stage) + min(99.0, stage.percent or 0.0) / 100) / len(stages)
     return None
 
 
-def _doing(state: NodeState, step: StepRecord) -> str:
+def _activity_word(state: NodeState, step: StepRecord) -> str:
     facts = state.facts.workload(step.service) if step.effect is Effect.MOVES_WORK else None
-    return f"{_DOING[Phase.DRAIN]} {facts.load}".rstrip() if facts is not None else _DOING.get(step.phase, "")
+    return (
+        f"{_ACTIVITY_BY_PHASE[Phase.DRAIN]} {facts.load}".rstrip()
+        if facts is not None
+        else _ACTIVITY_BY_PHASE.get(step.phase, "")
+    )
 
 
-def _amount(stage: StageState, now: float) -> str:
+def _describe_transfer(stage: StageState, now: float) -> str:
     """Return transferred bytes, total size and speed."""
     if stage.bytes is None:
         return "" if stage.percent is None else f"{stage.percent:.0f}% transferred"
@@ -215,42 +237,42 @@ def _amount(stage: StageState, now: float) -> str:
     return f"{units.size(stage.bytes)}{of}{rate}"
 
 
-def last_event(state: NodeState) -> str:
+def last_event_text(state: NodeState) -> str:
     """Return a node's last event for a place that names the node already."""
     return without_node(clean_line(state.last_event, 240), state.name).replace(f": {state.name}: ", ": ", 1)
 
 
-def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *, failed: bool) -> Standing:
+def _status_when_idle(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *, failed: bool) -> NodeStatus:
     """Return the status of a node without findings or running work. Only unusual values are coloured. `failed`: its
     last operation has failed."""
     kind = state.last_event_kind
-    repeats = kind in _REPEATED or (kind == "power" and not state.power.by)
+    repeats = kind in _REDUNDANT_EVENT_KINDS or (kind == "power" and not state.power.by)
     is_mere_reading = kind == "bootdev" and state.boot_verified is None
-    event = "" if repeats or is_mere_reading else last_event(state)
-    detail = cell(glyph.text(event), "warning" if failed and kind == "operation" else "muted")
+    event = "" if repeats or is_mere_reading else last_event_text(state)
+    detail = role_cell(glyph.to_displayable(event), "warning" if failed and kind == "operation" else "muted")
     dated = event or condition is Condition.READY
     since = units.age(now - state.last_event_at) if dated and state.last_event_at and now else ""
-    if silenced := silenced_words(state):
+    if silenced := silenced_parts_label(state):
         detail = Cell(f"{silenced}  {detail.text}".rstrip(), detail.style)
     if state.lock is not None:
         locked = "" if condition is Condition.LOCKED else "locked "
-        detail = cell(clean_line(f"{locked}by {state.lock.by}: {state.lock.reason}", 240), "warning")
+        detail = role_cell(clean_line(f"{locked}by {state.lock.by}: {state.lock.reason}", 240), "warning")
     word, style = str(condition), ""
     odd = next((each for each in state.facts.workloads if each.cordoned or each.ready is False), None)
     if odd is not None and not odd.ours and state.power.value is not Power.OFF:
-        detail = cell(f"{odd.service}: {odd.state}", "muted")
+        detail = role_cell(f"{odd.service}: {odd.state}", "muted")
     if odd is not None and condition is Condition.WARNING and state.health is Health.OK:
         word, style = f"{odd.service} not ready", "role-warning"
     elif condition is Condition.DRAINED:
         word, style = "drained" if state.lifecycle is Lifecycle.DRAINED else "cordoned", "role-mark"
         word += ", off" if state.power.value is Power.OFF else ""
     elif condition in (Condition.FAILED, Condition.WARNING):
-        word, style = f"services {state.health}", role(glyphs.HEALTH[state.health][1])
+        word, style = f"services {state.health}", role_style(glyphs.HEALTH_SIGNS[state.health][1])
     elif condition is Condition.LOCKED:
         style = "role-mark"
     elif state.lifecycle is Lifecycle.INSTALLED and condition is Condition.ON:
-        word, detail = "installed", cell("Its services have not responded yet.", "muted")
-    elif state.lifecycle not in _USUAL or state.flags:
+        word, detail = "installed", role_cell("Its services have not responded yet.", "muted")
+    elif state.lifecycle not in _NORMAL_LIFECYCLES or state.flags:
         word, style = lifecycle_cell(state, glyph).text, lifecycle_cell(state, glyph).style
     elif condition is Condition.UNKNOWN:
         word, style = "no BMC" if state.bmc.status is BmcStatus.NONE else f"BMC {state.bmc.status}", "role-unknown"
@@ -258,10 +280,10 @@ def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *,
     elif condition is Condition.ON and state.health is Health.OK:
         word, detail = (
             "on, health unknown",
-            cell("Its services are responding, but its system has not been checked over SSH yet.", "muted"),
+            role_cell("Its services are responding, but its system has not been checked over SSH yet.", "muted"),
         )
     elif condition is Condition.READY:
         word = "ready to install"
     elif condition is Condition.OFF:
         style = "role-muted"
-    return Standing(condition, word, style, detail, since)
+    return NodeStatus(condition, word, style, detail, since)

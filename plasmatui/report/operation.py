@@ -20,19 +20,19 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.overdue import is_late, slow
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.overdue import describe_if_slow, is_late
 
-_STORE_PATH = re.compile(r"'?/nix/store/[0-9a-z]{32}-([^'\s]+)'?")
+_STORE_PATH_RE = re.compile(r"'?/nix/store/[0-9a-z]{32}-([^'\s]+)'?")
 
-LAST = 4
+SHORT_LIST_STEPS = 4
 """Steps of a working node in a short list."""
 
-NEAR = 0.25
+TIMEOUT_WARNING_FRACTION = 0.25
 """Fraction of its time limit after which a running step shows when it will time out."""
 
 
-class Counts(msgspec.Struct, frozen=True):
+class NodeCounts(msgspec.Struct, frozen=True):
     """Number of nodes in each state of an operation. `ended` counts done, failed and cancelled ones."""
 
     total: int
@@ -43,12 +43,12 @@ class Counts(msgspec.Struct, frozen=True):
     held: int
 
 
-def counts(record: OperationRecord) -> Counts:
+def count_nodes_by_state(record: OperationRecord) -> NodeCounts:
     """Count the nodes of an operation by state."""
     if (tally := record.tally) is not None:
-        return Counts(record.size, record.size, tally.done, tally.failed, tally.cancelled, 0)
+        return NodeCounts(record.size, record.size, tally.done, tally.failed, tally.cancelled, 0)
     states = [node.state for node in record.nodes]
-    return Counts(
+    return NodeCounts(
         len(states),
         sum(state.ended for state in states),
         states.count(OperationState.DONE),
@@ -58,12 +58,12 @@ def counts(record: OperationRecord) -> Counts:
     )
 
 
-def node_set(record: OperationRecord) -> str:
+def node_set_of(record: OperationRecord) -> str:
     """Return the nodes of an operation as a node set, even if the record is only a summary."""
     return record.tally.nodes if record.tally else fold([node.node for node in record.nodes])
 
 
-def order_text(record: OperationRecord) -> str:
+def operation_title(record: OperationRecord) -> str:
     """Describe an operation in a few words."""
     again = f" (retry of {record.retry_of})" if record.retry_of else ""
     return f"{order_words(record.order)}{again}"
@@ -82,19 +82,19 @@ def is_queued(node: NodeRecord) -> bool:
     )
 
 
-def shown_state(node: NodeRecord) -> OperationState:
+def displayed_state(node: NodeRecord) -> OperationState:
     """Return a node's state for people. Its row is `running` from its preparation on, also before its turn."""
     return OperationState.WAITING if node.state is OperationState.RUNNING and is_queued(node) else node.state
 
 
-def watches_boot(step: StepRecord) -> bool:
+def is_visible_on_console(step: StepRecord) -> bool:
     """Return whether the machine's console shows what happens in a step: it boots, or runs an installer of its own,
     which wipes and installs in one step."""
     own_installer = step.phase is Phase.INSTALL and step.effect is Effect.DESTROYS
     return own_installer or step.phase in (Phase.POWER, Phase.BOOT, Phase.REBOOT)
 
 
-def foremost(record: OperationRecord) -> NodeRecord | None:
+def representative_node(record: OperationRecord) -> NodeRecord | None:
     """Return the node whose step is shown for the operation: one that works, else one that waits for its turn, else one
     that has not started."""
     running = [node for node in record.nodes if node.state is OperationState.RUNNING]
@@ -102,42 +102,44 @@ def foremost(record: OperationRecord) -> NodeRecord | None:
     return next(iter(working or running or [node for node in record.nodes if not node.state.ended]), None)
 
 
-def gives_up(step: StepRecord, now: float) -> str:
+def timeout_warning(step: StepRecord, now: float) -> str:
     """Return when a running step will time out, if it takes longer than usual or has used much of its time."""
     spent = now - step.begin
     if spent >= step.limit:  # held for an answer, or about to end
         return ""
-    late = is_late(spent, step.usual) if step.usual else spent >= NEAR * step.limit
+    late = is_late(spent, step.usual) if step.usual else spent >= TIMEOUT_WARNING_FRACTION * step.limit
     return f"times out in {units.duration(step.begin + step.limit - now)}" if step.limit and late else ""
 
 
-def asks(node: NodeRecord) -> bool:
+def awaits_answer(node: NodeRecord) -> bool:
     """Return whether a node waits for the user's answer."""
     return node.state is OperationState.HELD and bool(node.answers)
 
 
 def is_held(record: OperationRecord) -> bool:
     """Return whether the operation or one of its nodes waits for the user."""
-    return not record.state.ended and (bool(record.held) or any(asks(node) for node in record.nodes))
+    return not record.state.ended and (bool(record.held) or any(awaits_answer(node) for node in record.nodes))
 
 
-def by_urgency(records: list[OperationRecord]) -> list[OperationRecord]:
+def sort_by_urgency(records: list[OperationRecord]) -> list[OperationRecord]:
     """Sort operations: those that wait for the user, then those with failed nodes, then the rest; newest first."""
-    return sorted(records, key=lambda record: (not is_held(record), not counts(record).failed, -record.number))
+    return sorted(
+        records, key=lambda record: (not is_held(record), not count_nodes_by_state(record).failed, -record.number)
+    )
 
 
-def change(glyph: Glyphs, node: NodeRecord) -> str:
+def format_before_after(glyph: Glyphs, node: NodeRecord) -> str:
     """Return the change of a node: `off -> on`."""
     return f"{node.before} {glyph['arrow']} {node.after}" if node.before and node.after else node.after
 
 
-def outcome(glyph: Glyphs, node: NodeRecord) -> list[Part]:
+def outcome_parts(glyph: Glyphs, node: NodeRecord) -> list[TextPart]:
     """Return the result of a node, and the error if there is one."""
-    result, message = change(glyph, node), without_node(node.message, node.node)
+    result, message = format_before_after(glyph, node), without_node(node.message, node.node)
     error = node.error if node.error != node.state else ""
     if message and _has_tried_rollback(node):  # the message gives the cause first, and then how the rollback ended
         result = ""
-    parts: list[Part] = [(result, "")] if result else []
+    parts: list[TextPart] = [(result, "")] if result else []
     if result and (error or message):
         parts.append(("; ", ""))
     if error:
@@ -149,101 +151,103 @@ def _has_tried_rollback(node: NodeRecord) -> bool:
     return node.state is OperationState.FAILED and any(step.phase is Phase.GO_BACK for step in node.steps[-1:])
 
 
-def reason(node: NodeRecord) -> str:
-    """Return why a node failed, without its name. `remedy` says what to do about it."""
+def failure_reason(node: NodeRecord) -> str:
+    """Return why a node failed, without its name. `node_remedy` says what to do about it."""
     return without_node(node.message, node.node)
 
 
-def by_reason(nodes: Iterable[NodeRecord]) -> list[tuple[str, list[str]]]:
+def group_by_failure_reason(nodes: Iterable[NodeRecord]) -> list[tuple[str, list[str]]]:
     """Return each reason for which nodes failed, with these nodes. A reason that several share names none of them."""
-    groups = group_messages((node.node, reason(node) or node.error) for node in nodes)
+    groups = group_messages((node.node, failure_reason(node) or node.error) for node in nodes)
     return [(group.text, group.nodes) for group in groups]
 
 
-def question(node: NodeRecord) -> str:
+def question_text(node: NodeRecord) -> str:
     """Return the question that a node asks the user."""
     return without_node(node.question, node.node)
 
 
-def steps(glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bool = False) -> list[TextLine]:
+def step_record_lines(
+    glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bool = False
+) -> list[TextLine]:
     """Return the steps of a node: result, duration and usual duration, progress, last output, exact command.
     `short`: without the commands of finished steps, and while the node is at work only the last steps."""
     lines = []
     shown = node.steps
-    if short and not node.state.ended and len(shown) > LAST + 1:
-        shown = shown[-LAST:]
-        text = f"{' ' * indent}{glyph['ok']} {'done':<9} {len(node.steps) - LAST} earlier steps"
+    if short and not node.state.ended and len(shown) > SHORT_LIST_STEPS + 1:
+        shown = shown[-SHORT_LIST_STEPS:]
+        text = f"{' ' * indent}{glyph['ok']} {'done':<9} {len(node.steps) - SHORT_LIST_STEPS} earlier steps"
         lines.append(text_line((text, "role-muted")))
     for step in shown:
-        name, role = glyphs.STEP[step.result] if step.result else ("busy", "busy")
-        parts: list[Part] = [
+        name, role = glyphs.STEP_SIGNS[step.result] if step.result else ("busy", "busy")
+        parts: list[TextPart] = [
             (f"{' ' * indent}{glyph[name]} {step.result or 'running':<9} ", f"role-{role}"),
             (f"{step.text}  ", "" if step.result else "bold"),
-            *step_times(now, step),
+            *step_time_parts(now, step),
         ]
-        if step.result is None and (progress := doing(step)):
+        if step.result is None and (progress := step_progress_text(step)):
             parts.append((f"  {progress}", "bold"))
         if step.message and step.message != step.value:  # 0.3.0 kept values in messages
             parts.append((f"  {step.message}", f"role-{role}" if role in ("error", "warning") else "role-muted"))
         lines.append(text_line(*parts, hang=indent + 12))
         if step.command.strip("-") and not (short and step.result in (StepResult.DONE, StepResult.SKIPPED)):
-            lines.append(_indented(indent + 12, step.command, "role-muted"))
+            lines.append(_indented_line(indent + 12, step.command, "role-muted"))
     return lines
 
 
-def doing(step: StepRecord) -> str:
+def step_progress_text(step: StepRecord) -> str:
     """Return the progress of a running step: `43%  formatting`."""
     percent = f"{step.percent:.0f}%" if step.percent is not None else ""
-    return "  ".join(part for part in (percent, activity(step)) if part)
+    return "  ".join(part for part in (percent, step_activity(step)) if part)
 
 
-def activity(step: StepRecord) -> str:
+def step_activity(step: StepRecord) -> str:
     """Return what a step is doing, with names instead of nix's store paths: `building disko.drv (buildPhase)`."""
     return without_store_paths(step.progress)
 
 
 def without_store_paths(text: str) -> str:
-    return _STORE_PATH.sub(r"\1", text)
+    return _STORE_PATH_RE.sub(r"\1", text)
 
 
-def step_times(now: float, step: StepRecord) -> list[Part]:
+def step_time_parts(now: float, step: StepRecord) -> list[TextPart]:
     """Return how long a step took, beside its usual time and, if that is near, its timeout."""
     spent = max(0.0, (step.end or now) - step.begin)
     if step.result is not None and spent < 0.05:
         return []
-    parts: list[Part] = [(units.duration(spent), "")]
-    if ratio := slow(spent, step.usual):
+    parts: list[TextPart] = [(units.duration(spent), "")]
+    if ratio := describe_if_slow(spent, step.usual):
         parts.append((f"  {ratio} ({units.duration(step.usual)})", "role-warning"))
     elif step.usual:
         parts.append((f"  usual {units.duration(step.usual)}", "role-muted"))
-    if step.result is None and (end := gives_up(step, now)):
+    if step.result is None and (end := timeout_warning(step, now)):
         parts.append((f"  {end}", "role-warning"))
     return parts
 
 
-def help_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent: int) -> list[TextLine]:
+def remedy_and_evidence_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent: int) -> list[TextLine]:
     """Return what to do about a failed node and the log lines that show the cause, except what its message already
     contains."""
     lines = []
-    if node.state is OperationState.FAILED and (text := remedy(record, node)):
-        lines.append(_indented(indent, f"{glyph['arrow']} {text}", "role-busy"))
+    if node.state is OperationState.FAILED and (text := node_remedy(record, node)):
+        lines.append(_indented_line(indent, f"{glyph['arrow']} {text}", "role-busy"))
     shown = [line for line in node.evidence if line not in node.message]
-    return lines + [_indented(indent, f"{glyph['sep']} {line}", "role-muted") for line in shown]
+    return lines + [_indented_line(indent, f"{glyph['sep']} {line}", "role-muted") for line in shown]
 
 
-def remedy(record: OperationRecord, node: NodeRecord) -> str:
+def node_remedy(record: OperationRecord, node: NodeRecord) -> str:
     """Return what to do about a failed node."""
-    return remedy_of(record.number, node)
+    return remedy_in_operation(record.number, node)
 
 
-def remedy_of(number: int, node: NodeRecord) -> str:
+def remedy_in_operation(number: int, node: NodeRecord) -> str:
     """Return what to do about a node that has failed in the operation with this number."""
     # The catalogue's remedy is for the error, which is only a symptom of a machine's fault.
-    text = node.remedy if node.remedy or node.machine_fault else _usual_remedy(node.error)
+    text = node.remedy if node.remedy or node.machine_fault else _catalogue_remedy(node.error)
     return text.replace("NUMBER", str(number)).replace("NODE", node.node)
 
 
-def _usual_remedy(error: str) -> str:
+def _catalogue_remedy(error: str) -> str:
     if not error:
         return ""
     # Reading the catalogue takes longer than a command that succeeds should wait.
@@ -253,5 +257,5 @@ def _usual_remedy(error: str) -> str:
     return kind.remedy if kind is not None else ""
 
 
-def _indented(indent: int, text: str, style: str) -> TextLine:
+def _indented_line(indent: int, text: str, style: str) -> TextLine:
     return text_line((f"{' ' * indent}{text}", style))

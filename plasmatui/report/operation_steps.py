@@ -22,40 +22,40 @@ from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALL
 from plasmatui.model.retries import can_start_anew
 from plasmatui.model.retry_evidence import has_booted_since, has_stopped_halfway, is_cause_gone, unread_changes
 from plasmatui.model.traits import Subject
-from plasmatui.report.operation import asks, reason
+from plasmatui.report.operation import awaits_answer, failure_reason
 
-LAST_LINES = 3
+MAX_QUOTED_OUTPUT_LINES = 3
 
-_FIX = "Fix the cause."
+_FIX_CAUSE_ADVICE = "Fix the cause."
 
 
-def run(order: Order, node: str, why: str = "") -> Run:
+def command_step(order: Order, node: str, why: str = "") -> Run:
     """Return the command that starts an operation on a node."""
-    name, options = _words_of(order)
+    name, options = _command_name_and_options(order)
     return Run(name, (node,), options, why, order=order)
 
 
 @lru_cache(maxsize=64)
-def _words_of(order: Order) -> tuple[str, tuple[str, ...]]:
+def _command_name_and_options(order: Order) -> tuple[str, tuple[str, ...]]:
     name, _, options = command_line(order, "NODE").partition(" NODE")
     return name, tuple(shlex.split(options))
 
 
-def error_on(node: str, failure: FailedOperation) -> str:
+def error_id_on_node(node: str, failure: FailedOperation) -> str:
     return next((row.error for row in failure.nodes if row.node == node), "")
 
 
-def has_gone_off(node: str, failure: FailedOperation) -> bool:
+def failed_by_power_loss(node: str, failure: FailedOperation) -> bool:
     """Whether an operation has failed on a node because its machine went off."""
     row = failure.row_of(node)
     return row is not None and row.machine_fault == POWER_LOST
 
 
-def while_running(record: OperationRecord) -> NextStep:
+def step_while_running(record: OperationRecord) -> NextStep:
     """Return the step for an operation that has not ended. A hold is a person's decision, even if the engine has made
     it for them."""
     number = str(record.number)
-    asking = next(filter(asks, record.nodes), None)
+    asking = next(filter(awaits_answer, record.nodes), None)
     if asking is not None:
         fact = f"Operation {number} is waiting for an answer about {asking.node}."
         what = f"`plasmatui ops show {number}` shows the question and how to answer it."
@@ -73,35 +73,39 @@ def while_running(record: OperationRecord) -> NextStep:
     return Wait(f"Operation {number} is running.", operation=record.number)
 
 
-def after_early_failure(state: NodeState, record: OperationRecord) -> NextStep:
+def step_after_early_failure(state: NodeState, record: OperationRecord) -> NextStep:
     """Return the step for a node that has failed in an operation that still runs, and so cannot be retried yet."""
     why = f"Operation {record.number} has failed on {state.name}, and is still running on other nodes."
     if isinstance(record.order, ProvisionOrder) and can_start_anew(record) and not state.holds_system:
-        return run(record.order, state.name, why)
+        return command_step(record.order, state.name, why)
     return Wait(why, operation=record.number)
 
 
-def retry_of(failure: FailedOperation) -> Run:
+def retry_command(failure: FailedOperation) -> Run:
     nodes = failure.retried or (*(row.node for row in failure.nodes), *failure.not_begun)
     basis = Basis(operation=failure.number)
-    return Run("ops retry", nodes, (str(failure.number),), failure_fact(failure), retry_of=failure.number, basis=basis)
+    return Run(
+        "ops retry", nodes, (str(failure.number),), failure_sentence(failure), retry_of=failure.number, basis=basis
+    )
 
 
-def failure_fact(failure: FailedOperation) -> str:
+def failure_sentence(failure: FailedOperation) -> str:
     again = " again" if failure.is_retry else ""
     return f"Operation {failure.number} ({failure.words}) has failed{again}."
 
 
-def basis_of(node: str, failure: FailedOperation) -> Basis:
+def failure_evidence_of(node: str, failure: FailedOperation) -> Basis:
     """Return why an operation has failed on a node, with the last output of a `--run` command."""
     row = failure.row_of(node)
     if row is None:
         return Basis(operation=failure.number)
-    output = row.evidence[-LAST_LINES:] if failure.runs_command and row.error not in ERRORS_WITH_JOURNAL else ()
-    return Basis(tuple(filter(None, (reason(row), *output))), operation=failure.number)
+    output = (
+        row.evidence[-MAX_QUOTED_OUTPUT_LINES:] if failure.runs_command and row.error not in ERRORS_WITH_JOURNAL else ()
+    )
+    return Basis(tuple(filter(None, (failure_reason(row), *output))), operation=failure.number)
 
 
-def recipe_after(failure: FailedOperation) -> Recipe:
+def recipe_after_failure(failure: FailedOperation) -> Recipe:
     """Return the section of the manual that says how to continue after this failure."""
     return FAILED_INSTALLATION if failure.traits.installs else AFTER_FAILURE
 
@@ -112,74 +116,78 @@ def after_failure(
     """Return the retry of a failed operation if there is evidence for it, or else what a person must decide. `states`
     is ignored, and kept for programs of version 0.10.0."""
     if not has_stopped_halfway(state, failure):
-        return _before_repeating(state, failure, recipe)
+        return _step_before_repeating(state, failure, recipe)
     if not is_cause_gone(state, failure):
-        return _before_retry(state, failure, recipe, _FIX)
+        return _manual_step_then_retry(state, failure, recipe, _FIX_CAUSE_ADVICE)
     if unread_changes(state, failure):
-        return _before_retry(state, failure, recipe, f"Check that {state.name} is healthy again.")
-    return retry_of(failure)
+        return _manual_step_then_retry(state, failure, recipe, f"Check that {state.name} is healthy again.")
+    return retry_command(failure)
 
 
-def _after(node: str, failure: FailedOperation, what: str, recipe: Recipe, *notes: str) -> ByHand:
-    return ByHand(what, recipe, (node,), fact=failure_fact(failure), basis=basis_of(node, failure), notes=notes)
+def _manual_step(node: str, failure: FailedOperation, what: str, recipe: Recipe, *notes: str) -> ByHand:
+    return ByHand(
+        what, recipe, (node,), fact=failure_sentence(failure), basis=failure_evidence_of(node, failure), notes=notes
+    )
 
 
-def _before_retry(state: NodeState, failure: FailedOperation, recipe: Recipe, what: str, *notes: str) -> ByHand:
+def _manual_step_then_retry(
+    state: NodeState, failure: FailedOperation, recipe: Recipe, what: str, *notes: str
+) -> ByHand:
     # A drained node has no finding for these, but they fail each health gate.
     unready = tuple(each.service for each in state.facts.workloads if each.ready is False)
     if unready:
         notes = (*notes, f"{state.name} is not ready in {', '.join(unready)}.")
-    return replace(_after(state.name, failure, what, recipe, *notes), parts=unready, then=retry_of(failure))
+    return replace(_manual_step(state.name, failure, what, recipe, *notes), parts=unready, then=retry_command(failure))
 
 
-def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
+def _step_before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
     """Say what a retry would do a second time."""
     node = state.name
     if_needed = "Retry only if you still need the operation."
     if failure.changes_system and failure.has_turned_back(node):
-        return after_way_back(node, failure)
+        return step_after_rollback(node, failure)
     if failure.wipes and state.holds_system:
-        what = f"{_FIX} Retry only if you still want to overwrite its data."
-        return _after(node, failure, what, recipe, f"{node} still has its installed system.")
+        what = f"{_FIX_CAUSE_ADVICE} Retry only if you still want to overwrite its data."
+        return _manual_step(node, failure, what, recipe, f"{node} still has its installed system.")
     if Subject.BOOT in failure.traits.subjects and state.holds_system and is_up(state):
-        return _after(node, failure, if_needed, recipe, f"{node} is running its installed system.")
+        return _manual_step(node, failure, if_needed, recipe, f"{node} is running its installed system.")
     if node in failure.achieved:
-        return _after_achieved(node, failure)
+        return _step_after_failed_checks(node, failure)
     if failure.runs_command:
-        return _after_command(node, failure)
+        return _step_after_failed_command(node, failure)
     if failure.kind == "reboot" and has_booted_since(state, failure):
-        return _before_retry(state, failure, recipe, if_needed, f"{node} has booted since.")
-    return _before_retry(state, failure, recipe, f"{_FIX} {if_needed}")
+        return _manual_step_then_retry(state, failure, recipe, if_needed, f"{node} has booted since.")
+    return _manual_step_then_retry(state, failure, recipe, f"{_FIX_CAUSE_ADVICE} {if_needed}")
 
 
-def after_way_back(node: str, failure: FailedOperation) -> ByHand:
+def step_after_rollback(node: str, failure: FailedOperation) -> ByHand:
     """Return the step after a rollback. Such an operation has not stopped halfway, and a retry would activate what it
     has rejected."""
     if node in failure.went_back:
-        if has_gone_off(node, failure):
-            return _after(node, failure, "Check its power before the next update.", FAILED_UPDATE)
-        return _after(node, failure, "Correct the configuration before the next update.", FAILED_UPDATE)
-    return _after(node, failure, _FIX, FAILED_UPDATE, f"The rollback of {node} failed too.")
+        if failed_by_power_loss(node, failure):
+            return _manual_step(node, failure, "Check its power before the next update.", FAILED_UPDATE)
+        return _manual_step(node, failure, "Correct the configuration before the next update.", FAILED_UPDATE)
+    return _manual_step(node, failure, _FIX_CAUSE_ADVICE, FAILED_UPDATE, f"The rollback of {node} failed too.")
 
 
-def _not_reached(failure: FailedOperation) -> tuple[str, ...]:
+def _not_reached_notes(failure: FailedOperation) -> tuple[str, ...]:
     return (f"The operation has not reached {fold(failure.not_begun)}.",) if failure.not_begun else ()
 
 
-def _after_achieved(node: str, failure: FailedOperation) -> ByHand:
+def _step_after_failed_checks(node: str, failure: FailedOperation) -> ByHand:
     """Return the step for a node that failed only after its reboot or command had finished. Nothing is half done on
     this node. What has failed its checks once may well do so after each boot."""
     done, again = ("command", "run the command") if failure.runs_command else ("reboot", "reboot it")
-    notes = (f"{node} failed only after its {done} had finished.", *_not_reached(failure))
-    step = _after(node, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)
-    return replace(step, then=retry_of(failure)) if failure.not_begun and not failure.is_retry else step
+    notes = (f"{node} failed only after its {done} had finished.", *_not_reached_notes(failure))
+    step = _manual_step(node, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)
+    return replace(step, then=retry_command(failure)) if failure.not_begun and not failure.is_retry else step
 
 
-def _after_command(node: str, failure: FailedOperation) -> ByHand:
+def _step_after_failed_command(node: str, failure: FailedOperation) -> ByHand:
     """Return the step after a failed `--run` command. Only a person decides that a command runs a second time."""
-    if error_on(node, failure) == RUN_LEFT_PROCESSES:
+    if error_id_on_node(node, failure) == RUN_LEFT_PROCESSES:
         what = "A reboot will kill these processes, so check that they are idle."
         reboot = Run("reboot", (node,), ("--override", HazardKind.BUSY.value))
-        return replace(_after(node, failure, what, AFTER_COMMAND, *_not_reached(failure)), then=reboot)
-    step = _after(node, failure, f"{_FIX} A retry will run the command again.", AFTER_COMMAND)
-    return replace(step, then=retry_of(failure))
+        return replace(_manual_step(node, failure, what, AFTER_COMMAND, *_not_reached_notes(failure)), then=reboot)
+    step = _manual_step(node, failure, f"{_FIX_CAUSE_ADVICE} A retry will run the command again.", AFTER_COMMAND)
+    return replace(step, then=retry_command(failure))

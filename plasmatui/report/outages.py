@@ -7,32 +7,34 @@ from collections.abc import Mapping, Sequence
 
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.words import BmcStatus, Power
-from plasmatui.report.switch_ports import common_switches
+from plasmatui.report.switch_ports import describe_common_switches
 
 
-def what_they_share(silent: Sequence[NodeState], states: Mapping[str, NodeState], nodes: Mapping[str, Node]) -> str:
+def describe_common_factors(
+    unreachable: Sequence[NodeState], states: Mapping[str, NodeState], nodes: Mapping[str, Node]
+) -> str:
     """Return sentences that say where to look."""
-    entries = [nodes[state.name] for state in silent if state.name in nodes]
-    shared = [*_rack(entries), *_network(entries)]
+    entries = [nodes[state.name] for state in unreachable if state.name in nodes]
+    shared = [*_shared_rack(entries), *_shared_network(entries)]
     sentences = [f"They share {' and '.join(shared)}."] if shared else []
-    sentences += common_switches(silent)
-    with_bmc = [state for state in silent if state.bmc.status is not BmcStatus.NONE]
+    sentences += describe_common_switches(unreachable)
+    with_bmc = [state for state in unreachable if state.bmc.status is not BmcStatus.NONE]
     if with_bmc and all(state.bmc.finding for state in with_bmc):
         sentences.append("Their BMCs are unreachable too.")
     elif with_bmc and not any(state.bmc.finding for state in with_bmc):
         sentences.append("Their BMCs are responding.")
     running = [state for state in states.values() if state.holds_system and state.power.value is not Power.OFF]
-    if len(running) == len(silent):
+    if len(running) == len(unreachable):
         sentences.append("No other node is responding, so the fault may be this host's own link.")
     return " ".join(sentences)
 
 
-def _rack(entries: Sequence[Node]) -> list[str]:
+def _shared_rack(entries: Sequence[Node]) -> list[str]:
     racks = {node.rack for node in entries}
     return [f"the rack {rack}" for rack in racks if rack and len(racks) == 1]
 
 
-def _network(entries: Sequence[Node]) -> list[str]:
+def _shared_network(entries: Sequence[Node]) -> list[str]:
     """Clients do not know the inventory's networks, so this names the /24 or /64 that all addresses are in."""
     try:
         addresses = [ipaddress.ip_address(node.production_ip or node.provisioning_ip) for node in entries]

@@ -8,18 +8,18 @@ from plasmatui.model.answers import PendingPlan
 from plasmatui.model.progress import rounded_time
 from plasmatui.report.operation import order_words, without_store_paths
 
-NAMES = 24
+MAX_NODE_SET_CHARS = 24
 """Characters of a node set from which on its nodes are counted."""
 
 
-def title(pending: PendingPlan) -> str:
+def pending_plan_title(pending: PendingPlan) -> str:
     """Return `update node[01-12]`."""
     nodes = pending.request.nodes
-    names = folded if len(folded := fold(nodes)) < NAMES or not nodes[1:] else f"{len(nodes)} nodes"
+    names = folded if len(folded := fold(nodes)) < MAX_NODE_SET_CHARS or not nodes[1:] else f"{len(nodes)} nodes"
     return f"{order_words(pending.request.order)} {names}"
 
 
-def state(pending: PendingPlan, now: float) -> str:
+def pending_plan_status(pending: PendingPlan, now: float) -> str:
     """Return what follows the title: `is ready: 12 reboots, about 1h`."""
     if not pending.end:
         progress = without_store_paths(pending.progress)

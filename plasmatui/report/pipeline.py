@@ -17,21 +17,21 @@ from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import glyphs
 from plasmatui.report import operation as report
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.overdue import SLOW, is_late, slow
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.overdue import SLOW_FACTOR, describe_if_slow, is_late
 
-_URGENCY: Final = {OperationState.HELD: 0, OperationState.FAILED: 1}
-_NAME: Final = 24
+_SORT_KEY_BY_STATE: Final = {OperationState.HELD: 0, OperationState.FAILED: 1}
+_MAX_NAME_WIDTH: Final = 24
 """Most cells for the nodes of a row. A longer set is counted."""
-_TIME: Final = 8
+_TIME_CELL_WIDTH: Final = 8
 """Cells of a sign with the longest usual time, `~ 12m05s`."""
-_NOTE: Final = 24
+_MIN_NOTE_WIDTH: Final = 24
 """Fewest cells that are worth a note beside the phases."""
-_NOTICED: Final = 5.0
+_MIN_OUTLIER_SECONDS: Final = 5.0
 """Seconds by which a node must exceed the median of a phase before it is named as the slowest."""
 
 
-class Row(msgspec.Struct, frozen=True):
+class PipelineRow(msgspec.Struct, frozen=True):
     """Nodes that share a line. `group` names what makes nodes alike, even if the row has only one of them."""
 
     nodes: tuple[NodeRecord, ...]
@@ -42,10 +42,10 @@ class Row(msgspec.Struct, frozen=True):
         if len(self.nodes) == 1:
             return self.nodes[0].node
         names = fold(node.node for node in self.nodes)
-        return names if len(names) <= _NAME - 8 else f"{len(self.nodes)} nodes"
+        return names if len(names) <= _MAX_NAME_WIDTH - 8 else f"{len(self.nodes)} nodes"
 
 
-def columns(nodes: Sequence[NodeRecord]) -> list[Phase]:
+def phase_columns(nodes: Sequence[NodeRecord]) -> list[Phase]:
     """Return the phases of all nodes, in an order that fits each of them."""
     found: list[Phase] = []
     for phases in dict.fromkeys(tuple([each.phase for each in node.phases]) for node in nodes):
@@ -57,15 +57,15 @@ def columns(nodes: Sequence[NodeRecord]) -> list[Phase]:
     return found
 
 
-def current(node: NodeRecord) -> Phase | None:
+def current_phase(node: NodeRecord) -> Phase | None:
     """Return the phase that failed, else the one that a node is in. None once it is done, and before it begins."""
     failed = next((each.phase for each in node.phases if each.state is PhaseState.FAILED), None)
     return failed or (node.steps[-1].phase if node.steps and node.phases and not node.state.ended else None)
 
 
-def rows(nodes: Sequence[NodeRecord], room: int, opened: Collection[str] = ()) -> list[Row]:
+def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collection[str] = ()) -> list[PipelineRow]:
     """Return held and failed nodes first, then the others in the order of their turns. As many groups of equal nodes
-    as needed share a row to fit into `room` lines, the calmest first. `opened`: groups that never do."""
+    as needed share a row to fit into `max_lines` lines, the calmest first. `opened`: groups that never do."""
     groups: dict[str, list[NodeRecord]] = {}
     canary = canary_of(nodes)
     for node in nodes:
@@ -73,28 +73,28 @@ def rows(nodes: Sequence[NodeRecord], room: int, opened: Collection[str] = ()) -
         states = "".join([each.state[0] for each in node.phases])
         groups.setdefault(f"@{kind} {node.error} {states}", []).append(node)
     count, folded = len(nodes), set()
-    for name in sorted(groups, key=lambda name: (-_calm(groups[name][0]), -len(groups[name]))):
-        if count > room and name not in opened:
+    for name in sorted(groups, key=lambda name: (-_calmness_rank(groups[name][0]), -len(groups[name]))):
+        if count > max_lines and name not in opened:
             count -= len(groups[name]) - 1
             folded.add(name)
     found = []
     in_waves = [name for name in groups if name in folded and len({node.wave for node in groups[name]}) > 1]
     for name in folded:
-        spare = max(0, room - count) // len(in_waves) if name in in_waves else 0
-        found += [Row(tuple(part), name) for part in _by_wave(groups[name], spare)]
-    found += [Row((node,), name) for name in groups if name not in folded for node in groups[name]]
+        spare = max(0, max_lines - count) // len(in_waves) if name in in_waves else 0
+        found += [PipelineRow(tuple(part), name) for part in _split_by_wave(groups[name], spare)]
+    found += [PipelineRow((node,), name) for name in groups if name not in folded for node in groups[name]]
     index = {node.node: index for index, node in enumerate(nodes)}
     return sorted(
         found,
         key=lambda row: (
-            _URGENCY.get(row.nodes[0].state, len(_URGENCY)),
+            _SORT_KEY_BY_STATE.get(row.nodes[0].state, len(_SORT_KEY_BY_STATE)),
             min(node.wave for node in row.nodes),
             index[row.nodes[0].node],
         ),
     )
 
 
-def _by_wave(nodes: list[NodeRecord], spare: int) -> Iterable[list[NodeRecord]]:
+def _split_by_wave(nodes: list[NodeRecord], spare: int) -> Iterable[list[NodeRecord]]:
     """Split off as many waves as there are `spare` rows: the last that have ended, or the next to come."""
     apart = sorted({node.wave for node in nodes}, reverse=nodes[0].state is OperationState.DONE)[:spare]
     parts: dict[int | None, list[NodeRecord]] = {}
@@ -103,9 +103,9 @@ def _by_wave(nodes: list[NodeRecord], spare: int) -> Iterable[list[NodeRecord]]:
     return parts.values()
 
 
-def _calm(node: NodeRecord) -> int:
+def _calmness_rank(node: NodeRecord) -> int:
     at_work = node.state is OperationState.RUNNING and not report.is_queued(node)
-    return _URGENCY.get(node.state, 2 if at_work else 3)
+    return _SORT_KEY_BY_STATE.get(node.state, 2 if at_work else 3)
 
 
 def canary_of(nodes: Sequence[NodeRecord]) -> NodeRecord | None:
@@ -118,24 +118,27 @@ def canary_of(nodes: Sequence[NodeRecord]) -> NodeRecord | None:
 def pipeline_lines(
     glyph: Glyphs,
     record: OperationRecord,
-    shown: Sequence[Row],
+    shown: Sequence[PipelineRow],
     now: float,
     width: int,
     *,
-    key: Callable[[Row], str] = lambda _: "",
-    chosen: tuple[Row, Phase | None] | None = None,
+    key: Callable[[PipelineRow], str] = lambda _: "",
+    chosen: tuple[PipelineRow, Phase | None] | None = None,
     indent: int = 0,
     notes: bool = True,
 ) -> list[TextLine]:
     """Return the titles of the phases, and a line for each row. `chosen`: the cell to mark. `notes`: add what each
     does, or how it ended."""
-    phases, canary = columns(record.nodes), canary_of(record.nodes)
+    phases, canary = phase_columns(record.nodes), canary_of(record.nodes)
     several = any(node.wave > 1 for node in record.nodes)
-    waves = [_wave(row, canary) if several else "" for row in shown]
+    waves = [_wave_label(row, canary) if several else "" for row in shown]
     names = [row.name for row in shown]
-    name_width, wave_width = min(_NAME, max(map(len, names), default=0)), max([len("wave") * several, *map(len, waves)])
+    name_width, wave_width = (
+        min(_MAX_NAME_WIDTH, max(map(len, names), default=0)),
+        max([len("wave") * several, *map(len, waves)]),
+    )
     lead = indent + 2 + name_width + 2 + (wave_width and wave_width + 2)
-    widths = _widths(phases, width - lead)
+    widths = _column_widths(phases, width - lead)
     titles = [
         (f"{phase.label[: cells - 1]:<{cells}}", "role-muted") for phase, cells in zip(phases, widths, strict=True)
     ]
@@ -144,55 +147,62 @@ def pipeline_lines(
         if phases
         else []
     )
-    beside = width - lead - sum(widths) >= _NOTE
+    beside = width - lead - sum(widths) >= _MIN_NOTE_WIDTH
     for row, wave, name in zip(shown, waves, names, strict=True):
         first = row.nodes[0]
-        sign, role = _sign(first)
-        parts: list[Part] = [
+        sign, role = _node_sign(first)
+        parts: list[TextPart] = [
             (f"{' ' * indent}{glyph[sign]} ", f"role-{role}"),
-            (f"{name if len(name) <= _NAME else name[: _NAME - 3] + '...':<{name_width}}  ", "bold"),
+            (
+                f"{name if len(name) <= _MAX_NAME_WIDTH else name[: _MAX_NAME_WIDTH - 3] + '...':<{name_width}}  ",
+                "bold",
+            ),
             (f"{wave:<{wave_width}}  " if wave_width else "", "role-muted"),
         ]
         for phase, cells in zip(phases, widths, strict=True):
-            text, style = _cell(glyph, row, phase, now, cells - 1)
+            text, style = _phase_cell(glyph, row, phase, now, cells - 1)
             marked = chosen is not None and chosen[0] is row and chosen[1] is phase
             parts += [(text, f"reverse {style}" if marked else style), (" " * (cells - len(text)), "")]
-        note = _note(glyph, row) if notes else []
+        note = _row_note(glyph, row) if notes else []
         lines.append(text_line(*parts, *(note if beside else ()), key=key(row), cut=True))
-        if note and not beside and first.state in _URGENCY:
+        if note and not beside and first.state in _SORT_KEY_BY_STATE:
             lines.append(text_line((" " * (indent + 2), ""), *note, cut=True))
     return lines
 
 
-def _widths(phases: Sequence[Phase], room: int) -> list[int]:
+def _column_widths(phases: Sequence[Phase], total_width: int) -> list[int]:
     """Return the cells of each column with its gap: enough for any time, and if possible for a note beside them."""
     for time, gap, note in (
-        (_TIME, 2, _NOTE),
-        (_TIME - 1, 1, _NOTE),
-        (_TIME, 2, 0),
-        (_TIME - 1, 1, 0),
-        (_TIME - 3, 1, 0),
+        (_TIME_CELL_WIDTH, 2, _MIN_NOTE_WIDTH),
+        (_TIME_CELL_WIDTH - 1, 1, _MIN_NOTE_WIDTH),
+        (_TIME_CELL_WIDTH, 2, 0),
+        (_TIME_CELL_WIDTH - 1, 1, 0),
+        (_TIME_CELL_WIDTH - 3, 1, 0),
     ):
         widths = [max(len(phase.label), time) + gap for phase in phases]
-        if sum(widths) + note <= room:
+        if sum(widths) + note <= total_width:
             return widths
-    return [max(2, room // len(phases))] * len(phases) if phases else []
+    return [max(2, total_width // len(phases))] * len(phases) if phases else []
 
 
-def _wave(row: Row, canary: NodeRecord | None) -> str:
+def _wave_label(row: PipelineRow, canary: NodeRecord | None) -> str:
     first, last = min(node.wave for node in row.nodes), max(node.wave for node in row.nodes)
     if row.nodes[0] is canary:
         return "canary"
     return "" if not last else str(last) if first == last else f"{first}-{last}"
 
 
-def _sign(node: NodeRecord) -> tuple[str, str]:
+def _node_sign(node: NodeRecord) -> tuple[str, str]:
     if report.is_queued(node):
-        return glyphs.PHASE[PhaseState.PENDING]
-    return glyphs.PHASE[PhaseState.RUNNING] if node.state is OperationState.RUNNING else glyphs.OPERATION[node.state]
+        return glyphs.PHASE_SIGNS[PhaseState.PENDING]
+    return (
+        glyphs.PHASE_SIGNS[PhaseState.RUNNING]
+        if node.state is OperationState.RUNNING
+        else glyphs.OPERATION_SIGNS[node.state]
+    )
 
 
-def _cell(glyph: Glyphs, row: Row, phase: Phase, now: float, cells: int) -> Part:
+def _phase_cell(glyph: Glyphs, row: PipelineRow, phase: Phase, now: float, cells: int) -> TextPart:
     """Return sign and time: of several nodes the median, and the longest while they are in the phase."""
     found = [each for node in row.nodes for each in node.phases if each.phase is phase]
     if not found:
@@ -200,33 +210,33 @@ def _cell(glyph: Glyphs, row: Row, phase: Phase, now: float, cells: int) -> Part
     times = [spent(each, now) for each in found]
     seconds = max(times) if found[0].state is PhaseState.RUNNING else median(times)
     sign, role = _phase_sign(row.nodes[0], found[0], seconds)
-    texts = [f"{glyph[sign]} {time}" for time in (_time(seconds), units.age(seconds))] if seconds >= 1 else []
+    texts = [f"{glyph[sign]} {time}" for time in (_format_seconds(seconds), units.age(seconds))] if seconds >= 1 else []
     return next((text for text in texts if len(text) <= cells), glyph[sign]), role
 
 
 def _phase_sign(node: NodeRecord, phase: PhaseRecord, seconds: float) -> tuple[str, str]:
-    if node.state is OperationState.HELD and phase.phase is current(node):
+    if node.state is OperationState.HELD and phase.phase is current_phase(node):
         return "warning", "bold role-warning"
-    sign, role = glyphs.PHASE[phase.state]
+    sign, role = glyphs.PHASE_SIGNS[phase.state]
     if phase.state is not PhaseState.FAILED and is_late(seconds, phase.usual):
         role = "warning"
     return sign, f"{'bold ' if phase.state in (PhaseState.RUNNING, PhaseState.FAILED) else ''}role-{role}"
 
 
-def _time(seconds: float) -> str:
+def _format_seconds(seconds: float) -> str:
     return units.age(round(seconds)) if seconds < 59.5 else units.duration(seconds)
 
 
-def _note(glyph: Glyphs, row: Row) -> list[Part]:
+def _row_note(glyph: Glyphs, row: PipelineRow) -> list[TextPart]:
     """Return what the first node of a row asks, why it failed, what it does, or what has become of it."""
     node, count = row.nodes[0], len(row.nodes)
-    many: Part = (f"{count} nodes  " if count > 1 and row.name != f"{count} nodes" else "", "role-muted")
-    if report.asks(node):
-        return [many, (report.question(node), "bold role-warning")]
+    many: TextPart = (f"{count} nodes  " if count > 1 and row.name != f"{count} nodes" else "", "role-muted")
+    if report.awaits_answer(node):
+        return [many, (report.question_text(node), "bold role-warning")]
     if node.state is OperationState.FAILED:
-        return [many, (report.reason(node) or node.error, "role-error")]
+        return [many, (report.failure_reason(node) or node.error, "role-error")]
     if node.state.ended:
-        outcomes = Counter(tuple(report.outcome(glyph, each)) for each in row.nodes)
+        outcomes = Counter(tuple(report.outcome_parts(glyph, each)) for each in row.nodes)
         words = "".join(text for text, _ in next(iter(outcomes))) if len(outcomes) == 1 else ""
         return [many, (words or str(node.state), "role-muted")]
     if report.is_queued(node):
@@ -234,28 +244,35 @@ def _note(glyph: Glyphs, row: Row) -> list[Part]:
     step = report.running_step(node)
     return [
         many,
-        ((report.doing(step) or step.text) if step is not None else without_node(node.message, node.node), ""),
+        (
+            (report.step_progress_text(step) or step.text)
+            if step is not None
+            else without_node(node.message, node.node),
+            "",
+        ),
     ]
 
 
-def strip(glyph: Glyphs, node: NodeRecord, now: float) -> list[Part]:
+def phase_strip_parts(glyph: Glyphs, node: NodeRecord, now: float) -> list[TextPart]:
     """Return the phases of one node in a line, each with its name."""
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     for phase in node.phases:
         seconds = spent(phase, now)
         sign, style = _phase_sign(node, phase, seconds)
         if phase.state is not PhaseState.SKIPPED:
-            parts.append((f"{glyph[sign]} {phase.phase.label}{f' {_time(seconds)}' if seconds >= 1 else ''}  ", style))
+            parts.append(
+                (f"{glyph[sign]} {phase.phase.label}{f' {_format_seconds(seconds)}' if seconds >= 1 else ''}  ", style)
+            )
     return parts
 
 
-def time_left(record: OperationRecord, now: float) -> tuple[float | None, str]:
-    """Return the progress of a running operation, and `outlook`."""
+def progress_and_time_left(record: OperationRecord, now: float) -> tuple[float | None, str]:
+    """Return the progress of a running operation, and `describe_time_left`."""
     found = estimate(record.nodes, now, record.pace)
-    return found.fraction, outlook(record, found)
+    return found.fraction, describe_time_left(record, found)
 
 
-def outlook(record: OperationRecord, found: Estimate) -> str:
+def describe_time_left(record: OperationRecord, found: Estimate) -> str:
     """Return `about 22m left`, or `node06: reboot, 12m (usually 4m)`; "" while the operation waits for the user."""
     if report.is_held(record):
         return ""
@@ -264,9 +281,9 @@ def outlook(record: OperationRecord, found: Estimate) -> str:
     return f"{found.words(found.left)} left{' (estimate)' * found.guessed}" if found.left else ""
 
 
-def time_chart(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[TextLine]:
+def time_chart_lines(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[TextLine]:
     """Return where the time of a node went, on a time axis. Of several nodes it is the median, beside the slowest."""
-    times: dict[Phase, list[tuple[PhaseRecord, str]]] = {phase: [] for phase in columns(nodes)}
+    times: dict[Phase, list[tuple[PhaseRecord, str]]] = {phase: [] for phase in phase_columns(nodes)}
     for node in nodes:
         for each in node.phases:
             if each.state in (PhaseState.DONE, PhaseState.FAILED):
@@ -277,18 +294,20 @@ def time_chart(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[T
     lines = []
     for phase, seconds in medians.items():
         (slowest, name), usual = max(times[phase], key=lambda each: each[0].seconds), times[phase][0][0].usual
-        late = slow(seconds, usual)
+        late = describe_if_slow(seconds, usual)
         offset = min(cells - 1, round(start * scale))
         length = min(cells - offset, max(1, round(seconds * scale)))
         start += seconds
-        apart = slowest.seconds >= max(seconds + _NOTICED, SLOW * seconds)
+        apart = slowest.seconds >= max(seconds + _MIN_OUTLIER_SECONDS, SLOW_FACTOR * seconds)
         lines.append(
             text_line(
                 (f"   {phase.label:<8}", ""),
                 (f"{units.duration(seconds):>7}  {' ' * offset}", ""),
                 (f"{glyph['bar'] * length:<{cells - offset}}", "role-warning" if late else "role-busy"),
-                (f"  {late}", "role-warning") if late else (f"  usual {_time(usual)}" * (usual >= 1), "role-muted"),
-                (f"  slowest {name} {_time(slowest.seconds)}" if apart else "", "role-warning"),
+                (f"  {late}", "role-warning")
+                if late
+                else (f"  usual {_format_seconds(usual)}" * (usual >= 1), "role-muted"),
+                (f"  slowest {name} {_format_seconds(slowest.seconds)}" if apart else "", "role-warning"),
                 cut=True,
             )
         )

@@ -18,33 +18,33 @@ from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.progress import Estimate, buildable, estimate, expected, rounded_time
 from plasmatui.model.system import Disk, flake_of
 from plasmatui.model.words import Power, without_node
-from plasmatui.report.disks import DISK_STYLES
+from plasmatui.report.disks import STYLE_BY_DISK_CONDITION
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.plan_steps import pace_text
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.plan_steps import describe_pace
 
-LABEL = 9
+LABEL_WIDTH = 9
 """Width of the first column."""
-LISTED = 4
+MAX_LISTED_DISKS = 4
 """More disks are only counted in the summary."""
-FEW = 2
+MAX_SIMILAR_LINES = 2
 """Lines of one kind that the summary has each by itself."""
-NAMES = 32
+MAX_NODE_SET_CHARS = 32
 """Characters of a node set from which on the summary counts its nodes."""
-MOST_ROWS = 5
+MAX_ROWS_PER_LABEL = 5
 """Lines under one label of a short plan."""
-MOST_DETAILS = 15
+MAX_DETAIL_LINES = 15
 """Lines that a short plan has for packages and units."""
-_PARTICULAR = re.compile(r"\S*\d\S*")
+_VARYING_WORD_RE = re.compile(r"\S*\d\S*")
 """What differs between lines of one kind: names, numbers and addresses."""
-Row = list[Part]
-Texts = list[tuple[str, str]]
+Row = list[TextPart]
+NodeTexts = list[tuple[str, str]]
 """Nodes, each with a text about it."""
-Now = Callable[[str], list[Part]]
+NodeDescriber = Callable[[str], list[TextPart]]
 """Describes a node as it is now."""
 
 
-def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[TextLine]:
+def plan_overview_lines(glyph: Glyphs, plan: Plan, describe_node: NodeDescriber | None = None) -> list[TextLine]:
     """Return the labelled rows on which a person decides about a plan. What will happen comes before what is only good
     to know. Nodes for which a line is the same share it."""
     taking = [node for node in plan.nodes if not node.skipped]
@@ -56,92 +56,97 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
 
     who = {
         "Node" if alone else "Nodes": [
-            *_nodes([node.node for node in taking], now or _power(taking), whole=True),
-            *interrupted_rows(glyph, taking),
+            *_node_rows([node.node for node in taking], describe_node or _power_describer(taking), whole=True),
+            *interrupted_node_rows(glyph, taking),
         ],
-        "Skipped": left_out_rows(plan, whole=True),
+        "Skipped": skipped_rows(plan, whole=True),
     }
     what: dict[str, list[Row]] = {
-        "Erases": disk_rows(taking, alone=alone, whole=True),
+        "Erases": wiped_disk_rows(taking, alone=alone, whole=True),
         "Layout": layout_rows(taking),
-        "Data": danger_rows(plan, taking),
+        "Data": data_loss_rows(plan, taking),
         "Reboots": reboot_rows(glyph, buildable(taking), whole=True),
-        "Loses": each_once(
+        "Loses": rows_by_text(
             [(name, str(loss)) for name, each in summaries for loss in each.losses], "role-warning", count
         ),
-        "Moves": [[(text, "")]] if (text := moves(buildable(taking), whole=True)) else [],
-        "Changes": each_once(_texts(taking, _changes), "", count),
+        "Moves": [[(text, "")]] if (text := describe_moves(buildable(taking), whole=True)) else [],
+        "Changes": rows_by_text(_texts_by_node(taking, _describe_changes), "", count),
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
-        "Rollback": way_back_rows(taking, whole=True),
-        "Takes": _takes(plan, buildable(taking)),
-        "Quorum": _quorum(glyph, plan, taking) if guarded else [],
+        "Rollback": rollback_rows(taking, whole=True),
+        "Takes": _duration_rows(plan, buildable(taking)),
+        "Quorum": _quorum_rows(glyph, plan, taking) if guarded else [],
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
-        "Notes": [*each_once(notes, "role-warning", count), *remarks],
+        "Notes": [*rows_by_text(notes, "role-warning", count), *remarks],
     }
-    where = _where(plan, taking)
-    return labelled(what | who | where if alone and taking else who | what | where)
+    where = _context_sections(plan, taking)
+    return labelled_lines(what | who | where if alone and taking else who | what | where)
 
 
-def further_lines(plan: Plan, *, whole: bool) -> list[TextLine]:
-    """Return the rows that say something which `brief_lines` does not. Unless the `whole` plan is wanted, these are
-    only what a person checks before confirming: the units, the flake, and the machine that is wiped."""
+def lines_beyond_summary(plan: Plan, *, whole: bool) -> list[TextLine]:
+    """Return the rows that say something which `plan_summary_lines` does not. Unless the `whole` plan is wanted, these
+    are only what a person checks before confirming: the units, the flake, and the machine that is wiped."""
     taking = [node for node in plan.nodes if not node.skipped]
     guards: list[Row] = [[(note, "")] for note in plan.routine]
     if not whole:
-        where, flake = _where(plan, taking), flake_of(plan.order)
+        where, flake = _context_sections(plan, taking), flake_of(plan.order)
         checked = {
-            "Changes": each_once(_texts(taking, _unnamed_restarts), "", len(taking)),
+            "Changes": rows_by_text(_texts_by_node(taking, _restarts_not_in_summary), "", len(taking)),
             "Guards": [] if has_voter(taking) else guards,  # else the summary has their verdict
             "Machine": where["Machine"] if plan.confirm >= 3 else [],
             "Flake": [] if flake is not None and flake.dirty else where["Flake"],
         }
-        return labelled({label: _first(rows, MOST_ROWS) for label, rows in checked.items()})
+        return labelled_lines({label: _truncate_rows(rows, MAX_ROWS_PER_LABEL) for label, rows in checked.items()})
     sections = {
-        "Changes": each_once(_texts(taking, _changes), "", len(taking)),
+        "Changes": rows_by_text(_texts_by_node(taking, _describe_changes), "", len(taking)),
         "Guards": guards,
-        "Nodes" if plan.nodes[1:] else "Node": _nodes([node.node for node in taking], _power(taking), whole=True),
+        "Nodes" if plan.nodes[1:] else "Node": _node_rows(
+            [node.node for node in taking], _power_describer(taking), whole=True
+        ),
     }
-    return labelled(sections | _where(plan, taking))
+    return labelled_lines(sections | _context_sections(plan, taking))
 
 
-def _unnamed_restarts(known: Consequences) -> str:
+def _restarts_not_in_summary(known: Consequences) -> str:
     if not known.restarts:
         return ""
-    is_in_summary = known.reboots is Reboot.NO and not known.boot_changes and len(known.restarts) <= FEW
+    is_in_summary = known.reboots is Reboot.NO and not known.boot_changes and len(known.restarts) <= MAX_SIMILAR_LINES
     return "" if is_in_summary else f"restarts {', '.join(known.restarts)}"
 
 
-def _where(plan: Plan, taking: list[NodePlan]) -> dict[str, list[Row]]:
+def _context_sections(plan: Plan, taking: list[NodePlan]) -> dict[str, list[Row]]:
     summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
     running = [(name, "; ".join(each.running)) for name, each in summaries if each.power is not Power.OFF]
     flake, count = flake_of(plan.order), len(taking)
     return {
-        "Running": each_once([(name, text or "no service or VM was seen") for name, text in running], "", count),
-        "Machine": each_once([(name, each.machine) for name, each in summaries if each.machine], "", count),
+        "Running": rows_by_text([(name, text or "no service or VM was seen") for name, text in running], "", count),
+        "Machine": rows_by_text([(name, each.machine) for name, each in summaries if each.machine], "", count),
         "Flake": [[(str(flake), "bold role-warning" if flake.dirty else "")]] if flake is not None else [],
     }
 
 
-def _first(rows: list[Row], most: int) -> list[Row]:
-    if len(rows) <= most:
+def _truncate_rows(rows: list[Row], max_rows: int) -> list[Row]:
+    if len(rows) <= max_rows:
         return rows
-    return [*rows[: most - 1], [(f"and {len(rows) - most + 1} more lines", "role-muted")]]
+    return [*rows[: max_rows - 1], [(f"and {len(rows) - max_rows + 1} more lines", "role-muted")]]
 
 
 def detail_lines(plan: Plan, *, short: bool = False) -> list[TextLine]:
     """Return what the rows of the decision sum up: each package, each VM. `short`: similar lines are only counted."""
     everybody = len(plan.nodes)
-    of_sets, own = _details(plan)
+    of_sets, own = _shared_and_own_details(plan)
     if not short:
-        return labelled({"Details": each_once([*of_sets, *own], "", everybody)})
-    rows = [*_first(each_once(of_sets, "", everybody), MOST_DETAILS), *_first(by_kind(own, "", everybody), MOST_ROWS)]
-    return labelled({"Details": rows})
+        return labelled_lines({"Details": rows_by_text([*of_sets, *own], "", everybody)})
+    rows = [
+        *_truncate_rows(rows_by_text(of_sets, "", everybody), MAX_DETAIL_LINES),
+        *_truncate_rows(rows_by_similar_text(own, "", everybody), MAX_ROWS_PER_LABEL),
+    ]
+    return labelled_lines({"Details": rows})
 
 
-def _details(plan: Plan) -> tuple[Texts, Texts]:
+def _shared_and_own_details(plan: Plan) -> tuple[NodeTexts, NodeTexts]:
     """Return the details that nodes may share, for each of those nodes, and then all others."""
-    of_sets: Texts = []
-    own: Texts = []
+    of_sets: NodeTexts = []
+    own: NodeTexts = []
     for node in plan.nodes:
         of_sets += [(name, detail.text) for detail in node.shared for name in detail.nodes]
         listed = set(map(str, node.shared))
@@ -149,35 +154,35 @@ def _details(plan: Plan) -> tuple[Texts, Texts]:
     return of_sets, own
 
 
-def labelled(sections: dict[str, list[Row]]) -> list[TextLine]:
+def labelled_lines(sections: dict[str, list[Row]]) -> list[TextLine]:
     return [
-        text_line((f"{'' if index else label:<{LABEL}}", "role-muted"), *row, hang=LABEL)
+        text_line((f"{'' if index else label:<{LABEL_WIDTH}}", "role-muted"), *row, hang=LABEL_WIDTH)
         for label, rows in sections.items()
         for index, row in enumerate(rows)
     ]
 
 
-def target_lines(names: Sequence[str], now: Now) -> list[TextLine]:
+def target_node_lines(names: Sequence[str], describe_node: NodeDescriber) -> list[TextLine]:
     """Return the nodes of an operation that has no plan yet."""
-    return labelled({"Nodes" if names[1:] else "Node": _nodes(names, now)})
+    return labelled_lines({"Nodes" if names[1:] else "Node": _node_rows(names, describe_node)})
 
 
-def _nodes(nodes: Sequence[str], now: Now, *, whole: bool = False) -> list[Row]:
-    alike: dict[tuple[Part, ...], list[str]] = {}
+def _node_rows(nodes: Sequence[str], describe_node: NodeDescriber, *, whole: bool = False) -> list[Row]:
+    alike: dict[tuple[TextPart, ...], list[str]] = {}
     for name in nodes:
-        alike.setdefault(tuple(now(name)), []).append(name)
-    if whole or len(alike) <= FEW + 1:
+        alike.setdefault(tuple(describe_node(name)), []).append(name)
+    if whole or len(alike) <= MAX_SIMILAR_LINES + 1:
         return [[(f"{fold(names)}  ", "bold"), *parts] for parts, names in alike.items()]
     counts = [part for parts, names in alike.items() for part in ((f"  {len(names)} ", ""), *parts)]
     return [[(fold(nodes), "bold"), *counts]]
 
 
-def _power(taking: list[NodePlan]) -> Now:
+def _power_describer(taking: list[NodePlan]) -> NodeDescriber:
     powers = {node.node: node.summary.power for node in taking if node.summary is not None}
     return lambda name: [(str(powers[name]), "")] if powers.get(name) in (Power.ON, Power.OFF) else []
 
 
-def interrupted_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
+def interrupted_node_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
     """Name the running machines if others in the plan are off, because they are easily overlooked."""
     on = (node for node in taking if node.summary is not None and node.summary.power is Power.ON)
     hit = [node.node for node in on if any(step.disruptive for step in node.steps)]
@@ -187,32 +192,35 @@ def interrupted_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
     return [[(text, "role-warning"), (fold(hit), "bold role-warning")]]
 
 
-def _count(number: int, noun: str) -> str:
+def _count_with_noun(number: int, noun: str) -> str:
     return str(Work(number, noun))
 
 
-def _texts(taking: list[NodePlan], words: Callable[[Consequences], str]) -> Texts:
-    return [(node.node, text) for node in taking if (text := words(node.consequences))]
+def _texts_by_node(taking: list[NodePlan], describe: Callable[[Consequences], str]) -> NodeTexts:
+    return [(node.node, text) for node in taking if (text := describe(node.consequences))]
 
 
-def _sentences(texts: Texts, style: str, everybody: int, *, whole: bool) -> list[Row]:
+def _sentence_rows(texts: NodeTexts, style: str, everybody: int, *, whole: bool) -> list[Row]:
     """Give each text its nodes as the subject. Unless all are wanted `whole`, similar texts are left out."""
 
-    def subject(names: Collection[str], _: int | None) -> Part:
+    def subject(names: Collection[str], _: int | None) -> TextPart:
         if len(names) == everybody:
             return ("Each node " if everybody > 1 else "It ", style)
-        return (f"{'Each of ' * (len(names) > 1)}{fold(names) if whole else _briefly(names)} ", style or "bold")
+        return (
+            f"{'Each of ' * (len(names) > 1)}{fold(names) if whole else _node_set_or_count(names)} ",
+            style or "bold",
+        )
 
     if whole:
-        return [[subject(names, everybody), (text, style)] for text, names in _nodes_of(texts).items()]
-    return by_kind(texts, style, everybody, who=subject)
+        return [[subject(names, everybody), (text, style)] for text, names in _nodes_by_text(texts).items()]
+    return rows_by_similar_text(texts, style, everybody, who=subject)
 
 
-def danger_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
+def data_loss_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
     """Return what the operation says about the data, and the steps that destroy data on disks that the plan cannot
     name."""
     steps = ((node.node, step) for node in taking if not node.disks for step in node.steps if step.destroys)
-    rows = by_kind(
+    rows = rows_by_similar_text(
         [(name, f"{step.text}. This destroys data.") for name, step in steps], "bold role-error", len(taking)
     )
     stated = plan.order.danger() if taking else ""
@@ -220,15 +228,17 @@ def danger_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
 
 
 def reboot_rows(glyph: Glyphs, taking: list[NodePlan], *, whole: bool) -> list[Row]:
-    return _sentences(_texts(taking, lambda known: _reboots(glyph, known)), "", len(taking), whole=whole)
+    return _sentence_rows(
+        _texts_by_node(taking, lambda known: _describe_reboot(glyph, known)), "", len(taking), whole=whole
+    )
 
 
-def _reboots(glyph: Glyphs, known: Consequences) -> str:
+def _describe_reboot(glyph: Glyphs, known: Consequences) -> str:
     """Return the end of a sentence on whether a node reboots. That a node does not reboot is worth a sentence only if
     it gets another system."""
     if known.unchanged:
         return "has nothing to change."
-    parts = ", ".join(change_words(glyph, change) for change in known.boot_changes)
+    parts = ", ".join(describe_boot_change(glyph, change) for change in known.boot_changes)
     if known.reboots is Reboot.YES:
         return f"will reboot ({parts})." if parts else "will reboot."
     if known.reboots is Reboot.UNKNOWN:
@@ -236,30 +246,38 @@ def _reboots(glyph: Glyphs, known: Consequences) -> str:
     if parts:
         return f"will not reboot, so these changes take effect only at its next boot: {parts}."
     if known.restarts:
-        restarts = _listed(known.restarts) if len(known.restarts) <= FEW else _count(len(known.restarts), "unit")
+        restarts = (
+            _join_with_and(known.restarts)
+            if len(known.restarts) <= MAX_SIMILAR_LINES
+            else _count_with_noun(len(known.restarts), "unit")
+        )
         return f"needs no reboot, and will restart {restarts}."
     return "" if known.way_back is WayBack.NOT_NEEDED else "needs no reboot."
 
 
-def _listed(words: Sequence[str]) -> str:
+def _join_with_and(words: Sequence[str]) -> str:
     return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
 
 
-def change_words(glyph: Glyphs, change: Change) -> str:
+def describe_boot_change(glyph: Glyphs, change: Change) -> str:
     versions = change.old and change.new and change.old != change.new
     return f"{change.part} {change.old} {glyph['arrow']} {change.new}" if versions else change.part
 
 
-def _changes(known: Consequences) -> str:
+def _describe_changes(known: Consequences) -> str:
     words = (
-        "" if known.packages is None else _count(known.packages, "package") if known.packages else "no package",
+        ""
+        if known.packages is None
+        else _count_with_noun(known.packages, "package")
+        if known.packages
+        else "no package",
         units.size(known.growth, signed=True) if known.growth else "",
         f"restarts {', '.join(known.restarts)}" if known.restarts else "",
     )
     return "; ".join(filter(None, words))
 
 
-def way_back_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
+def rollback_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
     """Return what becomes of a node whose new system is bad. `whole`: also how."""
     changing = [node for node in taking if not node.consequences.unchanged]
     rolling = any(node.consequences.waves > 1 for node in taking)
@@ -277,10 +295,10 @@ def way_back_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
         }[known.way_back]
 
     style = "bold role-error" if any(node.consequences.way_back is WayBack.NONE for node in taking) else ""
-    return _sentences(_texts(changing, words), style, len(taking), whole=whole)
+    return _sentence_rows(_texts_by_node(changing, words), style, len(taking), whole=whole)
 
 
-def _total(work: Iterable[Work]) -> list[Work]:
+def _sum_work(work: Iterable[Work]) -> list[Work]:
     """Add up work of the same kind."""
     counts, targets = Counter[str](), dict[str, set[str]]()
     for each in work:
@@ -289,89 +307,95 @@ def _total(work: Iterable[Work]) -> list[Work]:
     return [Work(count, noun, tuple(sorted(targets[noun]))) for noun, count in counts.items() if count]
 
 
-def moves(taking: list[NodePlan], *, whole: bool) -> str:
+def describe_moves(taking: list[NodePlan], *, whole: bool) -> str:
     """Return the work that the drains of a plan move. `whole`: also where to."""
-    moved = _total(work for node in taking for work in node.consequences.moves)
+    moved = _sum_work(work for node in taking for work in node.consequences.moves)
     if not moved:
         return ""
     targets = {name for work in moved for name in work.to} if whole else set()
-    return f"{_listed([str(work) for work in moved])} will move{f' to {_briefly(targets)}' if targets else ''}."
+    return (
+        f"{_join_with_and([str(work) for work in moved])} will "
+        f"move{f' to {_node_set_or_count(targets)}' if targets else ''}."
+    )
 
 
 def loss_rows(taking: list[NodePlan], *, without: LossKind) -> list[Row]:
     """Return what the nodes lose, with work of one kind added up."""
     summaries = ((node.node, node.summary) for node in taking if node.summary is not None)
     losses = [(name, loss) for name, each in summaries for loss in each.losses if loss.kind is not without]
-    totals = {work.noun: work for work in _total(loss.work for _, loss in losses if loss.work is not None)}
+    totals = {work.noun: work for work in _sum_work(loss.work for _, loss in losses if loss.work is not None)}
 
     def added_up(loss: Loss) -> str:
         return str(loss if loss.work is None else replace(loss, work=totals.get(loss.work.noun, loss.work)))
 
-    found = _unnamed_first(_nodes_of((name, added_up(loss)) for name, loss in losses), len(taking))
+    found = _common_texts_first(_nodes_by_text((name, added_up(loss)) for name, loss in losses), len(taking))
     return [
-        [(text, "role-warning"), ("" if len(names) == len(taking) else f" ({_briefly(names)})", "bold")]
+        [(text, "role-warning"), ("" if len(names) == len(taking) else f" ({_node_set_or_count(names)})", "bold")]
         for text, names in found
     ]
 
 
-def _unnamed_first(found: dict[str, dict[str, None]], everybody: int) -> list[tuple[str, dict[str, None]]]:
+def _common_texts_first(found: dict[str, dict[str, None]], everybody: int) -> list[tuple[str, dict[str, None]]]:
     return sorted(found.items(), key=lambda each: len(each[1]) != everybody)
 
 
-def each_once(texts: Iterable[tuple[str, str]], style: str, everybody: int | None) -> list[Row]:
-    """Return each text once, with the nodes that it is about unless their number is `everybody`."""
+def rows_by_text(texts: Iterable[tuple[str, str]], style: str, node_count: int | None) -> list[Row]:
+    """Return each text once, with the nodes that it is about unless their number is `node_count`."""
     return [
-        [("" if len(names) == everybody else f"{fold(names)}  ", "bold"), (text, style)]
-        for text, names in _nodes_of(texts).items()
+        [("" if len(names) == node_count else f"{fold(names)}  ", "bold"), (text, style)]
+        for text, names in _nodes_by_text(texts).items()
     ]
 
 
-def _nodes_of(texts: Iterable[tuple[str, str]]) -> dict[str, dict[str, None]]:
+def _nodes_by_text(texts: Iterable[tuple[str, str]]) -> dict[str, dict[str, None]]:
     nodes: dict[str, dict[str, None]] = {}
     for name, text in texts:
         nodes.setdefault(text, {})[name] = None
     return nodes
 
 
-def _briefly(names: Collection[str]) -> str:
-    return folded if len(folded := fold(names)) < NAMES or len(names) == 1 else f"{len(names)} nodes"
+def _node_set_or_count(names: Collection[str]) -> str:
+    return folded if len(folded := fold(names)) < MAX_NODE_SET_CHARS or len(names) == 1 else f"{len(names)} nodes"
 
 
-def _who(names: Collection[str], everybody: int | None) -> Part:
-    return ("" if len(names) == everybody else f"{_briefly(names)}  ", "bold")
+def _nodes_prefix(names: Collection[str], everybody: int | None) -> TextPart:
+    return ("" if len(names) == everybody else f"{_node_set_or_count(names)}  ", "bold")
 
 
-def by_kind(
-    texts: Texts, style: str, everybody: int | None, who: Callable[[Collection[str], int | None], Part] = _who
+def rows_by_similar_text(
+    texts: NodeTexts,
+    style: str,
+    node_count: int | None,
+    who: Callable[[Collection[str], int | None], TextPart] = _nodes_prefix,
 ) -> list[Row]:
-    """Return each text once, as `each_once` does, but only the first of many that differ only in names and numbers. A
-    rare one is never left out."""
-    kinds: dict[str, Texts] = {}
+    """Return each text once, as `rows_by_text` does, but only the first of many that differ only in names and numbers.
+    A rare one is never left out."""
+    kinds: dict[str, NodeTexts] = {}
     for group in group_messages(texts):
-        kinds.setdefault(_PARTICULAR.sub("", group.pattern), []).extend(group.messages)
+        kinds.setdefault(_VARYING_WORD_RE.sub("", group.pattern), []).extend(group.messages)
     rows: list[Row] = []
     for kind in kinds.values():
-        nodes = _nodes_of(kind)
-        if len(nodes) <= FEW or len(dict(kind)) == 1:
-            rows += [[who(names, everybody), (text, style)] for text, names in nodes.items()]
+        nodes = _nodes_by_text(kind)
+        if len(nodes) <= MAX_SIMILAR_LINES or len(dict(kind)) == 1:
+            rows += [[who(names, node_count), (text, style)] for text, names in nodes.items()]
         else:
-            more: Part = (f"  and {len(nodes) - 1} more like it", "role-muted")
-            rows.append([who(dict(kind), everybody), (kind[0][1], style), more])
+            more: TextPart = (f"  and {len(nodes) - 1} more like it", "role-muted")
+            rows.append([who(dict(kind), node_count), (kind[0][1], style), more])
     return rows
 
 
-def disk_rows(taking: list[NodePlan], *, alone: bool, whole: bool) -> list[Row]:
+def wiped_disk_rows(taking: list[NodePlan], *, alone: bool, whole: bool) -> list[Row]:
     """Return the disks that are wiped. Many are only counted, unless the `whole` list is wanted."""
-    disks = [_disk(node.node, disk, alone=alone, whole=whole) for node in taking for disk in node.disks]
-    return disks if whole or alone or len(disks) <= LISTED else [_many_disks(taking)]
+    disks = [_disk_row(node.node, disk, alone=alone, whole=whole) for node in taking for disk in node.disks]
+    return disks if whole or alone or len(disks) <= MAX_LISTED_DISKS else [_disk_count_row(taking)]
 
 
 def layout_rows(taking: list[NodePlan]) -> list[Row]:
     """Return what an installation makes of the disks."""
-    return _sentences(_texts(taking, _layout), "", len(taking), whole=True)
+    return _sentence_rows(_texts_by_node(taking, _describe_layout), "", len(taking), whole=True)
 
 
-def _layout(known: Consequences) -> str:
+def _describe_layout(known: Consequences) -> str:
     if known.layout is None:
         return ""
     name = f"the disk layout {known.layout.name}" if known.layout.name else "the flake's own disk layout"
@@ -379,9 +403,9 @@ def _layout(known: Consequences) -> str:
     return f"will get {name}{encryption}."
 
 
-def _disk(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:
+def _disk_row(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:
     """Describe a disk so that a person can recognise it."""
-    start: Part = ("" if alone else f"{node}  ", "bold")
+    start: TextPart = ("" if alone else f"{node}  ", "bold")
     name = disk.name if whole else disk.name.removeprefix("/dev/disk/by-id/")
     if not disk.model and not disk.serial:
         return [start, (name, "bold role-error"), ("  not read yet", "role-muted")]
@@ -393,18 +417,18 @@ def _disk(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:
         ),
         (f"serial {disk.serial or 'unknown'}  ", "bold"),
         (f"now: {disk.contents or 'empty'}  ", "role-warning"),
-        *_health_of(disk),
+        *_disk_health_parts(disk),
         (name, "role-muted"),
     ]
 
 
-def _health_of(disk: Disk) -> list[Part]:
+def _disk_health_parts(disk: Disk) -> list[TextPart]:
     if disk.health is None:
         return []
-    return [(f"health: {disk.health.summary}  ", DISK_STYLES[disk.health.condition])]
+    return [(f"health: {disk.health.summary}  ", STYLE_BY_DISK_CONDITION[disk.health.condition])]
 
 
-def _many_disks(taking: list[NodePlan]) -> Row:
+def _disk_count_row(taking: list[NodePlan]) -> Row:
     count = sum(len(node.disks) for node in taking)
     used = fold(node.node for node in taking if any(disk.contents for disk in node.disks))
     failing = fold(node.node for node in taking if any(disk.is_failing for disk in node.disks))
@@ -415,13 +439,13 @@ def _many_disks(taking: list[NodePlan]) -> Row:
     ]
 
 
-def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
+def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
     """Return the rows about quorum. It is safe only if no node would be refused. The refusal of the whole plan takes
     the place of the question."""
     rows: list[Row] = [[(note, "")] for note in plan.judged]
     if plan.refused or plan.verdict.refused:
         return [*refused_rows(glyph, plan), *rows]
-    return [[safe(glyph)], *rows] if rows or has_voter(taking) else []
+    return [[quorum_safe_part(glyph)], *rows] if rows or has_voter(taking) else []
 
 
 def has_voter(taking: list[NodePlan]) -> bool:
@@ -429,33 +453,33 @@ def has_voter(taking: list[NodePlan]) -> bool:
     return any(node.summary and node.summary.votes and node.summary.power is not Power.OFF for node in taking)
 
 
-def safe(glyph: Glyphs) -> Part:
+def quorum_safe_part(glyph: Glyphs) -> TextPart:
     return (f"{glyph['ok']} Quorum is safe.", "role-ok")
 
 
-def left_out_rows(plan: Plan, *, whole: bool) -> list[Row]:
+def skipped_rows(plan: Plan, *, whole: bool) -> list[Row]:
     """Return why nodes are skipped. Many similar reasons are only counted, unless the `whole` list is wanted."""
     reasons = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
-    return each_once(reasons, "role-warning", None) if whole else by_kind(reasons, "role-warning", None)
+    return rows_by_text(reasons, "role-warning", None) if whole else rows_by_similar_text(reasons, "role-warning", None)
 
 
 def refused_rows(glyph: Glyphs, plan: Plan) -> list[Row]:
     """Return the nodes that a guard will refuse at their turn, unless it refuses the whole plan."""
-    refused = {} if plan.refused else _nodes_of((node, each.reason) for node, each in plan.verdict.refused.items())
+    refused = {} if plan.refused else _nodes_by_text((node, each.reason) for node, each in plan.verdict.refused.items())
     return [
-        [(f"{glyph['error']} {_briefly(names)} will be refused: ", "bold role-error"), (reason, "role-error")]
+        [(f"{glyph['error']} {_node_set_or_count(names)} will be refused: ", "bold role-error"), (reason, "role-error")]
         for reason, names in refused.items()
     ]
 
 
-def duration(whole: Estimate) -> str:
+def describe_duration(whole: Estimate) -> str:
     """Return `About 12m`, "" if it is not known."""
     return f"About {rounded_time(whole.total)}{' (not measured yet)' * whole.guessed}" if whole.total else ""
 
 
-def _takes(plan: Plan, taking: list[NodePlan]) -> list[Row]:
+def _duration_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
     nodes = [expected(node) for node in taking]
-    words = [duration(estimate(nodes, 0.0, plan.pace))]
+    words = [describe_duration(estimate(nodes, 0.0, plan.pace))]
     away = [
         each for node, each in zip(taking, nodes, strict=True) if each.wave and node.consequences.reboots is Reboot.YES
     ]
@@ -465,17 +489,17 @@ def _takes(plan: Plan, taking: list[NodePlan]) -> list[Row]:
         words.append(
             f"{'each node ' if taking[1:] else ''}out of service for {out.words(out.total)}" if out.total else ""
         )
-    text = "; ".join(filter(None, (*words, turns(plan, taking) if taking[1:] else "")))
-    return [[(each, "")] for each in (text, larger_batch(plan)) if each]
+    text = "; ".join(filter(None, (*words, describe_turn_taking(plan, taking) if taking[1:] else "")))
+    return [[(each, "")] for each in (text, larger_batch_hint(plan)) if each]
 
 
-def larger_batch(plan: Plan) -> str:
+def larger_batch_hint(plan: Plan) -> str:
     """Return how long a long rollout would take with a larger batch, or ""."""
     batch, seconds = plan.larger_batch or (0, 0.0)
     return f"With --batch {batch}, it takes about {rounded_time(seconds)}." if batch else ""
 
 
-def turns(plan: Plan, taking: list[NodePlan]) -> str:
+def describe_turn_taking(plan: Plan, taking: list[NodePlan]) -> str:
     waves = max(node.consequences.waves for node in taking)
     if waves > 1:
         most = max(Counter(node.consequences.wave for node in taking if node.consequences.wave).values())
@@ -483,7 +507,7 @@ def turns(plan: Plan, taking: list[NodePlan]) -> str:
         return f"{'one' if most == 1 else f'up to {most}'} at a time{canary}"
     pace = plan.pace
     unlimited = len(taking) <= pace.parallel and not (pace.stagger or pace.per_rack or pace.bandwidth)
-    text = "all at once" if unlimited and not plan.order.turns(pace.parallel) else pace_text(pace, plan.order)
+    text = "all at once" if unlimited and not plan.order.turns(pace.parallel) else describe_pace(pace, plan.order)
     text = text[0].lower() + text[1:]
     if isinstance(plan.order, RecoverOrder) and sum(node.consequences.reboots is not Reboot.NO for node in taking) > 1:
         text += "; running nodes will be rebooted one at a time"

@@ -6,10 +6,10 @@ from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.operation import NodePlan, Order, Pace, Plan, Step, UnknownOrder
 from plasmatui.model.words import without_node
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 
 
-def pace_text(pace: Pace, order: Order | UnknownOrder) -> str:
+def describe_pace(pace: Pace, order: Order | UnknownOrder) -> str:
     """Describe the pace: `Up to 16 nodes at a time, 2.0s between starts, 4 per rack, network boots 1 Gbit/s
     together`."""
     if not isinstance(order, UnknownOrder) and (turns := order.turns(pace.parallel)):
@@ -24,18 +24,18 @@ def pace_text(pace: Pace, order: Order | UnknownOrder) -> str:
     return ", ".join(words)
 
 
-def targets(plan: Plan) -> list[str]:
+def affected_nodes(plan: Plan) -> list[str]:
     """Return the nodes that the plan affects."""
     return [node.node for node in plan.nodes if not node.skipped]
 
 
-def refusal(plan: Plan) -> str:
+def refusal_reason(plan: Plan) -> str:
     """Return why the guard refuses a plan, without the option that overrides it."""
     refused = plan.verdict.refused
     return refused[min(refused)].reason if refused else plan.refused
 
 
-def inventory_changes(plan: Plan) -> list[TextLine]:
+def inventory_diff_lines(plan: Plan) -> list[TextLine]:
     """Return the changes of the inventory file, empty if there are none."""
     roles = {"+": "role-ok", "-": "role-error"}
     diff = [line for node in plan.nodes for line in node.diff.splitlines()]
@@ -43,37 +43,37 @@ def inventory_changes(plan: Plan) -> list[TextLine]:
     return [text_line(("Changes to the inventory file:", "bold")), *shown] if shown else []
 
 
-ALIKE = 4
+MIN_LINES_FOR_GROUPING = 4
 """Lines of steps of a node from which on the same steps of several nodes are listed once."""
 
 
-def alike(plan: Plan) -> dict[tuple[str, ...], NodePlan]:
+def groups_worth_folding(plan: Plan) -> dict[tuple[str, ...], NodePlan]:
     """Return groups of nodes with the same steps, and the first node of each. Empty if listing them all is short."""
     taking = [node for node in plan.nodes if not node.skipped]
-    groups = _by_steps(plan)
-    if len(groups) == len(taking) or max(len(node.steps) for node in taking) * 2 < ALIKE:
+    groups = _group_by_steps(plan)
+    if len(groups) == len(taking) or max(len(node.steps) for node in taking) * 2 < MIN_LINES_FOR_GROUPING:
         return {}
     return groups
 
 
-def _by_steps(plan: Plan) -> dict[tuple[str, ...], NodePlan]:
+def _group_by_steps(plan: Plan) -> dict[tuple[str, ...], NodePlan]:
     groups: dict[object, list[NodePlan]] = {}
     for node in plan.nodes:
         if not node.skipped:
-            groups.setdefault(tuple(_short(step) for step in node.steps), []).append(node)
+            groups.setdefault(tuple(_short_step_parts(step) for step in node.steps), []).append(node)
     return {tuple(node.node for node in nodes): nodes[0] for nodes in groups.values()}
 
 
-def whole_steps(plan: Plan) -> list[TextLine]:
+def full_step_lines(plan: Plan) -> list[TextLine]:
     """Return the steps with their commands, limits and conditions, once for all nodes with the same steps."""
     lines = []
-    for names, first in _by_steps(plan).items():
+    for names, first in _group_by_steps(plan).items():
         example = f", with the commands for {first.node}" if names[1:] else ""
-        lines += [text_line((f"Steps of {fold(names)}{example}:", "bold")), *steps(first, whole=True)]
+        lines += [text_line((f"Steps of {fold(names)}{example}:", "bold")), *node_step_lines(first, whole=True)]
     return lines
 
 
-def steps(node: NodePlan, *, whole: bool = False) -> list[TextLine]:
+def node_step_lines(node: NodePlan, *, whole: bool = False) -> list[TextLine]:
     """Return the steps of a node with the exact commands. `whole`: add the limit, the condition and the
     verification of each step."""
     lines = []
@@ -83,7 +83,7 @@ def steps(node: NodePlan, *, whole: bool = False) -> list[TextLine]:
         if case != before:
             lines.append(text_line((f"    Only if {case}:" if case else "    In any case:", "bold")))
         limit = [(f"  (limit {units.duration(step.limit)})", "role-muted")] if whole else []
-        lines.append(text_line((f"    {number:>2} {step.text}", ""), *_marks(step), *limit))
+        lines.append(text_line((f"    {number:>2} {step.text}", ""), *_danger_label_parts(step), *limit))
         if step.command.strip("-"):
             lines.append(text_line((f"       {step.command}", "role-muted")))
         if whole and step.precondition:
@@ -93,26 +93,28 @@ def steps(node: NodePlan, *, whole: bool = False) -> list[TextLine]:
     return lines
 
 
-def short_steps(plan: Plan) -> list[TextLine]:
+def short_step_lines(plan: Plan) -> list[TextLine]:
     """Return the steps without commands, listed once for all nodes with the same steps."""
     lines = []
-    for names, first in _by_steps(plan).items():
+    for names, first in _group_by_steps(plan).items():
         lines.append(text_line((f"{fold(names)}:", "bold")))
-        lines += [text_line((f"    {number:>2} ", ""), *_short(step)) for number, step in enumerate(first.steps, 1)]
+        lines += [
+            text_line((f"    {number:>2} ", ""), *_short_step_parts(step)) for number, step in enumerate(first.steps, 1)
+        ]
     return lines
 
 
-def _short(step: Step) -> tuple[Part, ...]:
+def _short_step_parts(step: Step) -> tuple[TextPart, ...]:
     case = step.case
-    return ((step.text, ""), *_marks(step), *([(f"  only if {case}", "role-muted")] if case else []))
+    return ((step.text, ""), *_danger_label_parts(step), *([(f"  only if {case}", "role-muted")] if case else []))
 
 
-def skipped(node: NodePlan) -> str:
+def skip_reason_text(node: NodePlan) -> str:
     """Return why a node is skipped."""
     return f"skipped: {without_node(node.skipped, node.node)}"
 
 
-def _marks(step: Step) -> list[Part]:
+def _danger_label_parts(step: Step) -> list[TextPart]:
     if step.destroys:
         return [("  DESTROYS DATA", "bold role-error")]
     return [("  disruptive", "role-warning")] if step.disruptive else []

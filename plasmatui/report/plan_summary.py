@@ -37,11 +37,11 @@ _POWER_VERBS = {
     PowerAction.CYCLE: "Power-cycle",
     PowerAction.RESET: "Reset",
 }
-_NAMES = 60
+_MAX_NODE_SET_CHARS = 60
 """Characters of a node set from which on the sentence only counts its nodes."""
 
 
-def brief_lines(
+def plan_summary_lines(
     glyph: Glyphs,
     plan: Plan,
     *,
@@ -56,20 +56,22 @@ def brief_lines(
     taking = [node for node in plan.nodes if not node.skipped]
     flake = flake_of(plan.order)
     rows: list[Row] = [
-        *([_sentence(plan, taking)] if taking else []),
+        *([_headline_row(plan, taking)] if taking else []),
         *plan_details.refused_rows(glyph, plan),
-        *_after(
-            "Erases ", plan_details.disk_rows(taking, alone=len(plan.nodes) == 1, whole=every_disk), "bold role-error"
+        *_prefix_rows(
+            "Erases ",
+            plan_details.wiped_disk_rows(taking, alone=len(plan.nodes) == 1, whole=every_disk),
+            "bold role-error",
         ),
         *plan_details.layout_rows(taking),
-        *plan_details.danger_rows(plan, taking),
-        *_after("Loses ", plan_details.loss_rows(taking, without=LossKind.VOTE), "role-warning"),
-        *plan_details.interrupted_rows(glyph, taking),
-        *_effects(glyph, plan, buildable(taking), whole=whole),
-        *plan_details.way_back_rows(buildable(taking), whole=whole),
-        *_quorum(glyph, plan, taking),
-        *_after("Skipped: ", plan_details.left_out_rows(plan, whole=every_reason), "role-warning"),
-        *(warning_rows(plan, whole=whole) if node_notes else _plan_notes(plan)),
+        *plan_details.data_loss_rows(plan, taking),
+        *_prefix_rows("Loses ", plan_details.loss_rows(taking, without=LossKind.VOTE), "role-warning"),
+        *plan_details.interrupted_node_rows(glyph, taking),
+        *_reboot_and_move_rows(glyph, plan, buildable(taking), whole=whole),
+        *plan_details.rollback_rows(buildable(taking), whole=whole),
+        *_quorum_rows(glyph, plan, taking),
+        *_prefix_rows("Skipped: ", plan_details.skipped_rows(plan, whole=every_reason), "role-warning"),
+        *(warning_rows(plan, whole=whole) if node_notes else _plan_note_rows(plan)),
     ]
     unusual = {
         "This will edit the inventory file.": any(node.diff for node in taking),
@@ -83,38 +85,40 @@ def brief_lines(
 def warning_rows(plan: Plan, *, whole: bool = False) -> list[Row]:
     taking = [node for node in plan.nodes if not node.skipped]
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
-    rows_of = plan_details.each_once if whole else plan_details.by_kind
-    return [*rows_of(notes, "role-warning", len(taking)), *_plan_notes(plan)]
+    rows_of = plan_details.rows_by_text if whole else plan_details.rows_by_similar_text
+    return [*rows_of(notes, "role-warning", len(taking)), *_plan_note_rows(plan)]
 
 
-def _plan_notes(plan: Plan) -> list[Row]:
+def _plan_note_rows(plan: Plan) -> list[Row]:
     return [[(note, "role-warning")] for note in plan.notes if note not in plan.routine]
 
 
-def _after(words: str, rows: list[Row], style: str) -> list[Row]:
-    return [[(words, style), *row] for row in rows]
+def _prefix_rows(prefix: str, rows: list[Row], style: str) -> list[Row]:
+    return [[(prefix, style), *row] for row in rows]
 
 
-def _sentence(plan: Plan, taking: list[NodePlan]) -> Row:
+def _headline_row(plan: Plan, taking: list[NodePlan]) -> Row:
     names = fold(node.node for node in taking)
     if taking[1:]:
-        names = f"{len(taking)} nodes" + (f" ({names})" if len(names) < _NAMES or plan.confirm >= 3 else "")
+        names = f"{len(taking)} nodes" + (
+            f" ({names})" if len(names) < _MAX_NODE_SET_CHARS or plan.confirm >= 3 else ""
+        )
     turns, time = (
-        f", {plan_details.turns(plan, taking)}" if taking[1:] else "",
-        plan_details.duration(estimate_of_plan(plan)),
+        f", {plan_details.describe_turn_taking(plan, taking)}" if taking[1:] else "",
+        plan_details.describe_duration(estimate_of_plan(plan)),
     )
-    times = " ".join(filter(None, (time and f" {time}.", plan_details.larger_batch(plan))))
-    return [(f"{_what(plan, taking, names)}{turns}.", "bold"), (times, "")]
+    times = " ".join(filter(None, (time and f" {time}.", plan_details.larger_batch_hint(plan))))
+    return [(f"{_describe_action(plan, taking, names)}{turns}.", "bold"), (times, "")]
 
 
-def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:
+def _describe_action(plan: Plan, taking: list[NodePlan], names: str) -> str:
     order = plan.order
     if isinstance(order, PowerOrder):
         return f"{_POWER_VERBS[order.action]} {names}"
     if isinstance(order, BootOrder):
         return f"Boot {names} {'from the disk' if order.disk else 'into the installer'}"
     if isinstance(order, RollbackOrder):
-        return f"Roll back {names}{_generations(order, taking)}{' at the next boot' * order.next_boot}"
+        return f"Roll back {names}{_describe_rollback_target(order, taking)}{' at the next boot' * order.next_boot}"
     if isinstance(order, BootDeviceOrder):
         return f"Set the boot device to {order.boot.device} on {names}"
     if _is_only_if_needed(order):
@@ -133,7 +137,7 @@ def _is_only_if_needed(order: Order) -> bool:
     return isinstance(order, RebootOrder) and order.if_needed
 
 
-def _generations(order: RollbackOrder, taking: list[NodePlan]) -> str:
+def _describe_rollback_target(order: RollbackOrder, taking: list[NodePlan]) -> str:
     present = {node.consequences.generation for node in taking}
     targets = {each.generation for each in order.targets if any(node.node == each.node for node in taking)}
     if len(targets) != 1 or 0 in targets:
@@ -142,20 +146,20 @@ def _generations(order: RollbackOrder, taking: list[NodePlan]) -> str:
     return f"{start} to {'' if start else 'generation '}{min(targets)}"
 
 
-def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, whole: bool) -> list[Row]:
+def _reboot_and_move_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, whole: bool) -> list[Row]:
     """Return whether the nodes reboot and what moves, in one line if all nodes are alike."""
     if isinstance(plan.order, RecoverOrder):
-        taking = [_rebooted_if_needed(node) for node in taking]
+        taking = [_with_reboot_uncertain(node) for node in taking]
     obvious = traits_of(plan.order).implies_boot and not any(node.consequences.boot_changes for node in taking)
     rows = (
         [] if obvious and not _is_only_if_needed(plan.order) else plan_details.reboot_rows(glyph, taking, whole=whole)
     )
-    if text := plan_details.moves(taking, whole=whole):
+    if text := plan_details.describe_moves(taking, whole=whole):
         return [[*rows[0], (f" {text}", "")]] if len(rows) == 1 else [*rows, [(text, "")]]
     return rows
 
 
-def _rebooted_if_needed(node: NodePlan) -> NodePlan:
+def _with_reboot_uncertain(node: NodePlan) -> NodePlan:
     """Return a node's plan with its reboot as uncertain. The plan of `recover` lists all its repairs, but the operation
     stops at the first that helps."""
     if node.consequences.reboots is not Reboot.YES:
@@ -163,7 +167,7 @@ def _rebooted_if_needed(node: NodePlan) -> NodePlan:
     return replace(node, consequences=replace(node.consequences, reboots=Reboot.UNKNOWN))
 
 
-def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
+def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
     """Say that quorum is safe only if a voter is concerned, and nothing is refused."""
     if not plan_details.has_voter(taking) or plan.refused or plan.verdict.refused:
         return []
@@ -176,4 +180,4 @@ def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
         last = (
             f" The leader, {leaders[0]}, goes last." if not leaders[1:] else f" The leaders, {fold(leaders)}, go last."
         )
-    return [[plan_details.safe(glyph), (last, "")]]
+    return [[plan_details.quorum_safe_part(glyph), (last, "")]]

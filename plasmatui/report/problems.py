@@ -25,53 +25,53 @@ from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import Health, OperationState, Severity, without_node
 from plasmatui.report import glyphs
-from plasmatui.report.conditions import OF_VERDICT, Condition, colour_of, sign_of
+from plasmatui.report.conditions import CONDITION_BY_VERDICT, Condition, colour_of, sign_of
 from plasmatui.report.failure_cause import (
-    finding_behind,
-    finding_behind_failure,
+    finding_behind_failed_operation,
+    finding_behind_node_failure,
     is_advised_by_diagnosis,
     operation_name,
 )
 from plasmatui.report.fault_text import short_detail
 from plasmatui.report.faults import (
-    by_finding,
-    fault_words,
+    fault_label,
     faults_to_show,
-    remarks_of,
+    finding_title,
+    group_by_finding,
+    non_fault_findings,
     serials_of,
-    words_of,
 )
-from plasmatui.report.finding import of_node
+from plasmatui.report.finding import with_nodes_in_remedy
 from plasmatui.report.merged_steps import without_nodes
 from plasmatui.report.operation import (
-    asks,
-    by_reason,
-    gives_up,
+    awaits_answer,
+    failure_reason,
+    group_by_failure_reason,
     order_words,
-    question,
-    reason,
-    remedy_of,
+    question_text,
+    remedy_in_operation,
     running_step,
+    timeout_warning,
 )
 
 _QUORUM_FINDINGS = ("quorum-lost", "quorum-at-risk")
 
-MOST_SPLIT = 100
+MAX_NODES_TO_SPLIT = 100
 """A problem with more nodes is not split by step, because deriving all their steps after each change delays keys."""
 
 
-class Source(Enum):
-    FAILED = "failed"
+class ProblemSource(Enum):
+    FAILED_OPERATION = "failed"
     """An operation that has ended. It can be retried and dismissed."""
 
-    RUNNING = "running"
-    HELD = "held"
+    RUNNING_OPERATION = "running"
+    HELD_OPERATION = "held"
     NODE = "node"
-    GROUP = "group"
+    RAFT_GROUP = "group"
     NOTICE = "notice"
 
 
-class Problem(msgspec.Struct, frozen=True):
+class ListedProblem(msgspec.Struct, frozen=True):
     """One entry of the list.
 
     Attributes:
@@ -86,7 +86,7 @@ class Problem(msgspec.Struct, frozen=True):
     """
 
     key: str
-    source: Source
+    source: ProblemSource
     subject: str
     state: str
     finding: Finding
@@ -106,56 +106,64 @@ class Problem(msgspec.Struct, frozen=True):
     def condition(self) -> Condition | None:
         """The condition of its nodes, if that says more than the severity."""
         if self.verdict in (Verdict.DOWN, Verdict.NEEDS_PART, Verdict.UNWATCHED):
-            return OF_VERDICT[self.verdict]
+            return CONDITION_BY_VERDICT[self.verdict]
         return None
 
-    def look(self, glyph: glyphs.Glyphs) -> tuple[str, str]:
+    def sign_and_style(self, glyph: glyphs.Glyphs) -> tuple[str, str]:
         """Return its sign and its style."""
         if self.condition is not None:
             return sign_of(self.condition, glyph), colour_of(self.condition)
         if self.finding.severity is Severity.WARNING:
-            condition = Condition.HELD if self.source is Source.HELD else Condition.WARNING
+            condition = Condition.HELD if self.source is ProblemSource.HELD_OPERATION else Condition.WARNING
             return sign_of(condition, glyph), colour_of(condition)
-        sign, role = glyphs.SEVERITY[self.finding.severity]
+        sign, role = glyphs.SEVERITY_SIGNS[self.finding.severity]
         return glyph[sign], f"role-{role}"
 
 
-def problems(
+def list_problems(
     states: Mapping[str, NodeState],
     groups: Sequence[GroupState],
     running: Iterable[OperationRecord],
     failed: Sequence[FailedOperation],
     notices: Iterable[str],
     now: float,
-) -> list[Problem]:
+) -> list[ListedProblem]:
     """Return all problems, the most severe first."""
-    of_nodes = _of_nodes(states.values())
+    of_nodes = _problems_of_nodes(states.values())
     found = [
-        *(problem for each in reversed(failed) for problem in _of_failed(each, states)),
-        *(problem for record in running for problem in _of_running(record, states, now)),
+        *(problem for each in reversed(failed) for problem in _problems_of_failed_operation(each, states)),
+        *(problem for record in running for problem in _problems_of_running_operation(record, states, now)),
         *of_nodes,
-        *(() if any(each.finding.id in _QUORUM_FINDINGS for each in of_nodes) else _of_groups(groups, states)),
         *(
-            Problem(text, Source.NOTICE, "notice", "", Finding("notice", Severity.WARNING, text, "", 0.0))
+            ()
+            if any(each.finding.id in _QUORUM_FINDINGS for each in of_nodes)
+            else _problems_of_raft_groups(groups, states)
+        ),
+        *(
+            ListedProblem(text, ProblemSource.NOTICE, "notice", "", Finding("notice", Severity.WARNING, text, "", 0.0))
             for text in notices
         ),
     ]
-    return sorted(found, key=lambda each: urgency(each.finding, each.verdict or Verdict.FAILED))
+    return sorted(found, key=lambda each: urgency_sort_key(each.finding, each.verdict or Verdict.FAILED))
 
 
-def urgency(finding: Finding, verdict: Verdict) -> tuple[bool, int, int]:
+def urgency_sort_key(finding: Finding, verdict: Verdict) -> tuple[bool, int, int]:
     """Return the sort key of a problem. A cluster without quorum comes before the machines that are down, and these
     before all other errors."""
-    return finding.id != "quorum-lost", -glyphs.rank(finding.severity), tuple(Verdict).index(verdict)
+    return finding.id != "quorum-lost", -glyphs.severity_rank(finding.severity), tuple(Verdict).index(verdict)
 
 
-def split_by_step(
-    found: Iterable[Problem], states: Mapping[str, NodeState], next_step: Callable[[str, str], NextStep | None]
-) -> Iterator[Problem]:
+def split_by_next_step(
+    found: Iterable[ListedProblem], states: Mapping[str, NodeState], next_step: Callable[[str, str], NextStep | None]
+) -> Iterator[ListedProblem]:
     """Split each problem whose nodes need different steps. `next_step` takes a node and the id of a finding."""
     for problem in found:
         id_ = problem.finding.id
-        if problem.source is not Source.NODE or id_ in _QUORUM_FINDINGS or not 1 < len(problem.nodes) <= MOST_SPLIT:
+        if (
+            problem.source is not ProblemSource.NODE
+            or id_ in _QUORUM_FINDINGS
+            or not 1 < len(problem.nodes) <= MAX_NODES_TO_SPLIT
+        ):
             yield problem
             continue
         alike: dict[NextStep | None, list[NodeState]] = {}
@@ -164,31 +172,39 @@ def split_by_step(
             key = None if step is None or isinstance(step, Wait) else without_nodes(step)
             alike.setdefault(key, []).append(states[name])
         for group in alike.values():
-            yield from (each for each in _of_nodes(group) if each.finding.id == id_)
+            yield from (each for each in _problems_of_nodes(group) if each.finding.id == id_)
 
 
-def _of_node(state: NodeState) -> Iterator[Problem]:
-    def problem(finding: Finding, words: str, fault: Fault, serials: str = "") -> Problem:
+def _problems_of_node(state: NodeState) -> Iterator[ListedProblem]:
+    def problem(finding: Finding, words: str, fault: Fault, serials: str = "") -> ListedProblem:
         key, name, detail = (
             f"{state.name} {finding.id}",
             state.name,
             without_node(short_detail(state, (fault,)), state.name),
         )
-        return Problem(
-            key, Source.NODE, name, words, finding, (name,), verdict=fault.verdict, serials=serials, detail=detail
+        return ListedProblem(
+            key,
+            ProblemSource.NODE,
+            name,
+            words,
+            finding,
+            (name,),
+            verdict=fault.verdict,
+            serials=serials,
+            detail=detail,
         )
 
-    for faults in by_finding(faults_to_show(state)):
+    for faults in group_by_finding(faults_to_show(state)):
         worst = faults[0]
-        yield problem(replace(worst.finding, since=worst.since), fault_words(state, faults), worst, serials_of(faults))
+        yield problem(replace(worst.finding, since=worst.since), fault_label(state, faults), worst, serials_of(faults))
     # Beside a failure, a remark is one of its consequences, such as the panic after a missing initrd.
-    for finding in remarks_of(state):
+    for finding in non_fault_findings(state):
         if finding.severity is not Severity.INFO or judge(state).verdict is not Verdict.FAILED:
-            yield problem(finding, words_of(finding.id), Fault(Verdict.WELL, finding, finding.evidence))
+            yield problem(finding, finding_title(finding.id), Fault(Verdict.WELL, finding, finding.evidence))
 
 
 @lru_cache(maxsize=8192)
-def _of_findings(
+def _cached_problems_of_node(
     name: str,
     findings: tuple[Finding, ...],
     links: tuple[str, str],
@@ -197,7 +213,7 @@ def _of_findings(
     why_off: WhyOff | None,
     units_down: UnitsDown,
     signs: LifeSigns,
-) -> tuple[Problem, ...]:
+) -> tuple[ListedProblem, ...]:
     """Return the problems of a node from a cache. The screen makes the list again after each change, and judging 1000
     unreachable nodes each time would delay keys."""
     bmc, console = links
@@ -212,16 +228,16 @@ def _of_findings(
         units_down=units_down,
         signs=signs,
     )
-    return tuple(_of_node(state))
+    return tuple(_problems_of_node(state))
 
 
-def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
+def _problems_of_nodes(states: Iterable[NodeState]) -> list[ListedProblem]:
     """Return the problems of these nodes. Equal findings on several nodes are one problem, with the evidence of all of
     them."""
-    kinds: dict[tuple[object, ...], dict[str, Problem]] = {}
+    kinds: dict[tuple[object, ...], dict[str, ListedProblem]] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
         links = (state.bmc.finding, state.console.finding)
-        for own in _of_findings(
+        for own in _cached_problems_of_node(
             state.name,
             state.findings,
             links,
@@ -243,16 +259,18 @@ def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
             where = fold(names)
             evidence = tuple(dict.fromkeys(line for name in names for line in alike[name].finding.evidence))
             subjects = tuple(part for name in names for part in alike[name].finding.subjects)
-            finding = replace(of_node(first.finding, where), cause=group.text, evidence=evidence, subjects=subjects)
+            finding = replace(
+                with_nodes_in_remedy(first.finding, where), cause=group.text, evidence=evidence, subjects=subjects
+            )
             state_words = (
-                first.state if all(alike[name].state == first.state for name in names) else words_of(finding.id)
+                first.state if all(alike[name].state == first.state for name in names) else finding_title(finding.id)
             )
             detail = first.detail if all(alike[name].detail == first.detail for name in names) else ""
             found.append(replace(first, subject=where, state=state_words, finding=finding, nodes=names, detail=detail))
     return found
 
 
-def _of_groups(groups: Iterable[GroupState], states: Mapping[str, NodeState]) -> Iterator[Problem]:
+def _problems_of_raft_groups(groups: Iterable[GroupState], states: Mapping[str, NodeState]) -> Iterator[ListedProblem]:
     """Return what no node has a finding for. That a voter is away on purpose is no problem while its group works."""
     for group in groups:
         if not (group.lost or group.at_risk):
@@ -264,87 +282,107 @@ def _of_groups(groups: Iterable[GroupState], states: Mapping[str, NodeState]) ->
         remedy = f"Bring {fold(missing)} back before another voter goes down." if missing else group.message
         id_, severity = ("quorum-lost", Severity.ERROR) if group.lost else ("quorum-at-risk", Severity.WARNING)
         finding = Finding(id_, severity, cause, remedy, group.since)
-        yield Problem(f"group {group.name}", Source.GROUP, group.name, words_of(id_), finding, detail=cause)
+        yield ListedProblem(
+            f"group {group.name}", ProblemSource.RAFT_GROUP, group.name, finding_title(id_), finding, detail=cause
+        )
 
 
 def is_away_on_purpose(state: NodeState) -> bool:
     return state.is_drained or bool(state.operation)
 
 
-def finding_of(rows: Sequence[NodeRecord], number: int, since: float, states: Mapping[str, NodeState]) -> Finding:
+def failure_as_finding(
+    rows: Sequence[NodeRecord], number: int, since: float, states: Mapping[str, NodeState]
+) -> Finding:
     """Return why these nodes have failed in an operation, as a finding."""
-    first, reasons = rows[0], by_reason(rows)
-    cause = reason(first) if len(rows) == 1 else "; ".join(f"{fold(names)}: {why}" for why, names in reasons[:3])
-    is_advised = is_advised_by_diagnosis(states[first.node], first, _end_of(first, since))
-    remedy = "" if is_advised else remedy_of(number, first)
+    first, reasons = rows[0], group_by_failure_reason(rows)
+    cause = (
+        failure_reason(first) if len(rows) == 1 else "; ".join(f"{fold(names)}: {why}" for why, names in reasons[:3])
+    )
+    is_advised = is_advised_by_diagnosis(states[first.node], first, _end_time_of(first, since))
+    remedy = "" if is_advised else remedy_in_operation(number, first)
     return Finding(first.error or "failed", Severity.ERROR, cause, remedy, since, first.evidence)
 
 
-def _end_of(row: NodeRecord, otherwise: float) -> float:
+def _end_time_of(row: NodeRecord, otherwise: float) -> float:
     """Return when a node's last step ended, or `otherwise`. The rows of a `FailedOperation` have no steps."""
     return max((step.end for step in row.steps), default=otherwise)
 
 
-def _of_failed(failure: FailedOperation, states: Mapping[str, NodeState]) -> Iterator[Problem]:
+def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str, NodeState]) -> Iterator[ListedProblem]:
     """An operation is listed only with those nodes whose own faults do not explain its failure."""
     known = (row for row in failure.nodes if row.node in states)
-    rows = [row for row in known if finding_behind_failure(states[row.node], failure) is None]
+    rows = [row for row in known if finding_behind_failed_operation(states[row.node], failure) is None]
     if not rows:
         return
     names = tuple(row.node for row in rows)
     left = f"; {len(failure.not_begun)} not started" if failure.not_begun else ""
-    finding = finding_of(rows, failure.number, failure.end, states)
+    finding = failure_as_finding(rows, failure.number, failure.end, states)
     has_rolled_back = set(names) <= set(failure.went_back)
     if has_rolled_back and not rows[0].remedy:  # the catalogue's remedy is for a node that still has the fault
         finding = replace(finding, remedy="")
-    yield Problem(
+    yield ListedProblem(
         f"operation {failure.number}",
-        Source.FAILED,
+        ProblemSource.FAILED_OPERATION,
         operation_name(failure),
         "stopped" if left else "failed",
         finding,
         names,
         failure.number,
-        f"{'at' if left else 'on'} {_briefly(names)}{left}",
+        f"{'at' if left else 'on'} {_node_set_or_count(names)}{left}",
         detail=finding.cause,
     )
 
 
-def _of_running(record: OperationRecord, states: Mapping[str, NodeState], now: float) -> Iterator[Problem]:
+def _problems_of_running_operation(
+    record: OperationRecord, states: Mapping[str, NodeState], now: float
+) -> Iterator[ListedProblem]:
     number, words = record.number, order_words(record.order)
 
-    def problem(source: Source, state: str, rows: Sequence[NodeRecord], finding: Finding) -> Problem:
+    def problem(source: ProblemSource, state: str, rows: Sequence[NodeRecord], finding: Finding) -> ListedProblem:
         names = tuple(row.node for row in rows)
-        return Problem(
+        return ListedProblem(
             f"{state} {number}", source, fold(names) or words, state, finding, names, number, detail=finding.cause
         )
 
     rows = [row for row in record.nodes if row.node in states]
     failed = [row for row in rows if row.state is OperationState.FAILED]
-    if own := [row for row in failed if finding_behind(states[row.node], row, _end_of(row, record.begin)) is None]:
-        yield problem(Source.RUNNING, f"{words} failed", own, finding_of(own, number, record.begin, states))
-    if late := [row for row in rows if _fails_its_check(row, states[row.node], now)]:
+    if own := [
+        row
+        for row in failed
+        if finding_behind_node_failure(states[row.node], row, _end_time_of(row, record.begin)) is None
+    ]:
+        yield problem(
+            ProblemSource.RUNNING_OPERATION,
+            f"{words} failed",
+            own,
+            failure_as_finding(own, number, record.begin, states),
+        )
+    if late := [row for row in rows if _is_health_check_overdue(row, states[row.node], now)]:
         step = late[0].steps[-1]
         cause = f"Operation {number} ({words}) is waiting for it to become healthy. {step.progress}".strip()
-        remedy = f"Check its console and its services. The check {gives_up(step, now)}."
+        remedy = f"Check its console and its services. The check {timeout_warning(step, now)}."
         yield problem(
-            Source.RUNNING, "not healthy yet", late, Finding("waiting", Severity.WARNING, cause, remedy, step.begin)
+            ProblemSource.RUNNING_OPERATION,
+            "not healthy yet",
+            late,
+            Finding("waiting", Severity.WARNING, cause, remedy, step.begin),
         )
-    asking = [row for row in rows if asks(row)]
+    asking = [row for row in rows if awaits_answer(row)]
     if asking or record.held:
-        cause = question(asking[0]) if asking else record.held
+        cause = question_text(asking[0]) if asking else record.held
         finding = Finding(
             "held", Severity.WARNING, cause, f"To see how to release it, run `plasmatui ops show {number}`.", 0.0
         )
-        yield problem(Source.HELD, "held", asking, finding)
+        yield problem(ProblemSource.HELD_OPERATION, "held", asking, finding)
 
 
-def _fails_its_check(row: NodeRecord, state: NodeState, now: float) -> bool:
+def _is_health_check_overdue(row: NodeRecord, state: NodeState, now: float) -> bool:
     """Whether an operation's health check of an unhealthy node is taking long. Monitoring keeps quiet about a node that
     an operation has disrupted, however long it stays unhealthy."""
     step = running_step(row) if state.health is not Health.OK else None
-    return step is not None and step.phase is Phase.CHECK and bool(gives_up(step, now))
+    return step is not None and step.phase is Phase.CHECK and bool(timeout_warning(step, now))
 
 
-def _briefly(names: Collection[str]) -> str:
+def _node_set_or_count(names: Collection[str]) -> str:
     return folded if len(folded := fold(names)) <= 24 or len(names) == 1 else f"{len(names)} nodes"

@@ -36,41 +36,50 @@ from plasmatui.model.repairs import (
 from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.why_off import bmc_lines
 from plasmatui.model.words import BmcStatus
-from plasmatui.report.fault_text import fault_text
+from plasmatui.report.fault_text import build_fault_text
 from plasmatui.report.faults import are_crashed_checks
-from plasmatui.report.operation_steps import basis_of, error_on, failure_fact, recipe_after, retry_of, run
-from plasmatui.report.switch_ports import last_known_ports
+from plasmatui.report.operation_steps import (
+    command_step,
+    error_id_on_node,
+    failure_evidence_of,
+    failure_sentence,
+    recipe_after_failure,
+    retry_command,
+)
+from plasmatui.report.switch_ports import describe_last_known_ports
 from plasmatui.units import first_few
 
-MOST_RETURNS: Final = 3
+MAX_REPAIRS_PER_DAY: Final = 3
 """A fault that was repaired so often within a day goes to a person when it returns."""
 
-_FIX: Final = "Fix the cause."
-_MAY_BE_CABLE: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
+_FIX_CAUSE_ADVICE: Final = "Fix the cause."
+_POSSIBLE_CABLE_CAUSES: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
 
 
-def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
+def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
     """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the failed operation behind it."""
     treatment = _treatment_for(state, cause)
-    by_hand = _work_by_hand(state, cause, treatment)
+    by_hand = _manual_step_for_cause(state, cause, treatment)
     if cause is Cause.CORDON and failure is not None and not allows_undrain(state, failure):
-        return _before_undrain(state, failure, by_hand)
+        return _step_before_undrain(state, failure, by_hand)
     if treatment.findings:
-        of_parts = by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
+        of_parts = manual_step_for_finding(
+            state, [each for each in judge(state).faults if each.finding.id in treatment.findings]
+        )
         if cause is Cause.UNIT and _has_no_unit_to_start(state):
-            return replace(of_parts, what=_FIX)
+            return replace(of_parts, what=_FIX_CAUSE_ADVICE)
         return replace(of_parts, then=by_hand.then)
-    explained = _explained_by_finding(state, cause, by_hand)
+    explained = _step_refined_by_finding(state, cause, by_hand)
     if explained is None and failure is not None:
-        explained = _explained_by_failure(cause, failure, by_hand, is_rented=is_rented)
-    step = explained or _first_untried(state, cause, treatment, by_hand)
-    may_be_cable = cause in _MAY_BE_CABLE and not _login_repair(state)
-    if may_be_cable and isinstance(step, ByHand) and (ports := last_known_ports(state)):
+        explained = _step_refined_by_failure(cause, failure, by_hand, is_rented=is_rented)
+    step = explained or _command_unless_tried(state, cause, treatment, by_hand)
+    may_be_cable = cause in _POSSIBLE_CABLE_CAUSES and not _login_advice(state)
+    if may_be_cable and isinstance(step, ByHand) and (ports := describe_last_known_ports(state)):
         return replace(step, notes=(*step.notes, ports))
     return step
 
 
-def _login_repair(state: NodeState) -> str:
+def _login_advice(state: NodeState) -> str:
     """Return what to do about a login that fails for a known reason, or ""."""
     lost = state.finding(LOGIN_LOST)
     defects = (part.defect for part in lost.subjects) if lost is not None else ()
@@ -89,7 +98,7 @@ def _has_no_unit_to_start(state: NodeState) -> bool:
 def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
     if cause is Cause.BOOT and state.proven_system_fails:
         return PROVEN_SYSTEM_FAILS
-    if cause is Cause.LOGIN and (repair := _login_repair(state)):
+    if cause is Cause.LOGIN and (repair := _login_advice(state)):
         return dataclasses.replace(TREATMENTS[cause], by_hand=repair, same_fact_as=(LOGIN_LOST,))
     if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
         fact = "The console of NODE is still active, so only its network may have failed."
@@ -110,7 +119,7 @@ def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
     return treatment
 
 
-def _basis_for(state: NodeState, cause: Cause, treatment: Treatment) -> Basis:
+def _evidence_for_cause(state: NodeState, cause: Cause, treatment: Treatment) -> Basis:
     """Return the finding that shows a cause, with its evidence."""
     why_off = state.why_off
     if why_off is not None and cause in (Cause.POWER, Cause.MAINS_LOST):
@@ -118,7 +127,7 @@ def _basis_for(state: NodeState, cause: Cause, treatment: Treatment) -> Basis:
     if why_off is not None and why_off.reasons and cause.precedes(Cause.POWER):
         return Basis((why_off.sentence(), *bmc_lines(why_off)), POWER_LOST, is_same_fact=False)
     if cause in (Cause.BOOT, Cause.BOOT_STALLED) and (stopped := boot_fault(state)) is not None:
-        return Basis(fault_text(state, (stopped,)).details, stopped.finding.id)
+        return Basis(build_fault_text(state, (stopped,)).details, stopped.finding.id)
     if cause is Cause.LOCK_UP and state.signs.last_line:
         return Basis((f"console: {state.signs.last_line}",))
     symptoms = OF_SERVICES if cause.is_of_service or cause is Cause.WORKLOAD else ()
@@ -129,7 +138,7 @@ def _basis_for(state: NodeState, cause: Cause, treatment: Treatment) -> Basis:
     return Basis()
 
 
-def _explained_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:
+def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:
     """Return a cause's work by hand with the part that a finding names, or None."""
     if cause is Cause.WORKLOAD:
         return replace(by_hand, parts=tuple(sorted(failed_workloads(state))))
@@ -138,35 +147,37 @@ def _explained_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> By
     kind = kind_of(stopped.finding.id)
     if kind is None or kind.recipe is None:  # another generation may help
         return None
-    return replace(by_hand, what=_FIX, recipe=kind.recipe, basis=replace(by_hand.basis, has_own_fix=True))
+    return replace(by_hand, what=_FIX_CAUSE_ADVICE, recipe=kind.recipe, basis=replace(by_hand.basis, has_own_fix=True))
 
 
-def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool) -> ByHand | None:
+def _step_refined_by_failure(
+    cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool
+) -> ByHand | None:
     """Return a cause's work by hand with what a failed operation knows of it, or None."""
     (node,) = by_hand.nodes
     if cause is Cause.INSTALLER and failure.wipes:
         step = replace(
             by_hand,
-            fact=failure_fact(failure),
-            basis=basis_of(node, failure),
+            fact=failure_sentence(failure),
+            basis=failure_evidence_of(node, failure),
             notes=(f"{node} is in the installer, and still has its installed system.",),
-            what=_FIX,
-            recipe=recipe_after(failure),
+            what=_FIX_CAUSE_ADVICE,
+            recipe=recipe_after_failure(failure),
         )
         if is_rented:  # `recover` leaves an installer through the BMC
             what = "Fix the cause. To boot its system, reset it in the provider's control panel."
             return replace(step, what=what, then=None)
         return step
     if cause is Cause.OUT_OF_REACH and not failure.wipes:
-        return replace(by_hand, then=retry_of(failure))
+        return replace(by_hand, then=retry_command(failure))
     return None
 
 
-def _before_undrain(state: NodeState, failure: FailedOperation, by_hand: ByHand) -> ByHand:
+def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: ByHand) -> ByHand:
     """Return the work for a node that is out of service, after a failure whose cause may still be there."""
     node = state.name
-    step = replace(by_hand, fact=failure_fact(failure), basis=basis_of(node, failure))
-    if error_on(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
+    step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(node, failure))
+    if error_id_on_node(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
         return replace(step, what="Check that all its file systems, arrays and pools are back.", recipe=MISSING_STORAGE)
     if node in failure.not_back:
         notes = [f"{node} is out of service, because its previous system did not work either."]
@@ -177,11 +188,11 @@ def _before_undrain(state: NodeState, failure: FailedOperation, by_hand: ByHand)
     return replace(step, notes=tuple(notes))
 
 
-def _first_untried(state: NodeState, cause: Cause, treatment: Treatment, by_hand: ByHand) -> NextStep:
+def _command_unless_tried(state: NodeState, cause: Cause, treatment: Treatment, by_hand: ByHand) -> NextStep:
     """Return the cause's command, unless it was tried, or the cause keeps returning. Then a person must look."""
     if treatment.command is None:
         return by_hand
-    command = run(treatment.command, state.name)
+    command = command_step(treatment.command, state.name)
     own = [each for each in state.attempts if each.cause in (cause, None)]
     tried = next((each for each in own if not each.over and each.words == treatment.command.brief()), None)
     if tried is not None and not tried.could_run:
@@ -193,54 +204,54 @@ def _first_untried(state: NodeState, cause: Cause, treatment: Treatment, by_hand
     if not treatment.is_clear:
         return by_hand
     repaired = len({each.over for each in own if each.over and each.cause is cause})
-    if repaired >= MOST_RETURNS:
+    if repaired >= MAX_REPAIRS_PER_DAY:
         return replace(by_hand, notes=(*by_hand.notes, f"This was repaired {repaired} times within a day."))
     return replace(command, why=by_hand.fact, basis=by_hand.basis)
 
 
-def _work_by_hand(state: NodeState, cause: Cause, treatment: Treatment) -> ByHand:
+def _manual_step_for_cause(state: NodeState, cause: Cause, treatment: Treatment) -> ByHand:
     step = ByHand(
         treatment.by_hand.replace("NODE", state.name),
         treatment.recipe or DOWN,
         (state.name,),
         fact=treatment.fact.replace("NODE", state.name),
-        basis=_basis_for(state, cause, treatment),
+        basis=_evidence_for_cause(state, cause, treatment),
     )
     if cause in (Cause.BUSY, Cause.LOGIN, Cause.OUT_OF_REACH) and state.signs.last_line and not state.signs.answers:
         line = state.signs.last_line.replace("`", "'")  # or it could pose as our command
         step = replace(step, notes=(f'Its last console line is "{line}".',))
     if treatment.needs_bmc and state.bmc.status is BmcStatus.NONE:
         return replace(step, what=f"{step.what} It has no BMC, so you will have to restart it by hand.")
-    return step if treatment.command is None else replace(step, then=run(treatment.command, state.name))
+    return step if treatment.command is None else replace(step, then=command_step(treatment.command, state.name))
 
 
-def remedy_of(state: NodeState, faults: Sequence[Fault], *, was_rolled_back: bool) -> NextStep:
+def step_for_faults(state: NodeState, faults: Sequence[Fault], *, was_rolled_back: bool) -> NextStep:
     """Return the step for the first of these faults, which have no diagnosis, from its row in `REMEDIES`."""
     finding = faults[0].finding
-    by_hand = by_finding(state, faults)
+    by_hand = manual_step_for_finding(state, faults)
     command = REMEDIES.get(finding.id)
     if command is None:
         return by_hand
     if was_rolled_back and finding.id == GENERATION_DRIFT:  # our own rollback has not finished
-        return once(state, command, by_hand)
-    return replace(by_hand, then=run(command, state.name))
+        return command_at_most_once(state, command, by_hand)
+    return replace(by_hand, then=command_step(command, state.name))
 
 
-def once(state: NodeState, order: Order, by_hand: ByHand) -> NextStep:
+def command_at_most_once(state: NodeState, order: Order, by_hand: ByHand) -> NextStep:
     """Return a command for a fault without a diagnosis. After one try, a person must look."""
     if any(each.words == order.brief() and not each.succeeded for each in state.attempts):
-        return replace(by_hand, then=run(order, state.name))
-    return replace(run(order, state.name, by_hand.fact), basis=by_hand.basis)
+        return replace(by_hand, then=command_step(order, state.name))
+    return replace(command_step(order, state.name, by_hand.fact), basis=by_hand.basis)
 
 
-def by_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:
+def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:
     """Return the work for the first of these faults, with all parts that have the same."""
     id_ = faults[0].finding.id
     alike = [each for each in faults if each.finding.id == id_]
-    text = fault_text(state, alike)
+    text = build_fault_text(state, alike)
     most_urgent = min(alike, key=lambda each: urgency_of(each.part))
     repair = repair_of(most_urgent.part)
-    what = ACTIONS.get(id_, _FIX) if repair is None else repair.what
+    what = ACTIONS.get(id_, _FIX_CAUSE_ADVICE) if repair is None else repair.what
     if are_crashed_checks(alike):
         what = FOR_CRASHED_CHECK.replace("NODE", state.name)
     return ByHand(

@@ -11,12 +11,12 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import NodeState
 from plasmatui.model.switch_ports import SwitchPort
 
-MOST_NAMED: Final = 4
+MAX_LISTED_NAMES: Final = 4
 
-_MAC: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
+_MAC_RE: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
 
-def port_words(port: SwitchPort) -> str:
+def describe_port(port: SwitchPort) -> str:
     """Return "port Ethernet7 of leaf1"."""
     return f"port {_port_name(port)} of {_switch_name(port)}"
 
@@ -35,45 +35,45 @@ def ports_json(state: NodeState) -> list[dict[str, Any]]:
     ]
 
 
-def last_known_ports(state: NodeState) -> str:
+def describe_last_known_ports(state: NodeState) -> str:
     """Return a sentence with the ports of a node that does not answer, "" if none is known."""
-    named = [f"{port_words(each)} ({_quoted(each.interface)})" for each in state.facts.switch_ports]
-    return f"It was last connected to {units.first_few(named, MOST_NAMED)}." if named else ""
+    named = [f"{describe_port(each)} ({_quote_if_unsafe(each.interface)})" for each in state.facts.switch_ports]
+    return f"It was last connected to {units.first_few(named, MAX_LISTED_NAMES)}." if named else ""
 
 
-def common_switches(silent: Sequence[NodeState]) -> list[str]:
+def describe_common_switches(unreachable: Sequence[NodeState]) -> list[str]:
     """Return a sentence for each switch that all these nodes share, as far as their ports are known."""
-    known = sorted((state for state in silent if state.facts.switch_ports), key=lambda state: state.name)
+    known = sorted((state for state in unreachable if state.facts.switch_ports), key=lambda state: state.name)
     if len(known) < 2:
         return []
     # Two switches may have the same name, such as the one from the factory.
     common = set.intersection(*({each.chassis_id for each in state.facts.switch_ports} for state in known))
-    subject = "They" if len(known) == len(silent) else fold(state.name for state in known)
+    subject = "They" if len(known) == len(unreachable) else fold(state.name for state in known)
     sentences = []
-    for chassis_id in sorted(common)[:MOST_NAMED]:
+    for chassis_id in sorted(common)[:MAX_LISTED_NAMES]:
         ports = [each for state in known for each in state.facts.switch_ports if each.chassis_id == chassis_id]
         names = list(dict.fromkeys(map(_port_name, ports)))
         noun = "port" if len(names) == 1 else "ports"
-        where = f"the switch {_switch_name(ports[0])}, on {noun} {units.first_few(names, MOST_NAMED)}"
+        where = f"the switch {_switch_name(ports[0])}, on {noun} {units.first_few(names, MAX_LISTED_NAMES)}"
         sentences.append(f"{subject} were last connected to {where}.")
     return sentences
 
 
 def _switch_name(port: SwitchPort) -> str:
-    return _quoted(port.switch or port.chassis_id)
+    return _quote_if_unsafe(port.switch or port.chassis_id)
 
 
 def _port_name(port: SwitchPort) -> str:
     """Return the name by which a person finds a port. Some switches identify a port by its MAC address or its SNMP
     index, and have its name in the description."""
-    if port.description and _MAC.fullmatch(port.port):
-        return _quoted(port.description)
+    if port.description and _MAC_RE.fullmatch(port.port):
+        return _quote_if_unsafe(port.description)
     if port.description not in ("", port.port) and port.port.isdecimal():
-        return f"{port.port} ({_quoted(port.description)})"
-    return _quoted(port.port)
+        return f"{port.port} ({_quote_if_unsafe(port.description)})"
+    return _quote_if_unsafe(port.port)
 
 
-def _quoted(text: str) -> str:
+def _quote_if_unsafe(text: str) -> str:
     """Return a text in quotes unless it is a plain name. A neighbour's text must not read as a sentence or a command of
     ours."""
     if re.fullmatch(r"[\w.:/-]+", text, flags=re.ASCII):

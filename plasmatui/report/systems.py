@@ -12,7 +12,7 @@ from plasmatui.model.nixos_version import parse_version
 from plasmatui.model.node import Node, NodeState
 from plasmatui.text import clean_line
 
-_SHORT = 7
+_SHORT_REVISION_CHARS = 7
 """Characters of a revision, as git abbreviates it."""
 
 
@@ -25,7 +25,7 @@ def revision_of(state: NodeState) -> str:
     if system.kind is not SystemKind.NIXOS:
         return "installer" if system.kind is SystemKind.INSTALLER else clean_line(system.name, 40) or "other system"
     revision, _, dirty = system.revision.partition("-")
-    return clean_line(revision[:_SHORT] + ("+" if dirty else "") or system.version, 40)
+    return clean_line(revision[:_SHORT_REVISION_CHARS] + ("+" if dirty else "") or system.version, 40)
 
 
 def nixpkgs_date(state: NodeState) -> datetime.date | None:
@@ -35,7 +35,7 @@ def nixpkgs_date(state: NodeState) -> datetime.date | None:
     return None if version is None else version.date
 
 
-def revisions(states: Iterable[NodeState]) -> list[tuple[str, int]]:
+def count_revisions(states: Iterable[NodeState]) -> list[tuple[str, int]]:
     """Return the revisions of NixOS with their numbers of nodes, the most common first."""
     systems = (state for state in states if state.facts.system and state.facts.system.kind is SystemKind.NIXOS)
     return most_common(Counter(filter(None, map(revision_of, systems))))
@@ -47,7 +47,7 @@ def most_common(counts: Counter[str]) -> list[tuple[str, int]]:
     return sorted((+counts).items(), key=lambda pair: (-pair[1], pair[0]))
 
 
-def role_of(node: Node, groups: Iterable[GroupState]) -> str:
+def raft_role_of(node: Node, groups: Iterable[GroupState]) -> str:
     """Return "leader" if a node leads any raft group, else "voter" or "learner", "" for other nodes."""
     roles = {
         "leader"
@@ -62,6 +62,6 @@ def role_of(node: Node, groups: Iterable[GroupState]) -> str:
     return next((role for role in ("leader", "voter", "learner") if role in roles), "")
 
 
-def load_of(state: NodeState) -> str:
+def describe_load(state: NodeState) -> str:
     """Return what runs on a node: `3 VMs, 12 pods`."""
     return ", ".join(each.load for each in state.facts.workloads if each.load)

@@ -22,7 +22,15 @@ from plasmatui.flake.own_modules import FIRST_MODULE, write_first_module
 from plasmatui.inventory.secret_paths import console_password_file
 from plasmatui.inventory.secrets import SecretError
 from plasmatui.nix.disks.blank import Occupancy, occupancy_of
-from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, Disk, GroupKind, lasting_name, parse_disks
+from plasmatui.nix.disks.disks import (
+    DISK_LINKS_ARGV,
+    LSBLK_ARGV,
+    MIN_DISK_BYTES,
+    Disk,
+    StorageGroupKind,
+    parse_disks,
+    stable_name,
+)
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
 from plasmatui.pxe.render.earlier import find_kept, flake_notices
@@ -61,10 +69,10 @@ async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
         listed = await process.run((*ssh, shlex.join(LSBLK_ARGV)), timeout=SSH_TIMEOUT)
         if listed.code:
             raise DisksError(clean_line(listed.err.decode(errors="replace").strip(), 300) or f"exit {listed.code}")
-        links = await process.run((*ssh, shlex.join(LINKS_ARGV)), timeout=SSH_TIMEOUT)
+        links = await process.run((*ssh, shlex.join(DISK_LINKS_ARGV)), timeout=SSH_TIMEOUT)
         disks = parse_disks(listed.out, links.out.decode(errors="replace"))
-        usable = [disk for disk in disks if disk.size >= SMALLEST and not (disk.read_only or disk.virtual)]
-        return [_candidate(disk, await occupancy_of(disk.whole, succeeds)) for disk in usable]
+        usable = [disk for disk in disks if disk.size >= MIN_DISK_BYTES and not (disk.read_only or disk.virtual)]
+        return [_candidate(disk, await occupancy_of(disk.as_block_device, succeeds)) for disk in usable]
     except TimeoutError:
         raise DisksError(f"no answer within {SSH_TIMEOUT:g} s") from None
     except (OSError, OutputError) as error:
@@ -72,12 +80,12 @@ async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
 
 
 def _candidate(disk: Disk, occupancy: Occupancy) -> Candidate:
-    name = lasting_name(disk) or disk.path
+    name = stable_name(disk) or disk.path
     if occupancy is Occupancy.BLANK:
         return Candidate(name, disk.title, disk.contents, (str(disk.size),))
     if occupancy is Occupancy.UNKNOWN:
         return Candidate(name, disk.title, "no signature, but not known to be blank")
-    arrays = sorted(group.id for group in disk.groups if group.kind is GroupKind.MD and group.id)
+    arrays = sorted(group.id for group in disk.groups if group.kind is StorageGroupKind.MD and group.id)
     return Candidate(name, disk.title, disk.contents, tuple(arrays))
 
 

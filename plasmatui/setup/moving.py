@@ -59,7 +59,7 @@ def take_over_host_keys(inventory: Inventory) -> None:
     """Bring the host keys into the site's folder. Versions up to 0.5.0 kept them only in the engine's state."""
     if not os.path.exists(site_known_hosts(inventory.path)):
         with contextlib.suppress(CommandError):  # each login to a node reports it
-            asyncio.run(HostKeyFile(engine_paths(inventory.path).known_hosts, inventory).store())
+            asyncio.run(HostKeyFile(engine_paths(inventory.path).known_hosts, inventory).sync_files())
 
 
 def in_home(path: str) -> str:

@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.nix.flake import FEATURES
-from plasmatui.nix.tools import HINTS, NIX_FOR_NIXPKGS, NIX_OLDEST, tool_path
+from plasmatui.nix.flake import FEATURE_ARGUMENTS
+from plasmatui.nix.tools import INSTALL_HINTS, MIN_NIX_VERSION, MIN_NIX_VERSION_FOR_NIXPKGS, tool_path
 from plasmatui.paths import state_root
 from plasmatui.setup.host import output_of, version_in
 from plasmatui.setup.services import service_path, user_name
@@ -68,17 +68,19 @@ def plan_nix(inventory: Inventory) -> NixPlan | None:
     else:
         nix, version = "nix", _version_in_apt(_PACKAGE)
         packages.append(_PACKAGE)
-    if version < version_in(NIX_OLDEST):
+    if version < version_in(MIN_NIX_VERSION):
         return None
-    if version < version_in(NIX_FOR_NIXPKGS):
+    if version < version_in(MIN_NIX_VERSION_FOR_NIXPKGS):
         # Debian 12's nix cannot evaluate today's nixpkgs. This fetches a ready newer one, which uses the old daemon.
-        downloads.append((nix, *FEATURES, "upgrade-nix", "--profile", str(profile())))
+        downloads.append((nix, *FEATURE_ARGUMENTS, "upgrade-nix", "--profile", str(profile())))
         nix = f"{tools_directory()}/nix"
     if packages or downloads:
-        programs.append(f"nix {NIX_FOR_NIXPKGS} or newer")
+        programs.append(f"nix {MIN_NIX_VERSION_FOR_NIXPKGS} or newer")
     if not shutil.which("nixos-anywhere", path=path):
         programs.append("nixos-anywhere")
-        downloads.append((nix, *FEATURES, "profile", "install", "--profile", str(profile()), "nixpkgs#nixos-anywhere"))
+        downloads.append(
+            (nix, *FEATURE_ARGUMENTS, "profile", "install", "--profile", str(profile()), "nixpkgs#nixos-anywhere")
+        )
     if not shutil.which("ssh", path=path) and _version_in_apt("openssh-client"):
         programs.append("ssh")
         packages.append("openssh-client")
@@ -89,7 +91,7 @@ def plan_nix(inventory: Inventory) -> NixPlan | None:
 
 def advice(program: str) -> str:
     """Return what to do about a program for which there is no plan."""
-    return f"{program} is missing, and plasmatui cannot get it here; {HINTS[program]}"
+    return f"{program} is missing, and plasmatui cannot get it here; {INSTALL_HINTS[program]}"
 
 
 def with_nix_group(argv: tuple[str, ...]) -> tuple[str, ...]:

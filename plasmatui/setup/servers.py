@@ -18,8 +18,8 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.inventory import values
 from plasmatui.inventory.inventory import Ssh
-from plasmatui.nix.reproduced_network import Reproduced, reproduce
-from plasmatui.nix.running_network import NETWORK_ARGV, parse_network
+from plasmatui.nix.reproduced_network import ReproducedNetwork, reproduce_network
+from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
 from plasmatui.remote.known_hosts import default_known_hosts
 from plasmatui.setup.flake import SSH_TIMEOUT, Candidate, DisksError, read_candidates
 from plasmatui.setup.host import output_of
@@ -53,7 +53,7 @@ class Destination:
 class ServerFacts:
     """`firmware`: "uefi" or "bios". `machine`: as `uname -m` prints it."""
 
-    network: Reproduced
+    network: ReproducedNetwork
     firmware: str
     machine: str
     disks: Sequence[Candidate]
@@ -129,7 +129,7 @@ class Server:
         if self.user != "root" and (await self._run("sudo", "-n", "true")).code:
             raise ServerError(f"{self.user} cannot use sudo without a password, which an installation needs")
         try:
-            network = reproduce(parse_network((await self._run(*NETWORK_ARGV)).out))
+            network = reproduce_network(parse_network((await self._run(*READ_NETWORK_ARGV)).out))
         except ValueError as error:
             raise ServerError(f"its network cannot be read: {error}") from None
         if not network.interfaces:

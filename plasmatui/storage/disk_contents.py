@@ -14,7 +14,7 @@ import msgspec
 
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.nix import raid_status
-from plasmatui.remote.isolated_queries import ask_apart, output_of
+from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.storage.zfs import pool_survives
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
@@ -23,118 +23,126 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 LSBLK_ARGV: Final = ("lsblk", "--json", "--output", "NAME,SERIAL,FSTYPE,LABEL,UUID,MOUNTPOINT")
-POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-LP")
+POOL_STATUS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-LP")
 
-_MIRROR_WORDS: Final = {
+_MIRROR_COVERAGE_TEXT: Final = {
     True: "a mirror covers it",
     False: "no mirror covers it",
     None: "it is unknown whether a mirror covers it",
 }
-_BTRFS_DATA: Final = re.compile(r"^Data(?:\+Metadata)?, (\w+):", re.MULTILINE)
+_BTRFS_DATA_PROFILE_RE: Final = re.compile(r"^Data(?:\+Metadata)?, (\w+):", re.MULTILINE)
 
 
-class _Block(msgspec.Struct, frozen=True):
+class _LsblkDevice(msgspec.Struct, frozen=True):
     name: str
     serial: str | None = None
     fstype: str | None = None
     label: str | None = None
     uuid: str | None = None
     mountpoint: str | None = None
-    children: tuple[_Block, ...] = ()
+    children: tuple[_LsblkDevice, ...] = ()
 
-    def walk(self) -> Iterator[_Block]:
+    def walk(self) -> Iterator[_LsblkDevice]:
         yield self
         for child in self.children:
             yield from child.walk()
 
 
-class _Listing(msgspec.Struct, frozen=True):
-    blockdevices: tuple[_Block, ...] = ()
+class _LsblkOutput(msgspec.Struct, frozen=True):
+    blockdevices: tuple[_LsblkDevice, ...] = ()
 
 
 @dataclass(frozen=True)
-class Contents:
-    """What a disk holds. `name` is the kernel's name of the disk, "" if Linux does not see it. `text` is a clause about
-    what it holds."""
+class DiskContents:
+    """What a disk holds. `kernel_name` is the kernel's name of the disk, "" if Linux does not see it. `description` is
+    a clause about what it holds."""
 
-    name: str
-    text: str
+    kernel_name: str
+    description: str
 
 
 @dataclass(frozen=True)
-class Layout:
+class StorageLayout:
     """A node's block devices and arrays.
 
     Attributes:
         disks: None if lsblk has not listed them.
-        mdstat, pools: the outputs of `MD_ARGV` and `POOLS_ARGV`. btrfs: those of `_btrfs_argv`, by mount point.
+        mdstat, zpool_status: the outputs of `MDSTAT_ARGV` and `POOL_STATUS_ARGV`. btrfs_output_by_mount: those of
+            `_btrfs_argv`, by mount point.
     """
 
-    disks: tuple[_Block, ...] | None
+    disks: tuple[_LsblkDevice, ...] | None
     mdstat: str
-    pools: str
-    btrfs: dict[str, str]
+    zpool_status: str
+    btrfs_output_by_mount: dict[str, str]
 
-    def contents(self, disk: DiskHealth) -> Contents:
+    def contents_of(self, disk: DiskHealth) -> DiskContents:
         if self.disks is None:
-            return Contents("", "what it holds could not be read")
-        blocks = [block for block in self.disks if _is_same(block, disk)]
+            return DiskContents("", "what it holds could not be read")
+        blocks = [block for block in self.disks if _is_same_disk(block, disk)]
         if not blocks:
-            return Contents("", "Linux does not see it, so only its controller knows whether a mirror covers it")
+            return DiskContents("", "Linux does not see it, so only its controller knows whether a mirror covers it")
         by_cover: dict[bool | None, list[str]] = {}
         for block in blocks:
-            for use, is_covered in self._uses(block, is_covered=False):
+            for use, is_covered in self._uses_of(block, is_covered=False):
                 by_cover.setdefault(is_covered, []).append(clean_line(use, 120))
-        clauses = [f"{first_few(list(dict.fromkeys(uses)))} ({_MIRROR_WORDS[key]})" for key, uses in by_cover.items()]
+        clauses = [
+            f"{first_few(list(dict.fromkeys(uses)))} ({_MIRROR_COVERAGE_TEXT[key]})" for key, uses in by_cover.items()
+        ]
         text = f"it holds {' and '.join(clauses)}" if clauses else "it holds no file system"
-        return Contents(clean_line(blocks[0].name, 80), text)
+        return DiskContents(clean_line(blocks[0].name, 80), text)
 
-    def _uses(self, block: _Block, *, is_covered: bool | None) -> Iterator[tuple[str, bool | None]]:
+    def _uses_of(self, block: _LsblkDevice, *, is_covered: bool | None) -> Iterator[tuple[str, bool | None]]:
         """Yield what is stored on a block device, and whether it would outlive the disk."""
-        array = raid_status.md_without(self.mdstat, block.name)
+        array = raid_status.md_array_without(self.mdstat, block.name)
         if array is not None:
             is_covered = is_covered or array.survives
         if "_rimage_" in block.name:  # a leg of LVM's own RAID
             is_covered = is_covered or None
         if block.fstype == "zfs_member":
-            yield f"the pool {block.label}", is_covered or pool_survives(self.pools, block.name)
+            yield f"the pool {block.label}", is_covered or pool_survives(self.zpool_status, block.name)
         elif block.fstype == "btrfs":
-            mount = self.mount_of(block)
-            yield mount or "an unmounted btrfs", is_covered or _btrfs_survives(self.btrfs.get(mount, ""))
+            mount = self.btrfs_mount_of(block)
+            yield (
+                mount or "an unmounted btrfs",
+                is_covered or _btrfs_survives(self.btrfs_output_by_mount.get(mount, "")),
+            )
         elif block.mountpoint:
             yield block.mountpoint, is_covered
         elif block.children:
             for child in block.children:
-                yield from self._uses(child, is_covered=is_covered)
+                yield from self._uses_of(child, is_covered=is_covered)
         elif array is not None:
             yield f"a member of {array.name}", is_covered
         elif block.fstype:
             yield f"an unmounted {block.fstype}", is_covered
 
-    def mount_of(self, member: _Block) -> str:
+    def btrfs_mount_of(self, member: _LsblkDevice) -> str:
         """Return the mount point of the btrfs that a device belongs to. lsblk shows the mount point of a btrfs at only
         one of its disks."""
         blocks = (block for disk in self.disks or () for block in disk.walk())
         return next((each.mountpoint for each in blocks if each.uuid == member.uuid and each.mountpoint), "")
 
 
-async def read_layout(host: Host, faulty: Sequence[DiskHealth]) -> Layout:
+async def read_storage_layout(host: Host, faulty: Sequence[DiskHealth]) -> StorageLayout:
     """Read what is needed to describe these disks. Raises `CommandError`."""
-    listed, md = await ask_apart(host, (LSBLK_ARGV, raid_status.MD_ARGV))
+    listed, md = await run_isolated_queries(host, (LSBLK_ARGV, raid_status.MDSTAT_ARGV))
     try:
-        disks = msgspec.json.decode(output_of(listed), type=_Listing).blockdevices
+        disks = msgspec.json.decode(output_of(listed), type=_LsblkOutput).blockdevices
     except (msgspec.DecodeError, RecursionError):
-        return Layout(None, "", "", {})
-    layout = Layout(disks, output_of(md), "", {})
-    blocks = [block for top in disks if any(_is_same(top, disk) for disk in faulty) for block in top.walk()]
-    mounts = sorted({layout.mount_of(block) for block in blocks if block.fstype == "btrfs"} - {""})
+        return StorageLayout(None, "", "", {})
+    layout = StorageLayout(disks, output_of(md), "", {})
+    blocks = [block for top in disks if any(_is_same_disk(top, disk) for disk in faulty) for block in top.walk()]
+    mounts = sorted({layout.btrfs_mount_of(block) for block in blocks if block.fstype == "btrfs"} - {""})
     if not mounts and not any(block.fstype == "zfs_member" for block in blocks):
         return layout
-    pools, *of_btrfs = await ask_apart(host, (POOLS_ARGV, *map(_btrfs_argv, mounts)))
-    return Layout(disks, layout.mdstat, output_of(pools), dict(zip(mounts, map(output_of, of_btrfs), strict=True)))
+    pools, *of_btrfs = await run_isolated_queries(host, (POOL_STATUS_ARGV, *map(_btrfs_argv, mounts)))
+    return StorageLayout(
+        disks, layout.mdstat, output_of(pools), dict(zip(mounts, map(output_of, of_btrfs), strict=True))
+    )
 
 
-def _is_same(block: _Block, disk: DiskHealth) -> bool:
+def _is_same_disk(block: _LsblkDevice, disk: DiskHealth) -> bool:
     """Whether a block device belongs to a disk. An NVMe drive has a block device for each namespace. Linux may have
     another serial number for a SAS disk."""
     if disk.serial and (block.serial or "").strip() == disk.serial:
@@ -147,7 +155,7 @@ def _btrfs_argv(mount: str) -> tuple[str, ...]:
 
 
 def _btrfs_survives(output: str) -> bool | None:
-    profiles = _BTRFS_DATA.findall(output)
+    profiles = _BTRFS_DATA_PROFILE_RE.findall(output)
     if not profiles:
         return None
     is_redundant = all(profile.startswith(("RAID1", "RAID5", "RAID6")) for profile in profiles)

@@ -1,7 +1,7 @@
 """Which storage a node should have. Pure functions.
 
 These are two questions. `expected_storage` says what a boot must bring up, and both monitoring and the health gate ask
-it. `kept_mounts` says what else must not vanish while the node runs.
+it. `manual_mounts_to_keep` says what else must not vanish while the node runs.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from typing import Final
 import msgspec
 
 from plasmatui.storage.fstab import FstabEntry
-from plasmatui.storage.presence import Presence
+from plasmatui.storage.presence import StoragePresence
 
-_VIRTUAL_DEVICE: Final = re.compile(r"dm-|loop|nbd")
+_VIRTUAL_DEVICE_RE: Final = re.compile(r"dm-|loop|nbd")
 
 
 class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Storage that a node is expected to have. For the first three attributes, see `Presence`.
+    """Storage that a node is expected to have. For the first three attributes, see `StoragePresence`.
 
     `came_up`: the mount points that any boot was seen to bring up by itself.
     """
@@ -29,23 +29,23 @@ class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
     pools: tuple[str, ...] = ()
     came_up: tuple[str, ...] = ()
 
-    def missing_mounts(self, now: Presence) -> list[FstabEntry]:
-        return [entry for entry in now.unmounted() if entry.path in self.mounted]
+    def missing_mounts(self, now: StoragePresence) -> list[FstabEntry]:
+        return [entry for entry in now.unmounted_entries() if entry.path in self.mounted]
 
-    def missing_arrays(self, now: Presence) -> list[str]:
+    def missing_arrays(self, now: StoragePresence) -> list[str]:
         if now.arrays is None:
             return []
         # An array without a name of its own may get another number at each boot.
-        if len(_of_disks(now.arrays)) >= len(self.arrays):
+        if len(_arrays_on_real_disks(now.arrays)) >= len(self.arrays):
             return []
         return sorted(self.arrays.keys() - now.arrays.keys())
 
-    def missing_pools(self, now: Presence) -> list[str]:
+    def missing_pools(self, now: StoragePresence) -> list[str]:
         if now.pools is None:
             return []
         return sorted(name for name in self.pools if name not in now.pools and now.imports_at_boot(name))
 
-    def present_in(self, now: Presence) -> Holdings:
+    def present_in(self, now: StoragePresence) -> Holdings:
         """Return the part that the node has now."""
         return Holdings(
             tuple(path for path in self.mounted if path in (now.mounted or ())),
@@ -54,7 +54,7 @@ class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
         )
 
 
-def expected_storage(now: Presence, earlier: Holdings, data_disks: Collection[str] = ()) -> Holdings:
+def expected_storage(now: StoragePresence, earlier: Holdings, data_disks: Collection[str] = ()) -> Holdings:
     """Return the storage that a boot of this node must bring up.
 
     That is what its configuration requires, and each optional file system that a boot has once brought up. What only a
@@ -68,7 +68,7 @@ def expected_storage(now: Presence, earlier: Holdings, data_disks: Collection[st
     if now.mounted is None or now.fstab is None:
         return Holdings(earlier.mounted, arrays, _expected_pools(now, earlier, earlier.mounted), earlier.came_up)
     optional = now.optional_paths(data_disks)
-    required = {entry.path for entry in now.fstab if entry.always} - optional
+    required = {entry.path for entry in now.fstab if entry.mounts_at_boot} - optional
     configured = required | optional
     needs_person = {path for path, by_hand in now.mounted_by_hand.items() if by_hand.needs_person}
     came_up_now = configured.intersection(now.mounted).difference(now.mounted_by_hand)
@@ -77,8 +77,8 @@ def expected_storage(now: Presence, earlier: Holdings, data_disks: Collection[st
     return Holdings(mounted, arrays, _expected_pools(now, earlier, mounted), tuple(sorted(came_up)))
 
 
-def kept_mounts(
-    now: Presence, earlier: Mapping[str, tuple[str, ...]], devices: Collection[str]
+def manual_mounts_to_keep(
+    now: StoragePresence, earlier: Mapping[str, tuple[str, ...]], devices: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
     """Return the file systems that a person has mounted and that must not vanish, each with its disks.
 
@@ -96,22 +96,24 @@ def kept_mounts(
     return {path: disks for path, disks in (vanished | mounted).items() if disks}
 
 
-def _expected_arrays(now: Presence, earlier: Holdings) -> dict[str, tuple[str, ...]]:
+def _expected_arrays(now: StoragePresence, earlier: Holdings) -> dict[str, tuple[str, ...]]:
     if now.arrays is None:
         return earlier.arrays
     gone = {name: earlier.arrays[name] for name in earlier.missing_arrays(now)}
-    return _of_disks({**gone, **now.arrays})
+    return _arrays_on_real_disks({**gone, **now.arrays})
 
 
-def _of_disks(arrays: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
+def _arrays_on_real_disks(arrays: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
     """Return the arrays that are not made of virtual devices only. udev assembles an array of disks at each boot. One
     of unlocked devices or of images may need a person first, so only the file system on it counts."""
     return {
-        name: members for name, members in arrays.items() if not members or not all(map(_VIRTUAL_DEVICE.match, members))
+        name: members
+        for name, members in arrays.items()
+        if not members or not all(map(_VIRTUAL_DEVICE_RE.match, members))
     }
 
 
-def _expected_pools(now: Presence, earlier: Holdings, mounted: Collection[str]) -> tuple[str, ...]:
+def _expected_pools(now: StoragePresence, earlier: Holdings, mounted: Collection[str]) -> tuple[str, ...]:
     if now.pools is None:
         return earlier.pools
     seen = {name for name in now.pools.union(earlier.pools) if now.imports_at_boot(name)}
@@ -119,7 +121,7 @@ def _expected_pools(now: Presence, earlier: Holdings, mounted: Collection[str]) 
     return tuple(sorted(seen | needed))
 
 
-def lost(expected: Holdings, now: Presence) -> dict[str, str]:
+def lost(expected: Holdings, now: StoragePresence) -> dict[str, str]:
     """Return a sentence for each thing that a node lacks after a change, by its name."""
     found = {name: f"the array {name} is not assembled any more" for name in expected.missing_arrays(now)}
     found |= {name: f"the pool {name} is not imported any more" for name in expected.missing_pools(now)}
@@ -129,8 +131,8 @@ def lost(expected: Holdings, now: Presence) -> dict[str, str]:
     return found
 
 
-def units_of_optional_storage(expected: Holdings, now: Presence) -> frozenset[str]:
+def units_of_optional_storage(expected: Holdings, now: StoragePresence) -> frozenset[str]:
     """Return the units that may fail at a boot, because they belong only to file systems that are not expected."""
-    entries = [entry for entry in now.fstab or () if entry.always]
-    needed = {unit for entry in entries if entry.path in expected.mounted for unit in entry.units}
-    return frozenset(unit for entry in entries for unit in entry.units) - needed
+    entries = [entry for entry in now.fstab or () if entry.mounts_at_boot]
+    needed = {unit for entry in entries if entry.path in expected.mounted for unit in entry.boot_units}
+    return frozenset(unit for entry in entries for unit in entry.boot_units) - needed

@@ -10,13 +10,13 @@ from typing import Final
 
 from plasmatui.storage.mount_table import unescape
 
-MAPPER: Final = "/dev/mapper/"
+MAPPER_PREFIX: Final = "/dev/mapper/"
 
-_DEVICE: Final = re.compile(r"/dev/|(?:UUID|LABEL|PARTUUID|PARTLABEL|ID)=")
-_VOLUME: Final = re.compile(r"/dev/(?:md|dm-|disk/by-id/(?:md|dm|lvm)-|(?!disk/)[^/]+/)")
-_NOT_ALWAYS: Final = frozenset(("noauto", "x-systemd.automount", "comment=systemd.automount"))
-_NOT_LOCAL: Final = frozenset(("_netdev", "bind", "rbind"))
-_WANTED_BY: Final = ("x-systemd.wanted-by=", "x-systemd.required-by=")
+_LOCAL_DEVICE_RE: Final = re.compile(r"/dev/|(?:UUID|LABEL|PARTUUID|PARTLABEL|ID)=")
+_ASSEMBLED_VOLUME_RE: Final = re.compile(r"/dev/(?:md|dm-|disk/by-id/(?:md|dm|lvm)-|(?!disk/)[^/]+/)")
+_ON_DEMAND_OPTIONS: Final = frozenset(("noauto", "x-systemd.automount", "comment=systemd.automount"))
+_NON_LOCAL_OPTIONS: Final = frozenset(("_netdev", "bind", "rbind"))
+_WANTED_BY_PREFIXES: Final = ("x-systemd.wanted-by=", "x-systemd.required-by=")
 _BOOT_TARGETS: Final = frozenset(f"{name}.target" for name in ("local-fs", "sysinit", "basic", "multi-user", "default"))
 
 
@@ -25,25 +25,25 @@ class FstabEntry:
     """A local file system of fstab.
 
     Attributes:
-        always: each boot tries to mount it. Others are mounted on demand or by hand.
+        mounts_at_boot: each boot tries to mount it. Others are mounted on demand or by hand.
         is_optional: the boot continues without it, as with `nofail`.
     """
 
     source: str
     path: str
-    kind: str
-    always: bool
+    fs_type: str
+    mounts_at_boot: bool
     is_optional: bool = False
 
     @property
     def pool(self) -> str:
         """Its ZFS pool, or ""."""
-        return self.source.partition("/")[0] if self.kind == "zfs" else ""
+        return self.source.partition("/")[0] if self.fs_type == "zfs" else ""
 
     @property
     def disk_device(self) -> str:
         """The path of its disk or partition. "" for a pool, an array or a volume, which software must assemble."""
-        if self.pool or _VOLUME.match(self.source):
+        if self.pool or _ASSEMBLED_VOLUME_RE.match(self.source):
             return ""
         if self.source.startswith("/"):
             return self.source
@@ -53,13 +53,13 @@ class FstabEntry:
         return f"/dev/disk/by-{tag.lower()}/{name}"
 
     @property
-    def units(self) -> tuple[str, ...]:
+    def boot_units(self) -> tuple[str, ...]:
         """The units that may fail at a boot if its disk is absent or locked."""
-        mount = f"{_unit_name(self.path.lstrip('/'))}.mount"
+        mount = f"{_systemd_escape(self.path.lstrip('/'))}.mount"
         if self.pool:
             return mount, f"zfs-import-{self.pool}.service"
-        if self.source.startswith(MAPPER):
-            return mount, f"systemd-cryptsetup@{_unit_name(self.source.removeprefix(MAPPER))}.service"
+        if self.source.startswith(MAPPER_PREFIX):
+            return mount, f"systemd-cryptsetup@{_systemd_escape(self.source.removeprefix(MAPPER_PREFIX))}.service"
         return (mount,)
 
 
@@ -70,17 +70,17 @@ def parse_fstab(text: str) -> Iterator[FstabEntry]:
             continue
         source, path, kind = map(unescape, fields[:3])
         options = set(fields[3].split(",")) if len(fields) > 3 else set()
-        is_local = (kind == "zfs" or _DEVICE.match(source)) and options.isdisjoint(_NOT_LOCAL)
+        is_local = (kind == "zfs" or _LOCAL_DEVICE_RE.match(source)) and options.isdisjoint(_NON_LOCAL_OPTIONS)
         if not is_local or kind in ("swap", "ignore") or not path.startswith("/") or "\ufffd" in path:
             continue
-        wanted_by = {option.partition("=")[2] for option in options if option.startswith(_WANTED_BY)}
+        wanted_by = {option.partition("=")[2] for option in options if option.startswith(_WANTED_BY_PREFIXES)}
         is_on_demand = bool(wanted_by) and wanted_by.isdisjoint(_BOOT_TARGETS)
-        always = options.isdisjoint(_NOT_ALWAYS) and not is_on_demand
+        always = options.isdisjoint(_ON_DEMAND_OPTIONS) and not is_on_demand
         is_optional = "nofail" in options or bool(wanted_by)
         yield FstabEntry(source, posixpath.normpath("/" + path.lstrip("/")), kind, always, is_optional)
 
 
-def _unit_name(text: str) -> str:
+def _systemd_escape(text: str) -> str:
     """Escape a name as systemd-escape(1) does."""
 
     def escape(found: re.Match[str]) -> str:

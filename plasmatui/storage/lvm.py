@@ -11,43 +11,47 @@ from typing import Final
 from plasmatui.model.command import Completed
 from plasmatui.model.health import DISK_FULL, MIRROR_DEGRADED
 from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
-from plasmatui.nix.raid_status import NOT_INSTALLED
+from plasmatui.nix.raid_status import NOT_INSTALLED_EXIT_CODE
 from plasmatui.remote.isolated_queries import output_of, why_failed
 from plasmatui.storage.space import is_full
 from plasmatui.text import clean_line
 
 LVM: Final = "lvm"
 
-STATUS_ARGV: Final = ("env", "LC_ALL=C", "dmsetup", "status", "--noflush")
+DMSETUP_STATUS_ARGV: Final = ("env", "LC_ALL=C", "dmsetup", "status", "--noflush")
 """Print the status of all mapped devices. Without `--noflush`, a thin pool first commits its metadata, which wakes its
 disks and blocks if it is full."""
 
-_NEEDS_ROOT: Final = re.compile(rb"Permission denied|Operation not permitted|Failure to communicate with kernel")
-_TARGET: Final = re.compile(r"^(\S+): \d+ \d+ (raid|thin-pool) (.*)$", re.MULTILINE)
-_RAID: Final = re.compile(r"(\w+) \d+ ([AaD-]+) ")
-_THIN_POOL: Final = re.compile(r"\d+ (\d{1,20})/([1-9]\d{0,19}) (\d{1,20})/([1-9]\d{0,19}) \S+ (\w+)")
+_NEEDS_ROOT_RE: Final = re.compile(rb"Permission denied|Operation not permitted|Failure to communicate with kernel")
+_TARGET_LINE_RE: Final = re.compile(r"^(\S+): \d+ \d+ (raid|thin-pool) (.*)$", re.MULTILINE)
+_RAID_STATUS_RE: Final = re.compile(r"(\w+) \d+ ([AaD-]+) ")
+_THIN_POOL_STATUS_RE: Final = re.compile(r"\d+ (\d{1,20})/([1-9]\d{0,19}) (\d{1,20})/([1-9]\d{0,19}) \S+ (\w+)")
 
 
 def parse_lvm(done: Completed | None) -> Reading:
-    """Read the result of `STATUS_ARGV`. Where dmsetup is missing or not allowed, LVM is not monitored."""
-    if done is not None and done.status != 0 and (done.status == NOT_INSTALLED or _NEEDS_ROOT.search(done.err)):
+    """Read the result of `DMSETUP_STATUS_ARGV`. Where dmsetup is missing or not allowed, LVM is not monitored."""
+    if (
+        done is not None
+        and done.status != 0
+        and (done.status == NOT_INSTALLED_EXIT_CODE or _NEEDS_ROOT_RE.search(done.err))
+    ):
         return Reading(LVM)
     faults = []
     listed = set()
     unknown = set()
-    for device, target, status in _TARGET.findall(output_of(done)):
+    for device, target, status in _TARGET_LINE_RE.findall(output_of(done)):
         name = _volume_name(device)
         listed.add(name)
-        if target == "raid" and (raid := _RAID.match(status)):
+        if target == "raid" and (raid := _RAID_STATUS_RE.match(status)):
             faults.append(_raid_fault(name, raid))
-        elif target == "thin-pool" and (pool := _THIN_POOL.match(status)):
+        elif target == "thin-pool" and (pool := _THIN_POOL_STATUS_RE.match(status)):
             faults.append(_thin_pool_fault(name, pool))
         else:  # such as "Fail"
             unknown.add(name)
     found = tuple(filter(None, faults))
-    well = listed - unknown - {fault.part.name for fault in found}
+    healthy = listed - unknown - {fault.part.name for fault in found}
     problem = why_failed("dmsetup", done) if done is None or done.status != 0 else ""
-    return Reading(LVM, found, frozenset(well), frozenset(unknown), problem=problem)
+    return Reading(LVM, found, frozenset(healthy), frozenset(unknown), problem=problem)
 
 
 def _volume_name(device: str) -> str:

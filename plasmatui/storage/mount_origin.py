@@ -10,19 +10,24 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.remote.isolated_queries import ask_apart, output_of
-from plasmatui.storage.fstab import MAPPER, parse_fstab
+from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
+from plasmatui.storage.fstab import MAPPER_PREFIX, parse_fstab
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-_TARGET: Final = "multi-user.target"
-_BEGUN: Final = "InactiveExitTimestampMonotonic"
-_ACTIVE: Final = "ActiveEnterTimestampMonotonic"
-_SHOW: Final = ("systemctl", "show", f"--property=Id,Where,{_BEGUN},{_ACTIVE}", "--")
-LAYERS_ARGV: Final = ("lsblk", "--inverse", "--raw", "--noheadings", "--output=TYPE,NAME,TRAN", "--")
-FINISH_ARGV: Final = ("systemctl", "show", "--value", "--property=FinishTimestampMonotonic")
+_MULTI_USER_TARGET: Final = "multi-user.target"
+_START_TIME_PROPERTY: Final = "InactiveExitTimestampMonotonic"
+_ACTIVE_TIME_PROPERTY: Final = "ActiveEnterTimestampMonotonic"
+_SHOW_UNITS_ARGV: Final = (
+    "systemctl",
+    "show",
+    f"--property=Id,Where,{_START_TIME_PROPERTY},{_ACTIVE_TIME_PROPERTY}",
+    "--",
+)
+LIST_LAYERS_ARGV: Final = ("lsblk", "--inverse", "--raw", "--noheadings", "--output=TYPE,NAME,TRAN", "--")
+BOOT_FINISH_TIME_ARGV: Final = ("systemctl", "show", "--value", "--property=FinishTimestampMonotonic")
 CRYPTTAB_ARGV: Final = ("cat", "/etc/crypttab")
 BOOTED_FSTAB_ARGV: Final = ("cat", "/run/booted-system/etc/fstab")
 
@@ -32,45 +37,45 @@ class Mount:
     """A mounted file system.
 
     Attributes:
-        begun, active: microseconds after the kernel's start, or 0 if they are not known.
-        encrypted: the encrypted devices below it, each with the time at which it was opened, or 0.
+        started_at, active_at: microseconds after the kernel's start, or 0 if they are not known.
+        opened_at_by_device: the encrypted devices below it, each with the time at which it was opened, or 0.
     """
 
     path: str
     source: str
-    begun: int = 0
-    active: int = 0
-    encrypted: Mapping[str, int] = field(default_factory=dict)
+    started_at: int = 0
+    active_at: int = 0
+    opened_at_by_device: Mapping[str, int] = field(default_factory=dict)
 
     @property
-    def is_by_systemd(self) -> bool:
+    def is_mounted_by_systemd(self) -> bool:
         """Whether systemd has mounted it. The unit of a mount that another program has made skips the state
         "activating"."""
-        return self.begun < self.active
+        return self.started_at < self.active_at
 
 
 @dataclass(frozen=True)
-class Boot:
+class CurrentBoot:
     """The present boot. Its times are microseconds after the kernel's start, or 0 if they have not come yet.
 
     Attributes:
-        services_started: when it reached multi-user.target, which waits for no file system with `nofail`.
-        finished: when its last job ended, which may have been the wait for such a file system.
-        crypttab: see `parse_crypttab`.
+        services_started_at: when it reached multi-user.target, which waits for no file system with `nofail`.
+        finished_at: when its last job ended, which may have been the wait for such a file system.
+        auto_unlock_by_device: see `parse_crypttab`.
         fstab_paths: the mount points of the system that was booted, or None if they are not known.
     """
 
-    services_started: int
-    finished: int
-    crypttab: Mapping[str, bool] = field(default_factory=dict)
+    services_started_at: int
+    finished_at: int
+    auto_unlock_by_device: Mapping[str, bool] = field(default_factory=dict)
     fstab_paths: frozenset[str] | None = None
 
     def is_before_services(self, time: int) -> bool:
-        return not self.services_started or time <= self.services_started
+        return not self.services_started_at or time <= self.services_started_at
 
 
 @dataclass(frozen=True)
-class ByHand:
+class ManualMount:
     """What is known of a file system that the boot has not mounted by itself.
 
     Attributes:
@@ -83,32 +88,32 @@ class ByHand:
 
 
 @dataclass(frozen=True)
-class Layers:
+class DeviceLayers:
     """The devices below a file system."""
 
-    encrypted: tuple[str, ...] = ()
+    encrypted_devices: tuple[str, ...] = ()
     built_in_disks: tuple[str, ...] = ()
 
 
-def is_mounted_by_hand(mount: Mount, boot: Boot) -> bool:
+def is_mounted_by_hand(mount: Mount, boot: CurrentBoot) -> bool:
     """Whether the present boot has not mounted this file system by itself."""
-    if boot.is_before_services(mount.active):
+    if boot.is_before_services(mount.active_at):
         return False
-    if not mount.is_by_systemd:
+    if not mount.is_mounted_by_systemd:
         return True
-    if not all(_was_opened_by_boot(device, opened, boot) for device, opened in mount.encrypted.items()):
+    if not all(_was_opened_by_boot(device, opened, boot) for device, opened in mount.opened_at_by_device.items()):
         return True  # a person may have unlocked it while the boot was still waiting for it
-    if not boot.finished or mount.active <= boot.finished:
+    if not boot.finished_at or mount.active_at <= boot.finished_at:
         return False
     was_added_by_an_update = boot.fstab_paths is not None and mount.path not in boot.fstab_paths
     return not was_added_by_an_update
 
 
-def _was_opened_by_boot(device: str, opened: int, boot: Boot) -> bool:
+def _was_opened_by_boot(device: str, opened: int, boot: CurrentBoot) -> bool:
     """Whether the boot has unlocked a device by itself. The devices that NixOS opens in its initrd are not in
     crypttab."""
-    if device in boot.crypttab:
-        return boot.crypttab[device]
+    if device in boot.auto_unlock_by_device:
+        return boot.auto_unlock_by_device[device]
     return opened > 0 and boot.is_before_services(opened)
 
 
@@ -122,23 +127,23 @@ def parse_crypttab(crypttab: str) -> dict[str, bool]:
         name, _, key, option_list = (*fields, "-", "")[:4]
         options = {option.partition("=")[0] for option in option_list.split(",")}
         has_key = key not in ("none", "-") or "tpm2-device" in options
-        devices[MAPPER + name] = has_key and "noauto" not in options
+        devices[MAPPER_PREFIX + name] = has_key and "noauto" not in options
     return devices
 
 
-def parse_layers(output: str) -> Layers:
-    """Read the output of `LAYERS_ARGV`. It is empty for a source that is no block device."""
+def parse_layers(output: str) -> DeviceLayers:
+    """Read the output of `LIST_LAYERS_ARGV`. It is empty for a source that is no block device."""
     encrypted, disks = set(), set()
     for line in output.splitlines():
         kind, name, transport = (*line.split(), "", "", "")[:3]
         if kind == "crypt":
-            encrypted.add(MAPPER + name)
+            encrypted.add(MAPPER_PREFIX + name)
         elif kind == "disk" and transport != "usb":
             disks.add(clean_line(name, 40))
-    return Layers(tuple(sorted(encrypted)), tuple(sorted(disks)))
+    return DeviceLayers(tuple(sorted(encrypted)), tuple(sorted(disks)))
 
 
-async def ask_mounted_by_hand(host: Host, sources: Mapping[str, str]) -> dict[str, ByHand]:
+async def read_manual_mounts(host: Host, sources: Mapping[str, str]) -> dict[str, ManualMount]:
     """Return those of these mount points that `is_mounted_by_hand`. Raises `CommandError`.
 
     Args:
@@ -146,59 +151,68 @@ async def ask_mounted_by_hand(host: Host, sources: Mapping[str, str]) -> dict[st
     """
     if not sources:
         return {}
-    questions = ((*_SHOW, _TARGET, *sources), FINISH_ARGV, CRYPTTAB_ARGV, BOOTED_FSTAB_ARGV)
-    shown, finish, crypttab, booted_fstab = await ask_apart(host, questions)
+    questions = (
+        (*_SHOW_UNITS_ARGV, _MULTI_USER_TARGET, *sources),
+        BOOT_FINISH_TIME_ARGV,
+        CRYPTTAB_ARGV,
+        BOOTED_FSTAB_ARGV,
+    )
+    shown, finish, crypttab, booted_fstab = await run_isolated_queries(host, questions)
     if shown is None or finish is None:  # nothing is learnt of them until systemd answers
-        return dict.fromkeys(sources, ByHand())
-    units = {values.get("Where") or values.get("Id"): values for values in _blocks(output_of(shown))}
-    boot = Boot(
-        services_started=_number(units.get(_TARGET, {}).get(_ACTIVE, "")),
-        finished=_number(output_of(finish)),
-        crypttab=parse_crypttab(output_of(crypttab)),
+        return dict.fromkeys(sources, ManualMount())
+    units = {values.get("Where") or values.get("Id"): values for values in _parse_unit_properties(output_of(shown))}
+    boot = CurrentBoot(
+        services_started_at=_to_int(units.get(_MULTI_USER_TARGET, {}).get(_ACTIVE_TIME_PROPERTY, "")),
+        finished_at=_to_int(output_of(finish)),
+        auto_unlock_by_device=parse_crypttab(output_of(crypttab)),
         fstab_paths=frozenset(entry.path for entry in parse_fstab(output_of(booted_fstab))) or None,
     )
-    late = [path for path in sources if not boot.is_before_services(_number(units.get(path, {}).get(_ACTIVE, "")))]
-    layers = await _ask_layers(host, {sources[path] for path in late})
-    encrypted = {device for each in layers.values() for device in each.encrypted}
-    opened = await _ask_opened(host, encrypted - boot.crypttab.keys())
+    late = [
+        path
+        for path in sources
+        if not boot.is_before_services(_to_int(units.get(path, {}).get(_ACTIVE_TIME_PROPERTY, "")))
+    ]
+    layers = await _read_layers(host, {sources[path] for path in late})
+    encrypted = {device for each in layers.values() for device in each.encrypted_devices}
+    opened = await _read_open_times(host, encrypted - boot.auto_unlock_by_device.keys())
     by_hand = {}
     for path in late:
         source = sources[path]
         if source not in layers:
-            by_hand[path] = ByHand()
+            by_hand[path] = ManualMount()
             continue
-        devices = {*layers[source].encrypted, *boot.crypttab.keys() & {source}}
-        begun, active = _number(units[path].get(_BEGUN, "")), _number(units[path][_ACTIVE])
+        devices = {*layers[source].encrypted_devices, *boot.auto_unlock_by_device.keys() & {source}}
+        begun, active = _to_int(units[path].get(_START_TIME_PROPERTY, "")), _to_int(units[path][_ACTIVE_TIME_PROPERTY])
         mount = Mount(path, source, begun, active, {device: opened.get(device, 0) for device in devices})
         if is_mounted_by_hand(mount, boot):
-            needs_person = any(boot.crypttab.get(device) is False for device in devices)
-            by_hand[path] = ByHand(needs_person, layers[source].built_in_disks)
+            needs_person = any(boot.auto_unlock_by_device.get(device) is False for device in devices)
+            by_hand[path] = ManualMount(needs_person, layers[source].built_in_disks)
     return by_hand
 
 
-async def _ask_layers(host: Host, sources: Collection[str]) -> dict[str, Layers]:
+async def _read_layers(host: Host, sources: Collection[str]) -> dict[str, DeviceLayers]:
     """Return the devices below each source. A source is omitted if lsblk hangs."""
     asked = sorted(sources)
-    answers = await ask_apart(host, [(*LAYERS_ARGV, source) for source in asked]) if asked else []
+    answers = await run_isolated_queries(host, [(*LIST_LAYERS_ARGV, source) for source in asked]) if asked else []
     outputs = {source: output_of(done) for source, done in zip(asked, answers, strict=True) if done is not None}
     return {source: parse_layers(output) for source, output in outputs.items()}
 
 
-async def _ask_opened(host: Host, devices: Collection[str]) -> dict[str, int]:
+async def _read_open_times(host: Host, devices: Collection[str]) -> dict[str, int]:
     """Return when systemd has first seen each of these devices."""
     asked = sorted(devices)
     if not asked:
         return {}
-    (shown,) = await ask_apart(host, [(*_SHOW, *asked)])
-    times = (_number(values.get(_ACTIVE, "")) for values in _blocks(output_of(shown)))
+    (shown,) = await run_isolated_queries(host, [(*_SHOW_UNITS_ARGV, *asked)])
+    times = (_to_int(values.get(_ACTIVE_TIME_PROPERTY, "")) for values in _parse_unit_properties(output_of(shown)))
     return dict(zip(asked, times, strict=False))
 
 
-def _blocks(shown: str) -> list[dict[str, str]]:
+def _parse_unit_properties(shown: str) -> list[dict[str, str]]:
     """Return the properties of each unit in an output of `systemctl show`."""
     return [dict(line.partition("=")[::2] for line in block.splitlines()) for block in shown.split("\n\n")]
 
 
-def _number(text: str) -> int:
+def _to_int(text: str) -> int:
     digits = text.strip()[:20]
     return int(digits) if digits.isdecimal() else 0

@@ -7,7 +7,7 @@ from typing import Final
 
 MOUNTS_ARGV: Final = ("cat", "/proc/self/mountinfo")
 
-MOUNT: Final = re.compile(r"^\d+ \d+ (\d+:\d+) (\S+) (/\S*) (\S+) (?:\S+ )*?- (\S+) (\S*) (\S+)", re.MULTILINE)
+MOUNT_LINE_RE: Final = re.compile(r"^\d+ \d+ (\d+:\d+) (\S+) (/\S*) (\S+) (?:\S+ )*?- (\S+) (\S*) (\S+)", re.MULTILINE)
 """A line. Its groups: device, root, mount point, options of the mount, type, source, options of the file system."""
 
 
@@ -16,6 +16,6 @@ def unescape(field: str) -> str:
     return re.sub(r"\\(040|011|012|134)", lambda code: chr(int(code[1], 8)), field)
 
 
-def mount_sources(output: str) -> dict[str, str]:
+def parse_mount_sources(output: str) -> dict[str, str]:
     """Return the device of each mount point, from the output of `MOUNTS_ARGV`."""
-    return {unescape(found[3]): unescape(found[6]) for found in MOUNT.finditer(output)}
+    return {unescape(found[3]): unescape(found[6]) for found in MOUNT_LINE_RE.finditer(output)}

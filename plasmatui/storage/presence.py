@@ -10,35 +10,41 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
 from plasmatui.nix import raid_status
-from plasmatui.remote.answers import is_silent, until_answered
-from plasmatui.remote.isolated_queries import ask_apart, output_of
+from plasmatui.remote.answers import failed_without_reason, retry_until_answered
+from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.storage import zfs
 from plasmatui.storage.fstab import FstabEntry, parse_fstab
-from plasmatui.storage.mount_origin import ByHand, ask_mounted_by_hand
-from plasmatui.storage.mount_table import MOUNTS_ARGV, mount_sources
+from plasmatui.storage.mount_origin import ManualMount, read_manual_mounts
+from plasmatui.storage.mount_table import MOUNTS_ARGV, parse_mount_sources
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
-    from plasmatui.remote.units import Units
+    from plasmatui.remote.units import UnitsSnapshot
 
-_IN_CONTAINER: Final = "#in-a-container"
+_CONTAINER_MARKER: Final = "#in-a-container"
 FSTAB_ARGV: Final = (
     "sh",
     "-c",
-    f"test -e /run/systemd/container && echo '{_IN_CONTAINER}'; ! test -e /etc/fstab || cat /etc/fstab",
+    f"test -e /run/systemd/container && echo '{_CONTAINER_MARKER}'; ! test -e /etc/fstab || cat /etc/fstab",
 )
-QUESTIONS: Final = (MOUNTS_ARGV, FSTAB_ARGV, raid_status.MD_ARGV, raid_status.LINKS_ARGV, zfs.POOLS_ARGV)
+PRESENCE_ARGVS: Final = (
+    MOUNTS_ARGV,
+    FSTAB_ARGV,
+    raid_status.MDSTAT_ARGV,
+    raid_status.DISK_LINKS_ARGV,
+    zfs.LIST_POOLS_ARGV,
+)
 
 _MAX_PATHS: Final = 256
-_IMPORT_UNIT: Final = re.compile(r"zfs-import[-@](?!cache\.|scan\.)(.+)\.service")
+_POOL_IMPORT_UNIT_RE: Final = re.compile(r"zfs-import[-@](?!cache\.|scan\.)(.+)\.service")
 """NixOS has such a unit for each pool of its configuration."""
 
-_IMPORT_ALL: Final = ("zfs-import-cache.service", "zfs-import-scan.service")
+_IMPORT_ALL_POOLS_UNITS: Final = ("zfs-import-cache.service", "zfs-import-scan.service")
 """Other distributions have these units instead, which import all pools."""
 
 
 @dataclass(frozen=True)
-class Presence:
+class StoragePresence:
     """What a node has now. None stands for a list that could not be read.
 
     Attributes:
@@ -55,55 +61,61 @@ class Presence:
     pools: frozenset[str] | None
     configured_pools: frozenset[str] | None
     is_container: bool
-    mounted_by_hand: Mapping[str, ByHand] = field(default_factory=dict)
+    mounted_by_hand: Mapping[str, ManualMount] = field(default_factory=dict)
 
-    def unmounted(self) -> list[FstabEntry]:
+    def unmounted_entries(self) -> list[FstabEntry]:
         """Return the file systems that each boot tries to mount, and that are known not to be mounted."""
         if self.mounted is None or self.fstab is None:
             return []
-        return [entry for entry in self.fstab if entry.always and entry.path not in self.mounted]
+        return [entry for entry in self.fstab if entry.mounts_at_boot and entry.path not in self.mounted]
 
     def optional_paths(self, data_disks: Collection[str]) -> set[str]:
         """Return the mount points that a boot may or may not bring up. `data_disks`: those of the inventory."""
         entries = self.fstab or ()
-        optional = {entry.path for entry in entries if entry.always and (entry.is_optional or self.is_container)}
+        optional = {
+            entry.path for entry in entries if entry.mounts_at_boot and (entry.is_optional or self.is_container)
+        }
         return optional | set(data_disks).difference(entry.path for entry in entries)
 
     def imports_at_boot(self, pool: str) -> bool:
         return self.configured_pools is None or pool in self.configured_pools
 
 
-def parse_presence(answers: Sequence[Completed | None], units: Units | None) -> Presence:
-    """Read the answers to `QUESTIONS`."""
+def parse_presence(answers: Sequence[Completed | None], units: UnitsSnapshot | None) -> StoragePresence:
+    """Read the answers to `PRESENCE_ARGVS`."""
     table, fstab, md, links, pools = answers
     entries = None
     if fstab is not None and fstab.status == 0:
         entries = tuple(parse_fstab(output_of(fstab)))
     arrays = None
     if md is not None and md.status == 0 and links is not None:
-        arrays = raid_status.parse_arrays(output_of(md), raid_status.DiskNames(output_of(links)))
-    mounted = mount_sources(output_of(table)) or None
+        arrays = raid_status.parse_array_members(output_of(md), raid_status.DiskNames(output_of(links)))
+    mounted = parse_mount_sources(output_of(table)) or None
     # Without fstab, a pool would look as if it had left the configuration.
-    imported = None if entries is None else zfs.parse_pools(pools)
-    is_container = output_of(fstab).startswith(_IN_CONTAINER)
-    return Presence(mounted, entries, arrays, imported, _configured_pools(entries or (), units), is_container)
+    imported = None if entries is None else zfs.parse_imported_pools(pools)
+    is_container = output_of(fstab).startswith(_CONTAINER_MARKER)
+    return StoragePresence(mounted, entries, arrays, imported, _configured_pools(entries or (), units), is_container)
 
 
-def imports_pool(unit: str) -> bool:
+def is_pool_import_unit(unit: str) -> bool:
     """Whether this unit imports one pool of the node's configuration, and on NixOS also loads its keys."""
-    return _IMPORT_UNIT.fullmatch(unit) is not None
+    return _POOL_IMPORT_UNIT_RE.fullmatch(unit) is not None
 
 
-def _configured_pools(fstab: Sequence[FstabEntry], units: Units | None) -> frozenset[str] | None:
-    if units is None or any(name in units.loaded for name in _IMPORT_ALL):
+def _configured_pools(fstab: Sequence[FstabEntry], units: UnitsSnapshot | None) -> frozenset[str] | None:
+    if units is None or any(name in units.loaded for name in _IMPORT_ALL_POOLS_UNITS):
         return None
-    with_unit = {found[1] for name in units.loaded if (found := _IMPORT_UNIT.fullmatch(name))}
+    with_unit = {found[1] for name in units.loaded if (found := _POOL_IMPORT_UNIT_RE.fullmatch(name))}
     # NixOS also has a unit for a pool whose file systems are all `noauto`, but no boot starts it.
     only_on_demand = with_unit.intersection(entry.pool for entry in fstab)
-    return frozenset(with_unit - only_on_demand | {entry.pool for entry in fstab if entry.pool and entry.always})
+    return frozenset(
+        with_unit - only_on_demand | {entry.pool for entry in fstab if entry.pool and entry.mounts_at_boot}
+    )
 
 
-async def with_details(host: Host, presence: Presence, *, data_disks: Collection[str] = ()) -> Presence:
+async def with_mount_details(
+    host: Host, presence: StoragePresence, *, data_disks: Collection[str] = ()
+) -> StoragePresence:
     """Find out which mount points are links, and which were mounted by hand. Raises `CommandError`.
 
     Args:
@@ -111,43 +123,44 @@ async def with_details(host: Host, presence: Presence, *, data_disks: Collection
     """
     if presence.mounted is None:
         return presence
-    wanted = [*(entry.path for entry in presence.unmounted()), *data_disks]
-    real_paths = await _real_paths(host, [path for path in wanted if path not in presence.mounted])
+    wanted = [*(entry.path for entry in presence.unmounted_entries()), *data_disks]
+    real_paths = await _resolve_real_paths(host, [path for path in wanted if path not in presence.mounted])
     real_paths |= {path: path for path in presence.mounted}
     mounted = {path: presence.mounted[real] for path, real in real_paths.items() if real in presence.mounted}
     doubtful = sorted(presence.optional_paths(data_disks).intersection(mounted))[:_MAX_PATHS]
-    by_hand = await ask_mounted_by_hand(host, {real_paths[path]: mounted[path] for path in doubtful})
+    by_hand = await read_manual_mounts(host, {real_paths[path]: mounted[path] for path in doubtful})
     mounted_by_hand = {path: by_hand[real_paths[path]] for path in doubtful if real_paths[path] in by_hand}
     return replace(presence, mounted=mounted, mounted_by_hand=mounted_by_hand)
 
 
-async def _real_paths(host: Host, paths: Sequence[str]) -> dict[str, str]:
+async def _resolve_real_paths(host: Host, paths: Sequence[str]) -> dict[str, str]:
     """Return the real path of each mount point. The kernel lists a mount point by its real path, which fstab may name
     through a symbolic link."""
     asked = [path for path in paths if "\n" not in path][:_MAX_PATHS]
     if not asked:
         return {}
-    (done,) = await ask_apart(host, [("realpath", "--canonicalize-missing", "--", *asked)])
+    (done,) = await run_isolated_queries(host, [("realpath", "--canonicalize-missing", "--", *asked)])
     targets = output_of(done).splitlines()
     return dict(zip(asked, targets, strict=True)) if len(targets) == len(asked) else {}
 
 
-async def read_presence(host: Host, units: Units) -> Presence:
+async def read_presence(host: Host, units: UnitsSnapshot) -> StoragePresence:
     """Ask a node what it has. Raises `CommandError`."""
 
-    async def ask() -> Presence:
-        answers = await ask_apart(host, QUESTIONS)
-        if any(answer is not None and is_silent(answer) for answer in answers):  # it is believed the second time
-            answers = await ask_apart(host, QUESTIONS)
-        return await with_details(host, parse_presence(answers, units))
+    async def ask() -> StoragePresence:
+        answers = await run_isolated_queries(host, PRESENCE_ARGVS)
+        # It is believed the second time.
+        if any(answer is not None and failed_without_reason(answer) for answer in answers):
+            answers = await run_isolated_queries(host, PRESENCE_ARGVS)
+        return await with_mount_details(host, parse_presence(answers, units))
 
-    return await until_answered(ask)
+    return await retry_until_answered(ask)
 
 
-async def ask_absent_devices(host: Host, entries: Sequence[FstabEntry]) -> frozenset[str]:
+async def read_mounts_without_disk(host: Host, entries: Sequence[FstabEntry]) -> frozenset[str]:
     """Return the mount points of those entries whose disk the node says it lacks. Raises `CommandError`."""
     asked = [entry for entry in entries if entry.disk_device][:_MAX_PATHS]
-    answers = await ask_apart(host, [("test", "-e", entry.disk_device) for entry in asked]) if asked else []
+    answers = await run_isolated_queries(host, [("test", "-e", entry.disk_device) for entry in asked]) if asked else []
     statuses = (None if done is None or done.err else done.status for done in answers)
     return frozenset(entry.path for entry, status in zip(asked, statuses, strict=True) if status == 1)
 

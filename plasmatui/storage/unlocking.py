@@ -12,31 +12,31 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from plasmatui.remote.isolated_queries import ask_apart, output_of
+from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.storage.mount_origin import CRYPTTAB_ARGV, parse_crypttab
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-DEVICES_ARGV: Final = ("lsblk", "--json", "--list", "--paths", "--output", "NAME,KNAME,TYPE,FSTYPE,PKNAME")
+LIST_DEVICES_ARGV: Final = ("lsblk", "--json", "--list", "--paths", "--output", "NAME,KNAME,TYPE,FSTYPE,PKNAME")
 ZFS_KEYS_ARGV: Final = ("zfs", "list", "-H", "-o", "keystatus,keylocation")
-DUMP_ARGV: Final = ("cryptsetup", "luksDump", "--")
+LUKS_DUMP_ARGV: Final = ("cryptsetup", "luksDump", "--")
 
-_AUTOMATIC_TOKEN: Final = re.compile(r"^\s+\d+: (?:systemd-tpm2|clevis)$", re.MULTILINE)
-_WITH_PIN: Final = re.compile(r"^\s+tpm2-pin:\s+true$", re.MULTILINE)
+_AUTOMATIC_TOKEN_RE: Final = re.compile(r"^\s+\d+: (?:systemd-tpm2|clevis)$", re.MULTILINE)
+_TPM_PIN_RE: Final = re.compile(r"^\s+tpm2-pin:\s+true$", re.MULTILINE)
 
 
-class Unlocking(Enum):
+class UnlockMethod(Enum):
     """How the volumes of a node are opened. The first that applies to any of them counts."""
 
     LUKS_PASSPHRASE = auto()
     ZFS_PASSPHRASE = auto()
-    NOT_KNOWN = auto()
+    UNKNOWN = auto()
     AUTOMATIC = auto()
     """This also applies if nothing is encrypted."""
 
 
-class _Device(msgspec.Struct, frozen=True):
+class _LsblkDevice(msgspec.Struct, frozen=True):
     """A block device. `pkname` is the `kname` of its parent, such as /dev/dm-0 for a logical volume."""
 
     name: str
@@ -46,40 +46,40 @@ class _Device(msgspec.Struct, frozen=True):
     pkname: str | None = None
 
 
-class _Listing(msgspec.Struct, frozen=True):
-    blockdevices: tuple[_Device, ...]
+class _LsblkOutput(msgspec.Struct, frozen=True):
+    blockdevices: tuple[_LsblkDevice, ...]
 
 
-async def ask_unlocking(host: Host, in_initrd: Mapping[str, bool]) -> Unlocking:
+async def read_unlock_method(host: Host, in_initrd: Mapping[str, bool]) -> UnlockMethod:
     """Return how the node's next boot unlocks its volumes. Raises `CommandError`.
 
     Args:
         in_initrd: as from `parse_crypttab`, for devices that NixOS opens in its initrd, which a node does not list.
     """
-    listed, crypttab, zfs = await ask_apart(host, (DEVICES_ARGV, CRYPTTAB_ARGV, ZFS_KEYS_ARGV))
+    listed, crypttab, zfs = await run_isolated_queries(host, (LIST_DEVICES_ARGV, CRYPTTAB_ARGV, ZFS_KEYS_ARGV))
     try:
-        devices = msgspec.json.decode(output_of(listed), type=_Listing).blockdevices
+        devices = msgspec.json.decode(output_of(listed), type=_LsblkOutput).blockdevices
     except (msgspec.DecodeError, RecursionError):
-        return Unlocking.NOT_KNOWN
+        return UnlockMethod.UNKNOWN
     has_key = {**in_initrd, **parse_crypttab(output_of(crypttab))}
     luks = {device.kname for device in devices if device.fstype == "crypto_LUKS"}
-    found = {Unlocking.AUTOMATIC}
+    found = {UnlockMethod.AUTOMATIC}
     without_key = []
     for device in devices:
         has_random_key = device.fstype == "swap" and device.pkname not in luks
         if device.type == "crypt" and not has_random_key and not has_key.get(device.name):
             without_key.append(device)
-    questions = [(*DUMP_ARGV, device.pkname or "") for device in without_key]
-    dumps = await ask_apart(host, questions) if questions else []
+    questions = [(*LUKS_DUMP_ARGV, device.pkname or "") for device in without_key]
+    dumps = await run_isolated_queries(host, questions) if questions else []
     for device, dump in zip(without_key, dumps, strict=True):
         header = output_of(dump)
-        if _AUTOMATIC_TOKEN.search(header) and not _WITH_PIN.search(header):
+        if _AUTOMATIC_TOKEN_RE.search(header) and not _TPM_PIN_RE.search(header):
             continue
         # Ceph and Kubernetes open volumes with keys of their own, and list them nowhere.
         is_asked_for = bool(header) and device.name in has_key
-        found.add(Unlocking.LUKS_PASSPHRASE if is_asked_for else Unlocking.NOT_KNOWN)
+        found.add(UnlockMethod.LUKS_PASSPHRASE if is_asked_for else UnlockMethod.UNKNOWN)
     if zfs is None:
-        found.add(Unlocking.NOT_KNOWN)
+        found.add(UnlockMethod.UNKNOWN)
     elif "available\tprompt" in output_of(zfs).splitlines():
-        found.add(Unlocking.ZFS_PASSPHRASE)
-    return next(each for each in Unlocking if each in found)
+        found.add(UnlockMethod.ZFS_PASSPHRASE)
+    return next(each for each in UnlockMethod if each in found)

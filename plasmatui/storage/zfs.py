@@ -16,33 +16,33 @@ from msgspec.structs import replace
 from plasmatui.model.command import Completed
 from plasmatui.model.health import MIRROR_DEGRADED, STORAGE_MISSING
 from plasmatui.model.parts import ZFS, ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
-from plasmatui.nix.raid_status import NOT_INSTALLED, STOPPED_LEVEL, DiskNames, disk_fault
+from plasmatui.nix.raid_status import NOT_INSTALLED_EXIT_CODE, STOPPED_ARRAY_SEVERITY, DiskNames, disk_fault
 from plasmatui.remote.isolated_queries import output_of, why_failed
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
-STATUS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
-POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name,readonly")
-SPACE_ARGV: Final = ("env", "LC_ALL=C", "zfs", "list", "-Hp", "-d", "0", "-o", "name,used,avail")
+POOL_STATUS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
+LIST_POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name,readonly")
+POOL_SPACE_ARGV: Final = ("env", "LC_ALL=C", "zfs", "list", "-Hp", "-d", "0", "-o", "name,used,avail")
 """Print each pool's space. It opens only each pool's root dataset. `zpool list` would count parity and the reserve as
 free, and `df` leaves out snapshots, volumes and other datasets."""
 
-NO_MODULE: Final = re.compile(
+NO_MODULE_RE: Final = re.compile(
     rb"ZFS modules (?:are not|cannot be auto-) ?loaded|/dev/zfs and /proc/self/mounts are req"
 )
 
-_POOL: Final = re.compile(r"^ *pool: (\S.*)$", re.MULTILINE)
-_POOL_NAME: Final = re.compile(r"[A-Za-z][\w.:-]*", re.ASCII)
-_FIELD: Final = re.compile(r"^ *(state|status|action|scan|errors): (.*(?:\n\t.*)*)", re.MULTILINE)
-_RESILVER: Final = re.compile(r"^ *scan: resilver (?:\(\S+\) )?in progress.*((?:\n\t.*)*)", re.MULTILINE)
-_PROGRESS: Final = re.compile(r"\b[\d.]{1,6}% done(?:, [\w :]{1,30} to go)?")
-_DATA_ERRORS: Final = re.compile(r"(\d+) data errors|Permanent errors")
-_SECTION: Final = re.compile(r"\t(logs|cache|spares|special|dedup)\s*")
-_VDEV: Final = re.compile(r"\t( *)(\S+) +([A-Z]+)\b(?: +(\d\S*) +(\d\S*) +(\d\S*))?(?: +was (\S+))?")
-_GROUP: Final = re.compile(r"(?:NAME|mirror|raidz\d|draid\S*|spare|replacing)(?:-\d+)?")
-_LEVELS: Final = {"ONLINE": 1, "DEGRADED": 2, "OFFLINE": 3, "FAULTED": 3, "UNAVAIL": 3, "REMOVED": 3}
-_READ_ONLY: Final = re.compile(r"^([\w.: -]{1,255})\t(\S+)$", re.MULTILINE | re.ASCII)
-_SPACE: Final = re.compile(r"^([\w.: -]{1,255})\t(\d{1,20})\t(\d{1,20})$", re.MULTILINE | re.ASCII)
+_POOL_HEADER_RE: Final = re.compile(r"^ *pool: (\S.*)$", re.MULTILINE)
+_POOL_NAME_RE: Final = re.compile(r"[A-Za-z][\w.:-]*", re.ASCII)
+_STATUS_FIELD_RE: Final = re.compile(r"^ *(state|status|action|scan|errors): (.*(?:\n\t.*)*)", re.MULTILINE)
+_RESILVER_RE: Final = re.compile(r"^ *scan: resilver (?:\(\S+\) )?in progress.*((?:\n\t.*)*)", re.MULTILINE)
+_PROGRESS_RE: Final = re.compile(r"\b[\d.]{1,6}% done(?:, [\w :]{1,30} to go)?")
+_DATA_ERRORS_RE: Final = re.compile(r"(\d+) data errors|Permanent errors")
+_VDEV_SECTION_RE: Final = re.compile(r"\t(logs|cache|spares|special|dedup)\s*")
+_VDEV_ROW_RE: Final = re.compile(r"\t( *)(\S+) +([A-Z]+)\b(?: +(\d\S*) +(\d\S*) +(\d\S*))?(?: +was (\S+))?")
+_VDEV_GROUP_NAME_RE: Final = re.compile(r"(?:NAME|mirror|raidz\d|draid\S*|spare|replacing)(?:-\d+)?")
+_SEVERITY_BY_STATE: Final = {"ONLINE": 1, "DEGRADED": 2, "OFFLINE": 3, "FAULTED": 3, "UNAVAIL": 3, "REMOVED": 3}
+_READ_ONLY_ROW_RE: Final = re.compile(r"^([\w.: -]{1,255})\t(\S+)$", re.MULTILINE | re.ASCII)
+_SPACE_ROW_RE: Final = re.compile(r"^([\w.: -]{1,255})\t(\d{1,20})\t(\d{1,20})$", re.MULTILINE | re.ASCII)
 
 
 @dataclass(frozen=True)
@@ -75,28 +75,29 @@ class _Pool:
     """A pool in the output of `zpool status`.
 
     Attributes:
-        resilver: its progress in words, "" if none runs.
-        replaced, spared: the names of the disks beside which a replacement, or a spare, is online.
+        resilver_progress: its progress in words, "" if none runs.
+        disks_with_replacement, disks_with_spare: the names of the disks beside which a replacement, or a spare, is
+            online.
     """
 
     name: str
     fields: Mapping[str, str]
-    resilver: str
+    resilver_progress: str
     disks: tuple[_Vdev, ...]
-    replaced: frozenset[str]
-    spared: frozenset[str]
+    disks_with_replacement: frozenset[str]
+    disks_with_spare: frozenset[str]
 
     @property
     def state(self) -> str:
         return self.fields.get("state", "")
 
     @cached_property
-    def _quoted(self) -> tuple[str, ...]:
+    def _status_and_action_lines(self) -> tuple[str, ...]:
         keys = (key for key in ("status", "action") if key in self.fields)
         return tuple(clean_line(f"{self.name} {key}: {self.fields[key]}", 400) for key in keys)
 
-    def status(self, state: ArrayState, role: ArrayRole = ArrayRole.ZFS_POOL) -> ArrayStatus:
-        return ArrayStatus(self.name, state, role, self._quoted)
+    def array_status(self, state: ArrayState, role: ArrayRole = ArrayRole.ZFS_POOL) -> ArrayStatus:
+        return ArrayStatus(self.name, state, role, self._status_and_action_lines)
 
 
 def _parse_vdevs(output: str) -> list[_Vdev]:
@@ -104,10 +105,10 @@ def _parse_vdevs(output: str) -> list[_Vdev]:
     section = ""
     ancestors: list[tuple[int, _Vdev]] = []
     for line in output.splitlines():
-        if heading := _SECTION.fullmatch(line):
+        if heading := _VDEV_SECTION_RE.fullmatch(line):
             section = heading[1]
             ancestors = []
-        elif row := _VDEV.match(line):
+        elif row := _VDEV_ROW_RE.match(line):
             indent, name, state, *errors, former_path = row.groups("")
             while ancestors and ancestors[-1][0] >= len(indent):
                 ancestors.pop()
@@ -120,16 +121,16 @@ def _parse_vdevs(output: str) -> list[_Vdev]:
 
 
 def _parse_status(output: str) -> Iterator[_Pool]:
-    _, *pieces = _POOL.split(output)
+    _, *pieces = _POOL_HEADER_RE.split(output)
     for name, text in zip(pieces[::2], pieces[1::2], strict=True):
-        fields = {key: " ".join(value.split()) for key, value in _FIELD.findall(text)}
+        fields = {key: " ".join(value.split()) for key, value in _STATUS_FIELD_RE.findall(text)}
         resilver = ""
-        if scan := _RESILVER.search(text):
-            progress = _PROGRESS.search(scan[1])
+        if scan := _RESILVER_RE.search(text):
+            progress = _PROGRESS_RE.search(scan[1])
             resilver = f"resilvering, {progress[0]}" if progress else "resilvering"
         vdevs = _parse_vdevs(text)
-        rows = (each for each in vdevs if each.state in _LEVELS)
-        disks = tuple(each for each in rows if each.name != name and not _GROUP.fullmatch(each.name))
+        rows = (each for each in vdevs if each.state in _SEVERITY_BY_STATE)
+        disks = tuple(each for each in rows if each.name != name and not _VDEV_GROUP_NAME_RE.fullmatch(each.name))
         replaced = _members_with_substitute(vdevs, "replacing-")
         spared = _members_with_substitute(vdevs, "spare-")
         yield _Pool(clean_line(name, 80), fields, resilver, disks, replaced, spared)
@@ -142,10 +143,10 @@ def _members_with_substitute(vdevs: Iterable[_Vdev], prefix: str) -> frozenset[s
     return frozenset(each.name for members in working for each in members)
 
 
-def parse_zfs(
+def parse_zfs_faults(
     output: str, names: DiskNames, system_pools: Collection[str] = (), failed_before: Collection[str] = ()
 ) -> Reading:
-    """Read the output of `STATUS_ARGV`, which lists only the pools that have a fault or are resilvering.
+    """Read the output of `POOL_STATUS_ARGV`, which lists only the pools that have a fault or are resilvering.
 
     Args:
         system_pools: those that the node boots from.
@@ -159,69 +160,69 @@ def parse_zfs(
         role = ArrayRole.SYSTEM_MIRROR if pool.name in system_pools else ArrayRole.ZFS_POOL
         of_parts = [*_disk_faults(pool, names, role, failed_before), *_data_faults(pool)]
         if pool.state == "SUSPENDED":  # its errors are effects of that, and earlier ones are not over
-            faults.append(_suspended(pool, names))
+            faults.append(_suspended_fault(pool, names))
             unknown.update(fault.part.name for fault in of_parts)
             continue
         if pool.state in ("FAULTED", "UNAVAIL"):
-            part = Part(pool.name, PartKind.ARRAY, STOPPED_LEVEL, array=pool.status(ArrayState.STOPPED))
+            part = Part(pool.name, PartKind.ARRAY, STOPPED_ARRAY_SEVERITY, array=pool.array_status(ArrayState.STOPPED))
             faults.append(PartFault(MIRROR_DEGRADED, part, f"the pool {pool.name} is {pool.state}"))
         faults += of_parts
     return Reading(ZFS, tuple(faults), unknown=frozenset(unknown), only_faults="no pools available" not in output)
 
 
-def _suspended(pool: _Pool, names: DiskNames) -> PartFault:
+def _suspended_fault(pool: _Pool, names: DiskNames) -> PartFault:
     paths = [disk.path for disk in pool.disks if disk.has_fault]
     text = f"the pool {pool.name} is SUSPENDED"
     if paths:
         text += f" after errors of {first_few([names.describe(path) for path in paths])}"
-    part = Part(pool.name, PartKind.ARRAY, STOPPED_LEVEL, array=pool.status(ArrayState.SUSPENDED))
+    part = Part(pool.name, PartKind.ARRAY, STOPPED_ARRAY_SEVERITY, array=pool.array_status(ArrayState.SUSPENDED))
     return PartFault(STORAGE_MISSING, part, clean_line(text, 400))
 
 
 def _data_faults(pool: _Pool) -> Iterator[PartFault]:
-    found = _DATA_ERRORS.match(pool.fields.get("errors", ""))
+    found = _DATA_ERRORS_RE.match(pool.fields.get("errors", ""))
     if found is None:
         return
     errors = "1 data error" if found[1] == "1" else found[0].lower()
-    part = Part(f"{pool.name} data", PartKind.ARRAY, label=pool.name, array=pool.status(ArrayState.DATA_DAMAGED))
+    part = Part(f"{pool.name} data", PartKind.ARRAY, label=pool.name, array=pool.array_status(ArrayState.DATA_DAMAGED))
     yield PartFault(MIRROR_DEGRADED, part, clean_line(f"the pool {pool.name} has {errors}", 400))
 
 
 def _disk_faults(pool: _Pool, names: DiskNames, role: ArrayRole, failed_before: Collection[str]) -> Iterator[PartFault]:
     for disk in pool.disks:
-        part = names.part(disk.path, disk.path, group=pool.name, level=_LEVELS[disk.state])
+        part = names.make_disk_part(disk.path, disk.path, group=pool.name, level=_SEVERITY_BY_STATE[disk.state])
         # Only the disks with the system's data have boot partitions.
         own_role = ArrayRole.ZFS_POOL if disk.section else role
         if disk.state != "ONLINE":
-            state = _state_without(disk, pool)
+            state = _state_without_disk(disk, pool)
             problem = f"is {disk.state}"
             if disk.former_path:
                 problem += f"; zpool knows it as {disk.name}"
             if state is ArrayState.REBUILDING:
-                problem += f"; its replacement is {pool.resilver}"
+                problem += f"; its replacement is {pool.resilver_progress}"
             if state is ArrayState.SPARE_IN_USE:
                 problem += "; a spare has taken over"
                 if own_role is ArrayRole.SYSTEM_MIRROR:  # the spare cannot boot
                     state = ArrayState.DEGRADED
-            status = pool.status(state, own_role)
-        elif pool.resilver and part.name in failed_before:
-            problem = f"is back and {pool.resilver}"
-            status = pool.status(ArrayState.REBUILDING)
+            status = pool.array_status(state, own_role)
+        elif pool.resilver_progress and part.name in failed_before:
+            problem = f"is back and {pool.resilver_progress}"
+            status = pool.array_status(ArrayState.REBUILDING)
         elif disk.has_fault:
             problem = "had errors ({} read, {} write, {} checksum)".format(*disk.errors)
-            status = pool.status(ArrayState.DISK_ERRORS)
+            status = pool.array_status(ArrayState.DISK_ERRORS)
         else:
             continue
         yield disk_fault(replace(part, array=status), disk.path, names, f"of the pool {pool.name} {problem}")
 
 
-def _state_without(disk: _Vdev, pool: _Pool) -> ArrayState:
+def _state_without_disk(disk: _Vdev, pool: _Pool) -> ArrayState:
     """Return what it means for a pool that this disk is not online."""
     if disk.section in ("cache", "spares"):
         return ArrayState.AUXILIARY_LOST
-    if pool.resilver and (disk.name in pool.replaced or disk.name in pool.spared):
+    if pool.resilver_progress and (disk.name in pool.disks_with_replacement or disk.name in pool.disks_with_spare):
         return ArrayState.REBUILDING
-    if disk.name in pool.spared:
+    if disk.name in pool.disks_with_spare:
         return ArrayState.SPARE_IN_USE
     return ArrayState.DEGRADED
 
@@ -240,19 +241,19 @@ def pool_survives(output: str, device: str) -> bool | None:
     return None
 
 
-def is_absent(done: Completed | None) -> bool:
+def is_zfs_absent(done: Completed | None) -> bool:
     """Whether the result of a ZFS command shows that the node has no ZFS, or is a container on its host's pool."""
-    return done is not None and (done.status == NOT_INSTALLED or NO_MODULE.search(done.err) is not None)
+    return done is not None and (done.status == NOT_INSTALLED_EXIT_CODE or NO_MODULE_RE.search(done.err) is not None)
 
 
-def parse_pools(done: Completed | None) -> frozenset[str] | None:
-    """Return the imported pools from the result of `POOLS_ARGV`, or None if it does not show them."""
-    if is_absent(done):
+def parse_imported_pools(done: Completed | None) -> frozenset[str] | None:
+    """Return the imported pools from the result of `LIST_POOLS_ARGV`, or None if it does not show them."""
+    if is_zfs_absent(done):
         return frozenset()
     if done is None or done.status != 0:
         return None
     names = [line.partition("\t")[0] for line in output_of(done).splitlines() if line != "no pools available"]
-    if not all(map(_POOL_NAME.fullmatch, names)):
+    if not all(map(_POOL_NAME_RE.fullmatch, names)):
         return None
     return frozenset(name[:80] for name in names)
 
@@ -261,8 +262,8 @@ def parse_pools(done: Completed | None) -> frozenset[str] | None:
 class PoolSpace:
     """The bytes that a pool offers to its datasets, and those that are left."""
 
-    size: int
-    free: int
+    size_bytes: int
+    free_bytes: int
 
 
 @dataclass(frozen=True)
@@ -279,21 +280,22 @@ class PoolSpaces:
     problem: str = ""
 
 
-def parse_spaces(
+def parse_pool_spaces(
     space: Completed | None, pools: Completed | None, in_use: Collection[str], stopped: Collection[str] = ()
 ) -> PoolSpaces:
-    """Read the results of `SPACE_ARGV` and `POOLS_ARGV`.
+    """Read the results of `POOL_SPACE_ARGV` and `LIST_POOLS_ARGV`.
 
     Args:
         in_use: the pools of the mount table. stopped: those that take no commands, which is a fault of its own.
     """
-    if is_absent(space) or (space is not None and b"Permission denied" in space.err):
+    if is_zfs_absent(space) or (space is not None and b"Permission denied" in space.err):
         return PoolSpaces()  # its datasets are then judged like any other file system
     if pools is None or pools.status != 0:  # any of them may be read-only
         return PoolSpaces(unknown=frozenset(in_use), problem=why_failed("zpool list", pools) if in_use else "")
-    wanted = frozenset(name for name, read_only in _READ_ONLY.findall(output_of(pools)) if read_only != "on")
+    wanted = frozenset(name for name, read_only in _READ_ONLY_ROW_RE.findall(output_of(pools)) if read_only != "on")
     listed = {
-        name: PoolSpace(int(used) + int(free), int(free)) for name, used, free in _SPACE.findall(output_of(space))
+        name: PoolSpace(int(used) + int(free), int(free))
+        for name, used, free in _SPACE_ROW_RE.findall(output_of(space))
     }
     unknown = wanted.difference(listed)
     problem = why_failed("zfs list", space) if unknown.difference(stopped) else ""

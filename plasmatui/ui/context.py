@@ -12,12 +12,12 @@ from textual.dom import DOMNode
 
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Role
-from plasmatui.report.conditions import Condition, Work
+from plasmatui.report.conditions import Condition, NodeActivity
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine
-from plasmatui.report.lost_majority import site_problems
-from plasmatui.report.next_steps import Situation
-from plasmatui.report.problems import Problem, split_by_step
+from plasmatui.report.lost_majority import list_site_problems
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.problems import ListedProblem, split_by_next_step
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.keymap import Keymap
@@ -74,9 +74,9 @@ class Context(Struct, eq=False):
     notices: deque[Notice] = field(default_factory=lambda: deque(maxlen=KEPT))
     tiles: int = 4
     """The number of consoles side by side that the user has chosen."""
-    _split_problems: tuple[Situation | None, list[Problem]] = (None, [])
-    _problems: tuple[int, list[Problem]] = field(default_factory=lambda: (-1, []))
-    _situation: tuple[tuple[int, int], Situation] | None = None
+    _split_problems: tuple[NextStepAdvisor | None, list[ListedProblem]] = (None, [])
+    _problems: tuple[int, list[ListedProblem]] = field(default_factory=lambda: (-1, []))
+    _situation: tuple[tuple[int, int], NextStepAdvisor] | None = None
     _tally: Tally = field(default_factory=Tally)
     _tallied: int = -1
 
@@ -91,34 +91,42 @@ class Context(Struct, eq=False):
         return self.tally.conditions.get(name, Condition.UNKNOWN)
 
     @property
-    def problems(self) -> list[Problem]:
+    def problems(self) -> list[ListedProblem]:
         """Return everything that is wrong, the most severe first."""
         store = self.store
         if self._problems[0] != store.changes:
-            found = site_problems(store.states, store.groups, store.running, store.failed, store.notices, self.clock())
+            found = list_site_problems(
+                store.states, store.groups, store.running, store.failed, store.notices, self.clock()
+            )
             self._problems = (store.changes, found)
         situation = self.situation
         if self._split_problems[0] is not situation:
-            split = split_by_step(self._problems[1], store.states, situation.next_step)
+            split = split_by_next_step(self._problems[1], store.states, situation.next_step)
             self._split_problems = (situation, list(split))
         return self._split_problems[1]
 
     @property
-    def situation(self) -> Situation:
+    def situation(self) -> NextStepAdvisor:
         """Return what the next steps follow from. Some depend on the time, so it is good for a second."""
         store = self.store
         version = (store.changes, int(self.clock()))
         if self._situation is None or self._situation[0] != version:
             running = {record.number: record for record in store.running}
             cluster = store.welcome.cluster if store.welcome is not None else "CLUSTER"
-            situation = Situation(
-                store.states, store.groups, running, store.failed, self.clock(), nodes=store.nodes, cluster=cluster
+            situation = NextStepAdvisor(
+                store.states,
+                store.groups,
+                running,
+                store.failed,
+                self.clock(),
+                inventory_nodes=store.nodes,
+                cluster_name=cluster,
             )
             self._situation = (version, situation)
         return self._situation[1]
 
     @property
-    def work(self) -> Mapping[str, Work]:
+    def work(self) -> Mapping[str, NodeActivity]:
         """Return what operations do on each node, or what has failed there last."""
         return self.store.work_index.work
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.words import Role
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.lines import Line
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ class Guide(Line):
         inventory = self._inventory[1]
         return find_missing(inventory) if inventory is not None and os.access(path, os.W_OK) else Missing()
 
-    def _hint(self, missing: Missing) -> list[Part]:
+    def _hint(self, missing: Missing) -> list[TextPart]:
         if not missing.builtin and not missing.ssh_only:
             return []
         if missing.image:

@@ -16,7 +16,7 @@ from textual.scroll_view import ScrollView
 from textual.strip import Strip
 from textual.widget import Widget
 
-from plasmatui.report.lines import Part, TextLine, clean_parts
+from plasmatui.report.lines import TextLine, TextPart, sanitise_parts
 from plasmatui.text import ELLIPSIS
 from plasmatui.ui.terminal.internals import move_scrollbars
 from plasmatui.ui.widgets.drawing import Styles, shortened
@@ -25,7 +25,7 @@ _KEYS = frozenset(("bold role-busy", "bold role-write", "dim role-muted"))
 """Styles used for keys."""
 
 
-def part_at(parts: Sequence[Part], x: int) -> int:
+def part_at(parts: Sequence[TextPart], x: int) -> int:
     """Return the index of the part drawn in a cell, -1 for none."""
     for place, (text, _) in enumerate(parts):
         x -= cell_len(text)
@@ -34,7 +34,7 @@ def part_at(parts: Sequence[Part], x: int) -> int:
     return -1
 
 
-def key_at(parts: Sequence[Part], place: int) -> str:
+def key_at(parts: Sequence[TextPart], place: int) -> str:
     """Return the key that a part contains, or that precedes it: ` P`, ` power `. "" for none, and between two keys."""
     from plasmatui.ui.commands.keymap import key_named
 
@@ -55,7 +55,7 @@ class Clicked(Message):
         key: the key of these words in registry form, or a command (`:now`), "" for none.
     """
 
-    def __init__(self, parts: Sequence[Part], x: int) -> None:
+    def __init__(self, parts: Sequence[TextPart], x: int) -> None:
         super().__init__()
         place = part_at(parts, x)
         self.text = parts[place][0].strip() if place >= 0 else ""
@@ -69,8 +69,8 @@ class Line(Widget):
 
     def __init__(self, *, id: str | None = None, classes: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id, classes=classes)
-        self._left: tuple[Part, ...] = ()
-        self._right: tuple[Part, ...] = ()
+        self._left: tuple[TextPart, ...] = ()
+        self._right: tuple[TextPart, ...] = ()
         self._styles = Styles(self)
 
     @property
@@ -78,9 +78,9 @@ class Line(Widget):
         """Return the text without colours."""
         return "".join(text for text, _ in (*self._left, *self._right))
 
-    def say(self, left: Sequence[Part], right: Sequence[Part] = ()) -> None:
+    def say(self, left: Sequence[TextPart], right: Sequence[TextPart] = ()) -> None:
         """Show these parts."""
-        new = (clean_parts(left), clean_parts(right))
+        new = (sanitise_parts(left), sanitise_parts(right))
         if new != (self._left, self._right):
             self._left, self._right = new
             self.refresh()
@@ -117,7 +117,7 @@ def shorter(line: TextLine, width: int) -> TextLine:
     """Cut the line to `width` cells, with an ellipsis."""
     if cell_len(line.plain.rstrip()) <= width:
         return line
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     room = width - 1
     for text, style in line.parts:
         head, tail = _cut(text, room)
@@ -136,7 +136,7 @@ def wrapped(line: TextLine, width: int) -> list[TextLine]:
         return [shorter(line, width)]
     indent = min(line.hang or len(line.plain) - len(line.plain.lstrip()) + 2, width // 2)
     pieces: list[TextLine] = []
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     room, begun = width, False
     for text, style in line.parts:
         rest = text

@@ -11,18 +11,18 @@ from textual.message import Message
 from textual.strip import Strip
 from textual.widget import Widget
 
-from plasmatui.report.lines import Part, clean_parts
+from plasmatui.report.lines import TextPart, sanitise_parts
 from plasmatui.ui.lines import Clicked
 from plasmatui.ui.widgets.drawing import Styles, shortened
 
 INDENT = 2
 """Usual indent of the second and later lines."""
 
-Unit = tuple[Part, ...]
+Unit = tuple[TextPart, ...]
 """Parts that must stay on one line."""
 
 
-def words(parts: Iterable[Part]) -> list[Unit]:
+def words(parts: Iterable[TextPart]) -> list[Unit]:
     """Split a text into words, each with the blanks after it."""
     units: list[Unit] = []
     for text, style in parts:
@@ -39,9 +39,9 @@ def words(parts: Iterable[Part]) -> list[Unit]:
     return units
 
 
-def packed(units: Sequence[Unit], width: int, most: int, indent: int = INDENT) -> list[list[Part]]:
+def packed(units: Sequence[Unit], width: int, most: int, indent: int = INDENT) -> list[list[TextPart]]:
     """Arrange units in at most `most` lines of this width. If that is not enough, the last line is longer."""
-    lines: list[list[Part]] = [[]]
+    lines: list[list[TextPart]] = [[]]
     room = width
     for unit in units:
         needed = cell_len("".join(text for text, _ in unit).rstrip())
@@ -66,7 +66,7 @@ class Paragraph(Widget):
         self._indent = indent
         self._most = most
         self._units: tuple[Unit, ...] = ()
-        self._lines: list[list[Part]] = [[]]
+        self._lines: list[list[TextPart]] = [[]]
         self._styles = Styles(self)
 
     @property
@@ -79,13 +79,13 @@ class Paragraph(Widget):
         """Return the number of lines."""
         return len(self._lines)
 
-    def say(self, parts: Sequence[Part]) -> None:
+    def say(self, parts: Sequence[TextPart]) -> None:
         """Show a text, wrapped between words."""
         self.say_units(words(parts))
 
     def say_units(self, units: Sequence[Unit]) -> None:
         """Show units without splitting them."""
-        self._units = tuple(clean_parts(unit) for unit in units)
+        self._units = tuple(sanitise_parts(unit) for unit in units)
         self._pack()
 
     def on_click(self, event: events.Click) -> None:

@@ -16,7 +16,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import BmcStatus, Health
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.report.operation import order_words
 from plasmatui.ui.lines import Line
 from plasmatui.ui.operations.progress import at_work
@@ -75,7 +75,7 @@ class Tour:
             reply = await main.context.link.ask(wire.StartOrder(BootOrder(), names))
             assert isinstance(reply, wire.OperationReply)
 
-    def _parts(self) -> list[Part]:
+    def _parts(self) -> list[TextPart]:
         context, last = self._main.context, self._nodes[-1]
         store, first = context.store, context.keymap.first
         if store.past is not None:
@@ -105,7 +105,7 @@ class Tour:
         consoles, keys = (first("global.consoles"), "consoles"), (first("global.help"), "all keys")
         return _line("The rack is yours.", *(() if self._past else (before,)), consoles, keys, (":docs", "first steps"))
 
-    def _lesson(self) -> list[Part]:
+    def _lesson(self) -> list[TextPart]:
         """Return the line of the first order that was not given yet or still runs, nothing after the last."""
         context = self._main.context
         first, records = context.keymap.first, context.store.operations.values()
@@ -145,8 +145,8 @@ class Tour:
         return self._worker
 
 
-def _line(text: str, *keys: tuple[str, str]) -> list[Part]:
-    parts: list[Part] = [(f" {text} ", "bold")]
+def _line(text: str, *keys: tuple[str, str]) -> list[TextPart]:
+    parts: list[TextPart] = [(f" {text} ", "bold")]
     for key, what in keys:
         parts += [(f"  {key}", "bold role-busy"), (f" {what} ", "")]
     return parts

@@ -15,7 +15,7 @@ from textual.screen import Screen
 
 from plasmatui.inventory.starter import write_starter
 from plasmatui.paths import UnsafeDirectoryError
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.actions import ACTIONS
@@ -94,7 +94,7 @@ class WelcomeScreen(PacedScreen[object]):
                 about = f"{self._trouble.starter}: {about}"
             lines.append(text_line((f"          {about}", "role-muted")))
         self.pane.set_lines(lines)
-        footer: list[Part] = []
+        footer: list[TextPart] = []
         for action in self._actions():
             footer += [(f" {self._keymap.first(action.id)}", "bold role-busy"), (f" {action.footer} ", "")]
         self._keys.say(footer)

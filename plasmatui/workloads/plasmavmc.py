@@ -22,7 +22,7 @@ from plasmatui.model.consequences import Work
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.remote.retrying import ask
+from plasmatui.remote.retrying import run_with_retries
 from plasmatui.workloads.preview import Preview
 from plasmatui.workloads.workload import Blocker, WorkloadError, shown_work, some
 
@@ -180,7 +180,9 @@ class PlasmaVmc:
 
     async def _ssh(self, node: str, argv: tuple[str, ...]) -> str | None:
         try:
-            return (await ask(self._hosts().system(node), argv, limit=SSH_TIMEOUT)).out.decode(errors="replace")
+            return (await run_with_retries(self._hosts().system(node), argv, timeout=SSH_TIMEOUT)).out.decode(
+                errors="replace"
+            )
         except CommandError:
             return None
 

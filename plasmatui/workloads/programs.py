@@ -146,7 +146,7 @@ class Programs:
         sent.note(argv)
         try:
             async with asyncio.timeout(TIMEOUT):
-                ran = await run_local(argv, env, take, stdin=stdin, most=MAX_BYTES + 1)
+                ran = await run_local(argv, env, take, stdin=stdin, max_output_bytes=MAX_BYTES + 1)
         except TimeoutError:
             text = f"{self._service.name}: {shown(argv)} timed out after {TIMEOUT:g} s"
             raise WorkloadError(text, "Check that the cluster's servers are running and reachable.") from None
@@ -159,7 +159,7 @@ class Programs:
         errors: list[CommandError] = []
         for node in self._via[:3]:
             try:
-                return await self._hosts().system(node).run(argv, limit=TIMEOUT, input=stdin, most=MAX_BYTES)
+                return await self._hosts().system(node).run(argv, timeout=TIMEOUT, input=stdin, most=MAX_BYTES)
             except CommandError as error:
                 errors.append(error)
                 self._try_last(node)

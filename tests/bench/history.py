@@ -36,7 +36,7 @@ from plasmatui.model.operation import Order, Pace, PowerOrder, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, PowerAction, Stage
 from plasmatui.operations import kind_registry
-from plasmatui.operations.drain.rolling_steps import wait_turn
+from plasmatui.operations.drain.rolling_steps import run_wait_turn_step
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.paths import engine_paths
 from plasmatui.watch.lines import store as lines
@@ -174,26 +174,26 @@ async def _serve(path: Path) -> None:
 
     async def update(work: NodeWork, order: UpdateOrder) -> None:
         async def print_a_line() -> None:
-            work.log(f"copying path '/nix/store/{work.number:032}-{work.node}' to the node")
+            work.log(f"copying path '/nix/store/{work.operation_number:032}-{work.node}' to the node")
 
         backends[0].machines[work.node].timers.clear()  # the double keeps one for each power order, for ever
         for step in kind.steps(order, work.node, work.site):
             if step.effect is Effect.QUEUES:
-                await wait_turn(work, order, "")
+                await run_wait_turn_step(work, order, "")
             elif not step.on_failure:
-                await (work.act if step.effect.changes else work.look)(step.id, print_a_line)
+                await (work.run_change_step if step.effect.changes else work.run_read_step)(step.id, print_a_line)
             if step.effect is Effect.STOPS_MACHINE and not step.on_failure:
                 backends[0].on_console(work.node, BOOT)
                 for stage in STAGES:
-                    work.tell(StageSeen(StageState(stage, time.time(), state="running")))
+                    work.record_event(StageSeen(StageState(stage, time.time(), state="running")))
 
     def backend(*arguments) -> FakeBackend:
         backends.append(FakeBackend(*arguments))
         return backends[0]
 
-    kind_registry.KINDS[UpdateOrder] = dataclasses.replace(kind, act=update, look=None)
+    kind_registry.KINDS_BY_ORDER_TYPE[UpdateOrder] = dataclasses.replace(kind, run_node=update, complete_plans=None)
     make_directories(paths := engine_paths(path))
-    memory.settle_memory()
+    memory.tune_heap_and_gc()
     engine = await Engine.start(paths, load(path), backend, idle=0)
     stopped = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopped.set)
@@ -206,7 +206,7 @@ if __name__ == "__main__":
     if sys.argv[2:] == ["short"]:
         pruning.MAX_BYTES //= 10
         lines.LineStore.__init__.__defaults__ = (lines.CAP // 10,)
-        memory.PACE = 1.0  # once a day
-        step_logs.KEPT_BYTES, step_logs.TIDY_PACE = 5_000_000, 10.0
+        memory.TRIM_INTERVAL = 1.0  # once a day
+        step_logs.MAX_KEPT_BYTES, step_logs.PRUNE_INTERVAL = 5_000_000, 10.0
         recording.SegmentFiles.__init__.__kwdefaults__["size"] = 4096
     asyncio.run(_serve(Path(sys.argv[1])))

@@ -6,7 +6,7 @@ import asyncio
 import sys
 
 from plasmatui.client import connect_or_start
-from plasmatui.engine.health.change_probes import SMALL_SITE
+from plasmatui.engine.health.change_probes import MAX_SMALL_SITE_NODES
 from tests.bench.cockpit import COLUMNS, ROWS
 from tests.bench.rack import rack_process
 from tests.bench.report import Figure, Report
@@ -22,7 +22,7 @@ OUTPUT_GOAL = 2000.0
 
 async def open_screen(report: Report) -> None:
     with own_directories():
-        async with rack_process(nodes=SMALL_SITE, on=SMALL_SITE, speed=1.0) as rack:
+        async with rack_process(nodes=MAX_SMALL_SITE_NODES, on=MAX_SMALL_SITE_NODES, speed=1.0) as rack:
             await fill_journal(rack.inventory)
             async with await connect_or_start(rack.inventory, kind="cli") as client:
                 engine = client.welcome.pid

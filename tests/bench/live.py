@@ -12,9 +12,9 @@ import sys
 from unittest import mock
 
 from plasmatui.checks.change_probe import PROBE_ARGV, probe_script
-from plasmatui.engine.health.change_probes import INTERVAL, SMALL_SITE, Probes
-from plasmatui.engine.health.connections import Systems
-from plasmatui.engine.health.periodic_checks import TICK
+from plasmatui.engine.health.change_probes import MAX_SMALL_SITE_NODES, SMALL_SITE_INTERVAL, ChangeProbes
+from plasmatui.engine.health.connections import NodeConnections
+from plasmatui.engine.health.periodic_checks import TICK_INTERVAL
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
@@ -79,7 +79,7 @@ async def real_node(report: Report) -> None:
 
 def _cpu_of_probe(node: Node) -> float:
     """Percent of a core, with what systemd and D-Bus spend on the answers."""
-    feed = f"printf %s {shlex.quote(probe_script(INTERVAL, ['/', '/boot']).decode())}; sleep {SECONDS}"
+    feed = f"printf %s {shlex.quote(probe_script(SMALL_SITE_INTERVAL, ['/', '/boot']).decode())}; sleep {SECONDS}"
     script = f"TIMEFORMAT='%U %S'; time ( ({feed}) | setpriv --reuid 65534 {shlex.join(PROBE_ARGV)} >/dev/null)"
     before = float(node.ssh(_SERVICES))
     own = sum(map(float, node.ssh(f"bash -c {shlex.quote(script)} 2>&1").split()))
@@ -102,27 +102,29 @@ def _cpu_of_exporter(node: Node) -> float:
 async def engine(report: Report) -> None:
     """The engine's side, while the free space of each node changes at every round. `idle` measures the readings."""
     with own_directories():
-        async with rack_process(nodes=SMALL_SITE, on=SMALL_SITE, speed=1.0) as rack:
+        async with rack_process(nodes=MAX_SMALL_SITE_NODES, on=MAX_SMALL_SITE_NODES, speed=1.0) as rack:
             inventory = load(rack.inventory)
             make_directories(paths := engine_paths(rack.inventory))
-            systems, probes = Systems(inventory, paths), Probes(lambda: inventory)
+            systems, probes = NodeConnections(inventory, paths), ChangeProbes(lambda: inventory)
             hosts = [systems.hosts.system(node) for node in inventory.nodes]
-            await asyncio.gather(*(host.wait_up(120) for host in hosts))
+            await asyncio.gather(*(host.wait_until_up(120) for host in hosts))
             idle = await _own_share(probes, hosts)
-            busy = "; ".join(f"sleep {INTERVAL:g}; printf '1000 {500 + n} 0 0 /\\nspace\\0'" for n in range(SECONDS))
+            busy = "; ".join(
+                f"sleep {SMALL_SITE_INTERVAL:g}; printf '1000 {500 + n} 0 0 /\\nspace\\0'" for n in range(SECONDS)
+            )
             with mock.patch("plasmatui.engine.health.change_probes.PROBE_ARGV", ("sh", "-c", busy)):
                 for host in hosts:
                     probes.start(host, ())
                 probing = await _own_share(probes, hosts)
-            assert all(node.snapshot._values for node in probes._nodes.values()), "no section has arrived"
+            assert all(node.snapshot._value_by_subject for node in probes._nodes.values()), "no section has arrived"
             report.add(Figure("probe: engine's CPU", probing, "%", idle, "connections alone", goal=3))
             probes.close()
             await systems.close()
 
 
-async def _own_share(probes: Probes, hosts: list[Host]) -> float:
+async def _own_share(probes: ChangeProbes, hosts: list[Host]) -> float:
     before = own_cpu()
-    for _ in range(int(SECONDS / TICK)):
-        await asyncio.sleep(TICK)
-        assert not any(probes.take_change(host.node) for host in hosts)
+    for _ in range(int(SECONDS / TICK_INTERVAL)):
+        await asyncio.sleep(TICK_INTERVAL)
+        assert not any(probes.pop_due_change(host.node) for host in hosts)
     return (own_cpu() - before) / SECONDS * 100

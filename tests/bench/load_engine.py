@@ -19,7 +19,7 @@ from pathlib import Path
 import msgspec
 
 from plasmatui import __version__
-from plasmatui.engine.boots.log_followers import PAGE
+from plasmatui.engine.boots.log_followers import MAX_LINES_PER_PUSH
 from plasmatui.model import wire
 from plasmatui.model.boot import LogLine
 from plasmatui.model.node import BmcState, ConsoleState, Node, NodeState, PowerState
@@ -164,7 +164,7 @@ class FakeEngine:
         while True:
             due = int((time.monotonic() - begin) * self.log_rate) - sent
             while due > 0:
-                count = min(due, PAGE)
+                count = min(due, MAX_LINES_PER_PUSH)
                 lines = tuple(self._log_line(sent + place) for place in range(1, count + 1))
                 writer.write(wire.encode(wire.LogLines(lines, 0)))
                 sent, due = sent + count, due - count

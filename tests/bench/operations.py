@@ -8,22 +8,22 @@ import tempfile
 import time
 from pathlib import Path
 
-from plasmatui.engine.operations.recorder import JournalLedger
-from plasmatui.engine.operations.step_logs import OperationLogs
+from plasmatui.engine.operations.recorder import JournalRecorder
+from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.locks import MemoryLocks
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
-from plasmatui.nix.lines import LineSplitter, shown
-from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.nix.lines import LineSplitter, display_line
+from plasmatui.nix.progress import NixosAnywhereParser
 from plasmatui.operations import kind_registry
-from plasmatui.operations.kind import Kind
-from plasmatui.operations.runner.local_jobs import JobRun
+from plasmatui.operations.kind import OperationKind
+from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.runner import Runner
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from tests.bench.report import Figure, LagProbe, Report, median, own_cpu, percentile
 from tests.engine.fakes import FakeBackend, make_site, rack
 
@@ -48,14 +48,16 @@ for number in range({lines} * {seconds}):
 class _Engine:
     """The parts of an engine that operations write to: journal, store, logs, runner."""
 
-    def __init__(self, directory: Path, kind: Kind) -> None:
+    def __init__(self, directory: Path, kind: OperationKind) -> None:
         inventory = rack(NODES)
         self.journal = SqliteJournal(directory / "journal.db")
-        self.store = Store(inventory.nodes.values(), on_line=self.journal.add_event, on_audit=self.journal.add_audit)
-        self.logs = OperationLogs(directory / "operations")
-        ledger = JournalLedger(self.store, self.journal, self.logs, lambda: None)
-        site: Site = make_site(inventory, FakeBackend(inventory), ledger, directory / "jobs")
-        kind_registry.KINDS[RollbackOrder] = kind
+        self.store = Store(
+            inventory.nodes.values(), on_event_line=self.journal.add_event, on_audit=self.journal.add_audit
+        )
+        self.logs = StepLogs(directory / "operations")
+        ledger = JournalRecorder(self.store, self.journal, self.logs, lambda: None)
+        site: SiteAccess = make_site(inventory, FakeBackend(inventory), ledger, directory / "jobs")
+        kind_registry.KINDS_BY_ORDER_TYPE[RollbackOrder] = kind
         self.runner = Runner(site, MemoryLocks(), pace=lambda: Pace(NODES))
         self.nodes = tuple(inventory.nodes)
 
@@ -89,10 +91,10 @@ async def steps(report: Report) -> None:
 
     async def act(work: NodeWork, _: RollbackOrder) -> None:
         for number in range(STEPS):
-            await work.look(f"step-{number}", nothing)
+            await work.run_read_step(f"step-{number}", nothing)
 
     planned = tuple(Step(f"step-{number}", "a step", "a command", 30.0) for number in range(STEPS))
-    kind = Kind(act, lambda order, node, site: planned, lambda _: 1, bmc=False)
+    kind = OperationKind(act, lambda order, node, site: planned, lambda _: 1, needs_bmc=False)
     with tempfile.TemporaryDirectory(prefix="plasmatui-bench-") as directory:
         async with _Engine(Path(directory), kind) as engine:
             walls, cpus = [], []
@@ -122,19 +124,19 @@ async def streams(report: Report) -> None:
     script = _PRINTER.format(lines=LINES, seconds=SECONDS)
 
     async def act(work: NodeWork, _: RollbackOrder) -> None:
-        progress, lines = AnywhereProgress(), LineSplitter()
+        progress, lines = NixosAnywhereParser(), LineSplitter()
 
         def take(data: bytes) -> None:
             state = progress.feed(data)
             for line in lines.feed(data):
-                work.log(shown(line))
-            work.progress(state.text, state.percent)
+                work.log(display_line(line))
+            work.show_progress(state.text, state.percent)
 
-        job = JobRun(work, "install", take, stall=60.0, leaves="nothing")
-        await work.act("install", lambda: job.start((sys.executable, "-S", "-c", script), {}))
+        job = StepJob(work, "install", take, stall_timeout=60.0, left_behind="nothing")
+        await work.run_change_step("install", lambda: job.start((sys.executable, "-S", "-c", script), {}))
 
     planned = (Step("install", "install", "a command", 600.0, effect=Effect.HARMLESS),)
-    kind = Kind(act, lambda order, node, site: planned, lambda _: 1, bmc=False)
+    kind = OperationKind(act, lambda order, node, site: planned, lambda _: 1, needs_bmc=False)
     with tempfile.TemporaryDirectory(prefix="plasmatui-bench-") as directory:
         async with _Engine(Path(directory), kind) as engine, LagProbe() as probe:
             before, cpu = time.perf_counter(), own_cpu()

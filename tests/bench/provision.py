@@ -75,8 +75,12 @@ def _share_cores(patch: pytest.MonkeyPatch) -> list[str]:
     patch.setattr(sim_nix, "EVALUATION_SECONDS", EVALUATION)
     patch.setattr(sim_nix, "evaluated", evaluated)
     patch.setattr(building, "_one", built)
-    patch.setattr(site_access, "BUILDS", CORES)
-    patch.setattr(evaluation_queue, "Turns", lambda _, real=evaluation_queue.Turns: real(CORES, lambda: 1 << 40))
+    patch.setattr(site_access, "MAX_PARALLEL_BUILDS", CORES)
+    patch.setattr(
+        evaluation_queue,
+        "EvaluationQueue",
+        lambda _, real=evaluation_queue.EvaluationQueue: real(CORES, lambda: 1 << 40),
+    )
     return evaluations
 
 

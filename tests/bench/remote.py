@@ -98,7 +98,7 @@ async def _one_size(report: Report, node: OpenSshd, size: int) -> None:
 
 async def _all(hosts: Hosts, nodes: dict[str, SshEntry]) -> float:
     before = time.perf_counter()
-    done = await asyncio.gather(*(hosts.system(node).run(["true"], limit=120) for node in nodes))
+    done = await asyncio.gather(*(hosts.system(node).run(["true"], timeout=120) for node in nodes))
     assert all(each.status == 0 for each in done)
     return time.perf_counter() - before
 

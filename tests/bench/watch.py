@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from plasmatui.engine.boots.boot_watch import WatchHub
-from plasmatui.engine.process.memory import settle_memory
+from plasmatui.engine.boots.boot_watch import BootWatchHub
+from plasmatui.engine.process.memory import tune_heap_and_gc
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, LogSource
 from plasmatui.journal.boots import BootJournal
@@ -33,7 +33,7 @@ KINDS = {"kea": "dhcp", "nginx-access": "http"}
 
 async def lines_per_second(report: Report) -> None:
     """Files that are followed, parsed, kept, ordered, correlated and journaled: CPU time of all threads."""
-    settle_memory()
+    tune_heap_and_gc()
     for mix in MIXES:
         for nodes in (1, 100, 1000):
             with tempfile.TemporaryDirectory(prefix="pt-") as name:
@@ -55,13 +55,13 @@ async def _followed(directory: Path, logs: dict[str, Path], nodes: list[Node]) -
     for path in live.values():
         path.write_bytes(b"")
     async with _hub(directory, live, nodes) as (hub, journal):
-        await until(lambda: all(feed.source.state.status == "running" for feed in hub.logs.feeds), LIMIT)
+        await until(lambda: all(feed.source.state.status == "running" for feed in hub.log_feeds.feeds), LIMIT)
         before = own_cpu()
         for format_, path in live.items():
             path.write_bytes(texts[format_])
         wanted = sum(text.count(b"\n") for text in texts.values())
         await until(lambda: _read(hub) == wanted and _settled(hub), LIMIT)
-        hub.boots.keep(hub.logs.positions())
+        hub.boots.write_to_journal(hub.log_feeds.changed_positions())
         await journal.flush()
         return own_cpu() - before
 
@@ -69,7 +69,7 @@ async def _followed(directory: Path, logs: dict[str, Path], nodes: list[Node]) -
 @asynccontextmanager
 async def _hub(
     directory: Path, logs: dict[str, Path], nodes: list[Node]
-) -> AsyncIterator[tuple[WatchHub, SqliteJournal]]:
+) -> AsyncIterator[tuple[BootWatchHub, SqliteJournal]]:
     """The part of an engine that boot watch is."""
     entries = tuple(LogSource(KINDS[format_], format_, str(path)) for format_, path in logs.items())
     named = {node.name: node for node in nodes}
@@ -77,7 +77,9 @@ async def _hub(
     (directory / "journal.db").unlink(missing_ok=True)
     journal = SqliteJournal(directory / "journal.db")
     await journal.open()
-    hub = WatchHub(inventory, Store(nodes, on_line=journal.add_event, on_audit=journal.add_audit), BootJournal(journal))
+    hub = BootWatchHub(
+        inventory, Store(nodes, on_event_line=journal.add_event, on_audit=journal.add_audit), BootJournal(journal)
+    )
     await hub.start()
     try:
         yield hub, journal
@@ -86,13 +88,13 @@ async def _hub(
         await journal.close()
 
 
-def _read(hub: WatchHub) -> int:
-    return sum(feed.source.position.number for feed in hub.logs.feeds)
+def _read(hub: BootWatchHub) -> int:
+    return sum(feed.source.position.number for feed in hub.log_feeds.feeds)
 
 
-def _settled(hub: WatchHub) -> bool:
+def _settled(hub: BootWatchHub) -> bool:
     """Whether no signal waits for its turn and no node for being looked at."""
-    return not hub.boots._ordering._heap and not hub.boots._dirty
+    return not hub.boots._signal_ordering._heap and not hub.boots._dirty_nodes
 
 
 def _parsed(logs: dict[str, Path], nodes: list[Node]) -> float:

@@ -86,4 +86,4 @@ def done(boot: BootTimeline) -> list[Stage]:
 async def following(running: Running) -> None:
     """Wait until every log is followed: what was there at the start is not what a test is about."""
     store = running.engine._store
-    await until(lambda: [s.status for s in store.sources.values()] == ["running", "running"])
+    await until(lambda: [s.status for s in store.log_sources.values()] == ["running", "running"])

@@ -26,8 +26,15 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState, Node
 from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction, Stage
-from plasmatui.operations.runner.interfaces import Absence, Ends, Judgement, Ledger, Machines, Refusal
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.interfaces import (
+    BmcAccess,
+    GuardJudgement,
+    OperationRecorder,
+    RaftAbsence,
+    Refusal,
+    RefusalEnds,
+)
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.hosts import Hosts
 from plasmatui.workloads.registry import Workloads
 
@@ -142,7 +149,7 @@ class FakeKeeper:
         self.closed = False
         self._emit = emit
 
-    def want(self, nodes: frozenset[str]) -> None:
+    def set_wanted(self, nodes: frozenset[str]) -> None:
         for node in nodes - self.wanted:
             self._emit(node, ConsoleChanged(ConsoleState(ConsoleStatus.OPEN, time.time())))
         for node in self.wanted - nodes:
@@ -176,7 +183,7 @@ class FakeBackend:
         self.retargeted: list[Inventory] = []
         self._emit = emit
         self.machines = {node: FakeMachine(node) for node in inventory.bmcs}
-        self.keeper = FakeKeeper(self.tell)
+        self.open_consoles = FakeKeeper(self.tell)
         for node, machine in self.machines.items():
             machine.changed = lambda node=node: self.tell(
                 node, PowerSeen(self.machines[node].power_is, self.machines[node].by)
@@ -190,7 +197,7 @@ class FakeBackend:
             self.tell(node, BmcChanged(BmcState(BmcStatus.UP, time.time(), sessions=True)))
             self.tell(node, PowerSeen(machine.power_is))
 
-    async def retarget(self, inventory: Inventory) -> None:
+    async def apply_inventory(self, inventory: Inventory) -> None:
         self.retargeted.append(inventory)
 
     async def close(self) -> None:
@@ -204,7 +211,7 @@ class FakeBackend:
         self.machines[node].by = by
         return cast(Controller, self.machines[node])
 
-    def unusable(self, node: str) -> wire.Problem | None:
+    def why_unusable(self, node: str) -> wire.Problem | None:
         if node not in self.machines:
             return wire.Problem("no-bmc", f"{node} has no BMC")
         return None
@@ -212,13 +219,13 @@ class FakeBackend:
     def retry(self, node: str) -> None:
         self.machines[node].calls.append("retry")
 
-    def describe(self, node: str, action: PowerAction | BootDevice | str) -> str:
+    def describe_call(self, node: str, action: PowerAction | BootDevice | str) -> str:
         if isinstance(action, BootDevice):
             return f"fake set boot {action.device} to {node}"
         return f"fake {action} to {node}"
 
-    async def wait_power(self, node: str, wanted: Power, limit: float) -> bool:
-        end = time.monotonic() + limit
+    async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
+        end = time.monotonic() + timeout
         while self.machines[node].power_is is not wanted:
             if self.machines[node].error is not None:
                 raise self.machines[node].error
@@ -261,14 +268,14 @@ class FakeBoots:
         self.ended: list[str] = []
         self.size = 0
 
-    def current(self, node: str) -> BootTimeline | None:
+    def current_boot(self, node: str) -> BootTimeline | None:
         return self.boots.get(node)
 
     async def timelines(self, node: str, limit: int) -> tuple[BootTimeline, ...]:
         return (self.boots[node],) if node in self.boots else ()
 
-    async def news(self, node: str, limit: float) -> None:
-        await asyncio.sleep(min(limit, 0.01))
+    async def wait_for_change(self, node: str, timeout: float) -> None:
+        await asyncio.sleep(min(timeout, 0.01))
 
     def unfollowed_offers(self, since: float, own_address: str) -> list:
         return []
@@ -276,22 +283,22 @@ class FakeBoots:
     def serial_ports(self, node: str) -> frozenset[str]:
         return frozenset()
 
-    def fingerprints(self, node: str) -> frozenset[str]:
+    def host_key_fingerprints(self, node: str) -> frozenset[str]:
         return self.keys.get(node, frozenset())
 
-    def vouch(self, node: str, fingerprint: str, text: str) -> None:
+    def trust_host_key(self, node: str, fingerprint: str, text: str) -> None:
         self.keys[node] = frozenset((fingerprint,))
 
-    def stage(self, node: str, stage: Stage, state: str, text: str) -> None:
+    def record_stage(self, node: str, stage: Stage, state: str, text: str) -> None:
         self.stages.append((node, stage, state))
 
-    def expect(self, node: str, toplevel: str, hostname: str) -> None:
+    def expect_system(self, node: str, toplevel: str, hostname: str) -> None:
         pass
 
-    def cycled(self, node: str, text: str) -> None:
+    def record_power_cycle(self, node: str, text: str) -> None:
         self.ended.append(node)
 
-    def boot_bytes(self, node: str) -> int:
+    def netboot_bytes(self, node: str) -> int:
         return self.size
 
 
@@ -302,26 +309,26 @@ class FakeGuard:
         self.refusals: dict[str, str] = {}
         self.away: dict[str, int] = {}
         self.asked: list[str] = []
-        self.ends = Ends.PERSON
+        self.ends = RefusalEnds.WHEN_PERSON_ACTS
         """What ends the `refusals`."""
         self.resumed: list[str] = []
         self.left = asyncio.Event()
         self.most = 0
         """Nodes that may be away at once; 0: any number."""
 
-    async def look(self, nodes, absence=Absence.AWAY, *, stay_out=False):
-        return Judgement(next((self.refusals[node] for node in sorted(nodes) if node in self.refusals), ""))
+    async def check_plan(self, nodes, absence=RaftAbsence.STAYS_MEMBER, *, stay_out=False):
+        return GuardJudgement(next((self.refusals[node] for node in sorted(nodes) if node in self.refusals), ""))
 
-    async def ask_workloads(self, nodes, steps, *, together):
-        return Judgement()
+    async def check_workloads(self, nodes, steps, *, together):
+        return GuardJudgement()
 
-    async def enter(
+    async def admit_node(
         self,
         node: str,
         number: int,
         *,
         override: bool,
-        absence: Absence = Absence.AWAY,
+        absence: RaftAbsence = RaftAbsence.STAYS_MEMBER,
         restores: bool = False,
         step: str = "",
         overridden=(),
@@ -330,31 +337,31 @@ class FakeGuard:
         if node in self.refusals and not override:
             return Refusal(self.refusals[node], self.ends, self.refusals[node])
         if self.most and len(self.away.keys() - {node}) >= self.most and not override:
-            return Refusal("one more lost voter breaks the majority", Ends.TURN)
+            return Refusal("one more lost voter breaks the majority", RefusalEnds.WHEN_NODE_IS_RELEASED)
         self.away[node] = number
         return None
 
-    def act_begins(self, node: str, *, delayed: bool) -> None:
+    def begin_disruption(self, node: str, *, delayed: bool) -> None:
         pass
 
-    def act_ends(self, node: str, *, effective: bool | None) -> None:
+    def end_disruption(self, node: str, *, effective: bool | None) -> None:
         pass
 
-    async def risk(self, node: str) -> str:
+    async def describe_risk(self, node: str) -> str:
         return self.refusals.get(node, "")
 
-    async def turn(self, node: str) -> bool:
+    async def wait_for_release(self, node: str) -> bool:
         if not self.away.keys() - {node}:
             return False
         self.left.clear()
         await self.left.wait()
         return True
 
-    def resume(self, node: str, number: int) -> None:
+    def resume_as_lost(self, node: str, number: int) -> None:
         self.resumed.append(node)
         self.away[node] = number
 
-    def leave(self, node: str, number: int) -> None:
+    def release_node(self, node: str, number: int) -> None:
         if self.away.pop(node, None) is not None:
             self.left.set()
 
@@ -370,15 +377,18 @@ NO_JOBS = Path(tempfile.gettempdir(), "plasmatui-nowhere")
 
 def unknown_hosts(keys) -> Hosts:
     """Hosts of which ssh knows none. `keys` stands for the site's own file of host keys."""
-    return cast(Hosts, SimpleNamespace(keys=keys, target=lambda *_: asyncio.sleep(0), knows=lambda _: False))
+    return cast(
+        Hosts,
+        SimpleNamespace(host_key_file=keys, resolve_target=lambda *_: asyncio.sleep(0), knows_host_key=lambda _: False),
+    )
 
 
-def make_site(inventory: Inventory, machines: Machines, ledger: Ledger, jobs: Path = NO_JOBS) -> Site:
+def make_site(inventory: Inventory, machines: BmcAccess, ledger: OperationRecorder, jobs: Path = NO_JOBS) -> SiteAccess:
     """A site without SSH and services."""
 
     def absent() -> Never:
         raise AssertionError("this test has no network")
 
-    without_host_keys = unknown_hosts(SimpleNamespace(keys=lambda _: ()))
+    without_host_keys = unknown_hosts(SimpleNamespace(keys_of=lambda _: ()))
     outside = (lambda: inventory, lambda: without_host_keys, absent, frozenset)
-    return Site(machines, ledger, FakeBoots(), FakeGuard(), *outside, jobs, absent, workloads=Workloads(*outside))
+    return SiteAccess(machines, ledger, FakeBoots(), FakeGuard(), *outside, jobs, absent, workloads=Workloads(*outside))

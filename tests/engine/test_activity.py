@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from plasmatui.checks.usage import USAGE_ARGV
-from plasmatui.engine.health.activity import MAX_HISTORY, ActivityReadings
-from plasmatui.engine.health.sensor_summary import temperature_of, watts_of
+from plasmatui.engine.health.activity import MAX_CPU_SAMPLES, ActivityReadings
+from plasmatui.engine.health.sensor_summary import machine_temperature, machine_watts
 from plasmatui.model import wire
 from plasmatui.model.bmc import SensorReading
 from tests.engine import test_on_call
@@ -23,7 +23,7 @@ async def after(*samples):
     readings = ActivityReadings()
     for seconds, busy, idle in samples:
         await asyncio.sleep(seconds)
-        readings.take_system("n1", output(busy, idle))
+        readings.record_cpu_and_memory("n1", output(busy, idle))
     return readings
 
 
@@ -38,16 +38,16 @@ async def after(*samples):
     ],
 )
 async def test_cpu_is_the_share_between_two_samples(samples, cpu, history):
-    activity = (await after(*samples)).of(["n1"]).by_node["n1"]
+    activity = (await after(*samples)).for_nodes(["n1"]).by_node["n1"]
     assert (activity.cpu and activity.cpu.value, activity.cpu_history, activity.memory.value) == (cpu, history, 40)
 
 
 async def test_history_is_bounded_and_ends_with_the_readings_of_its_system():
     readings = await after(*((8, 10 * number, 90 * number) for number in range(200)))
-    assert readings.of(["n1"]).by_node["n1"].cpu_history == (10,) * MAX_HISTORY
-    readings.take_sensors("n1", [SensorReading("CPU", "temperature", 47.4, "C", "ok")])
-    readings.forget_system("n1")
-    activity = readings.of(["n1", "n2"]).by_node["n1"]
+    assert readings.for_nodes(["n1"]).by_node["n1"].cpu_history == (10,) * MAX_CPU_SAMPLES
+    readings.record_sensors("n1", [SensorReading("CPU", "temperature", 47.4, "C", "ok")])
+    readings.forget_cpu_and_memory("n1")
+    activity = readings.for_nodes(["n1", "n2"]).by_node["n1"]
     assert (activity.cpu, activity.memory, activity.cpu_history, activity.temperature.value) == (None, None, (), 47)
 
 
@@ -75,7 +75,7 @@ def sensors(unit, values, kind=""):
     ],
 )
 def test_temperature_is_that_of_the_hottest_processor(values, degrees):
-    assert temperature_of([*sensors("°C", values), *sensors("%", {"CPU Usage": 99})]) == degrees
+    assert machine_temperature([*sensors("°C", values), *sensors("%", {"CPU Usage": 99})]) == degrees
 
 
 @pytest.mark.parametrize(
@@ -89,8 +89,8 @@ def test_temperature_is_that_of_the_hottest_processor(values, degrees):
     ],
 )
 def test_watts_are_those_of_the_whole_machine(values, watts):
-    assert watts_of(sensors("W", values)) == watts
+    assert machine_watts(sensors("W", values)) == watts
 
 
 def test_power_supplies_with_any_name_are_added_up():
-    assert watts_of(sensors("W", {"Bay A": 75, "Bay B": 70, "Bay C": None}, "power supply")) == 145
+    assert machine_watts(sensors("W", {"Bay A": 75, "Bay B": 70, "Bay C": None}, "power supply")) == 145

@@ -8,8 +8,8 @@ import pytest
 import pytest_asyncio
 from msgspec.structs import replace
 
-from plasmatui.engine.alerts.scheduler import NewsDesk
-from plasmatui.engine.health.machine_monitor import Machines
+from plasmatui.engine.alerts.scheduler import AlertScheduler
+from plasmatui.engine.health.machine_monitor import MachineMonitor
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import NodeServices, ServiceState
@@ -19,7 +19,7 @@ from plasmatui.model.orders.bmc import RestartBmcOrder
 from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.model.step import Effect
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Stage
-from plasmatui.report.alert_message import Ending
+from plasmatui.report.alert_message import FaultEnding
 from tests.support.states import DEAD_BMC, OFF, STOPPED, States, finding, group
 
 ON_NETWORK = replace(STOPPED, stage=Stage.DHCP_LOADER)
@@ -32,7 +32,7 @@ def mirror(level=1):
 class Site(States):
     def __init__(self):
         super().__init__()
-        self.desk = NewsDesk(self.store, self.memory, Machines(self.store, Mock(profiles={}), self.memory))
+        self.desk = AlertScheduler(self.store, self.memory, MachineMonitor(self.store, Mock(profiles={}), self.memory))
         self.store.on_row.clear()
 
     async def alerts(self, seconds=60, **fields):
@@ -40,7 +40,7 @@ class Site(States):
         self.set(**fields)
         sent = set()
         for _ in range(20):
-            if news := self.desk.take(1000.0):
+            if news := self.desk.pop_due_alerts(1000.0):
                 sent |= {subject.id for subject in news.faults} | set(news.endings.values())
             await asyncio.sleep(seconds / 20)
         return sent
@@ -73,7 +73,7 @@ async def test_cause_raises_one_alert_and_what_may_pass_is_waited_for(site, find
 
 @pytest.mark.parametrize(("healthy", "at_once"), [(("n2",), set()), (("n2", "n3"), {"service-unhealthy"})])
 async def test_voter_gets_the_time_for_an_election_only_if_another_is_gone(site, healthy, at_once):
-    site.store.groups = (group(*healthy),)
+    site.store.raft_group_states = (group(*healthy),)
     assert await site.alerts(findings=["service-unhealthy"]) == at_once
 
 
@@ -93,49 +93,53 @@ async def test_operation_hides_only_what_it_may_have_caused(site, order, state, 
 @pytest.mark.parametrize(
     ("fault", "then", "ending"),
     [
-        ("node-down", {}, Ending.RESOLVED),
-        ("node-down", {"bmc": DEAD_BMC}, Ending.RESOLVED),
+        ("node-down", {}, FaultEnding.RESOLVED),
+        ("node-down", {"bmc": DEAD_BMC}, FaultEnding.RESOLVED),
         ("node-down", {"stage": STOPPED}, None),
-        ("node-down", {"lifecycle": Lifecycle.DRAINED}, Ending.OUT_OF_SERVICE),
-        ("emergency-shell", {"lifecycle": Lifecycle.DRAINED}, Ending.RESOLVED),
-        ("emergency-shell", {"lifecycle": Lifecycle.DRAINED, "power": OFF}, Ending.OUT_OF_SERVICE),
-        ("kernel-missing", {"lifecycle": Lifecycle.ENROLLED, "holds_system": False, "power": OFF}, Ending.RESOLVED),
-        (mirror(), {"power": OFF}, Ending.RESOLVED),
-        ("bmc-auth", {"power": OFF}, Ending.RESOLVED),
+        ("node-down", {"lifecycle": Lifecycle.DRAINED}, FaultEnding.OUT_OF_SERVICE),
+        ("emergency-shell", {"lifecycle": Lifecycle.DRAINED}, FaultEnding.RESOLVED),
+        ("emergency-shell", {"lifecycle": Lifecycle.DRAINED, "power": OFF}, FaultEnding.OUT_OF_SERVICE),
+        (
+            "kernel-missing",
+            {"lifecycle": Lifecycle.ENROLLED, "holds_system": False, "power": OFF},
+            FaultEnding.RESOLVED,
+        ),
+        (mirror(), {"power": OFF}, FaultEnding.RESOLVED),
+        ("bmc-auth", {"power": OFF}, FaultEnding.RESOLVED),
         ("bmc-auth", {"bmc": DEAD_BMC}, None),
-        ("bmc-auth", {"bmc": BmcState(BmcStatus.NONE)}, Ending.PART_REMOVED),
+        ("bmc-auth", {"bmc": BmcState(BmcStatus.NONE)}, FaultEnding.PART_REMOVED),
         ("quorum-lost", {}, None),
-        ("service-silent", {}, Ending.PART_REMOVED),
-        ("restarted", {}, Ending.OVER),
+        ("service-silent", {}, FaultEnding.PART_REMOVED),
+        ("restarted", {}, FaultEnding.NEEDS_NO_MESSAGE),
     ],
 )
 async def test_fault_is_resolved_only_if_its_subject_is_seen_to_be_well(site, fault, then, ending):
-    site.store.groups = (group("n1", "n2", "n3", readable=False),)
+    site.store.raft_group_states = (group("n1", "n2", "n3", readable=False),)
     assert await site.alerts(200, findings=[fault])
     assert await site.alerts(findings=[], **then) == {ending} - {None}
 
 
 async def test_service_and_majority_are_resolved_by_their_own_answers(site):
     await site.alerts(200, findings=[finding("service-silent", Part("iam", PartKind.SERVICE))])
-    for status, expected in ((Health.UNKNOWN, set()), (Health.OK, {Ending.RESOLVED})):
+    for status, expected in ((Health.UNKNOWN, set()), (Health.OK, {FaultEnding.RESOLVED})):
         site.store.services["n1"] = NodeServices("n1", (ServiceState("iam", status), ServiceState("other")))
         assert await site.alerts(findings=[]) == expected
     await site.alerts(findings=["quorum-lost"])
-    assert await site.alerts(findings=[]) == {Ending.RESOLVED}
+    assert await site.alerts(findings=[]) == {FaultEnding.RESOLVED}
 
 
 async def test_new_engine_and_a_relapse_each_delay_the_end(site):
     await site.alerts(40, findings=[mirror()])
-    assert [await site.alerts(findings=[]), await site.alerts()] == [set(), {Ending.RESOLVED}]
+    assert [await site.alerts(findings=[]), await site.alerts()] == [set(), {FaultEnding.RESOLVED}]
     assert await site.alerts(findings=[mirror()]) == {"mirror-degraded"}
-    assert [await site.alerts(3000, findings=[]), await site.alerts(1000)] == [set(), {Ending.RESOLVED}]
+    assert [await site.alerts(3000, findings=[]), await site.alerts(1000)] == [set(), {FaultEnding.RESOLVED}]
 
 
 async def test_relapse_is_forgotten_after_a_day_and_an_open_fault_is_not(site):
     await site.alerts(200, findings=[mirror(), "node-down"])
-    assert await site.alerts(100_000, findings=["node-down"]) == {Ending.RESOLVED}
+    assert await site.alerts(100_000, findings=["node-down"]) == {FaultEnding.RESOLVED}
     assert await site.alerts(findings=[mirror(), "node-down"]) == {"mirror-degraded"}
-    assert await site.alerts(findings=["node-down"]) == {Ending.RESOLVED}
+    assert await site.alerts(findings=["node-down"]) == {FaultEnding.RESOLVED}
 
 
 async def test_fault_that_gets_worse_is_sent_again_unless_it_flaps(site):
@@ -147,13 +151,13 @@ async def test_fault_that_gets_worse_is_sent_again_unless_it_flaps(site):
 async def test_end_of_an_outage_waits_briefly_for_its_other_nodes(site):
     site.set("n2", findings=["node-down"])
     await site.alerts(200, findings=["node-down"])
-    assert [await site.alerts(100, findings=[]), await site.alerts(100)] == [set(), {Ending.RESOLVED}]
+    assert [await site.alerts(100, findings=[]), await site.alerts(100)] == [set(), {FaultEnding.RESOLVED}]
 
 
 @pytest.mark.parametrize(("end", "expected"), [(999.0, set()), (1001.0, {"failed"})])
 async def test_operation_that_failed_before_there_was_a_hook_raises_no_alert(site, end, expected):
     rows = (NodeRecord("n1", OperationState.FAILED, error="timeout"),)
-    site.store.failed = (FailedOperation(7, "update", "update", end, rows),)
+    site.store.failed_operations = (FailedOperation(7, "update", "update", end, rows),)
     assert await site.alerts() == expected
 
 
@@ -169,21 +173,23 @@ async def test_stopped_boot_neither_hides_nor_delays_a_failed_part(site):
 async def test_lasting_fault_of_a_part_and_an_outage_do_not_delay_each_others_end(site):
     site.set("n2", findings=["disk-full"])
     await site.alerts(200, findings=["node-down", mirror()])
-    assert await site.alerts(findings=["node-down"]) == {Ending.RESOLVED}
-    assert await site.alerts(findings=[]) == {Ending.RESOLVED}
+    assert await site.alerts(findings=["node-down"]) == {FaultEnding.RESOLVED}
+    assert await site.alerts(findings=[]) == {FaultEnding.RESOLVED}
 
 
 async def test_fault_of_a_removed_node_is_not_resolved(site):
     site.set("n2", findings=["node-down"])
     await site.alerts(200)
     del site.store.states["n2"]
-    assert await site.alerts() == {Ending.NODE_REMOVED}
+    assert await site.alerts() == {FaultEnding.NODE_REMOVED}
 
 
 async def test_silenced_part_is_not_resolved(site):
     await site.alerts(200, findings=[mirror()])
-    site.desk._machines.parts = lambda _: NodeParts((PartFault("mirror-degraded", mirror().subjects[0], ""),))
-    assert await site.alerts(findings=[]) == {Ending.SILENCED}
+    site.desk._machine_monitor.known_parts = lambda _: NodeParts(
+        (PartFault("mirror-degraded", mirror().subjects[0], ""),)
+    )
+    assert await site.alerts(findings=[]) == {FaultEnding.SILENCED}
 
 
 @pytest.mark.parametrize(
@@ -195,7 +201,7 @@ async def test_operation_that_waits_for_a_person_raises_an_alert(site, state, wh
 
 
 async def test_worker_waits_for_no_election(site):
-    site.store.groups = (group("n2"),)
+    site.store.raft_group_states = (group("n2"),)
     site.store.nodes["n1"] = replace(site.store.nodes["n1"], voter=False)
     assert await site.alerts(findings=["service-unhealthy"]) == {"service-unhealthy"}
 

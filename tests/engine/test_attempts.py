@@ -6,7 +6,7 @@ import time
 import pytest
 import pytest_asyncio
 
-from plasmatui.engine.health.repair_attempts import DAY, Attempts
+from plasmatui.engine.health.repair_attempts import RETENTION_SECONDS, RepairAttempts
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.node import PowerState
 from plasmatui.model.operation import BootOrder, PowerOrder, RecoverOrder
@@ -20,7 +20,7 @@ RECOVER = RecoverOrder()
 class Site(States):
     def __init__(self):
         super().__init__()
-        self.attempts = Attempts(self.store, self.memory)
+        self.attempts = RepairAttempts(self.store, self.memory)
         self.set(findings=["node-down"])
 
     def attempt(self, state="failed", order=RECOVER, number=1, **fields):
@@ -29,7 +29,7 @@ class Site(States):
         return self["n1"].attempts
 
     def open_attempts(self, **fields):
-        self.attempts.observe(self.set(**fields))
+        self.attempts.update(self.set(**fields))
         return [not each.over for each in self["n1"].attempts]
 
 
@@ -44,7 +44,7 @@ async def test_attempt_has_the_cause_of_its_beginning_and_outlasts_the_engine(si
     site.attempt(message="it stays off")
     site.row(RECOVER, "failed")
     site.set(attempts=())
-    Attempts(site.store, site.memory).recall()
+    RepairAttempts(site.store, site.memory).restore()
     assert [(each.cause, each.message) for each in site["n1"].attempts] == [(Cause.SILENT, "it stays off")]
 
 
@@ -91,7 +91,7 @@ async def test_attempt_is_over_when_its_cause_is_gone_and_not_when_that_is_hidde
 async def test_attempt_has_helped_only_once_a_later_reading_says_so(site, state):
     read_at, asked = [time.time() - 1], []
     site.attempts.was_read_since = lambda _, since: read_at[0] >= since
-    site.attempts.read_soon = asked.append
+    site.attempts.request_reading = asked.append
     site.set(findings=["service-silent"])
     site.attempt(state)
     assert (site.open_attempts(findings=[]), asked) == ([True], ["n1"])
@@ -115,7 +115,7 @@ async def test_each_return_of_a_cause_is_remembered_for_a_day(site):
     site.set(findings=["node-down"])
     site.attempt(number=4)
     assert site.open_attempts() == [False, False, True]
-    await asyncio.sleep(DAY + 1)
+    await asyncio.sleep(RETENTION_SECONDS + 1)
     assert site.open_attempts() == [True]
 
 

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from plasmatui.model.boot import BootTimeline, SignalKind, StageSpan
 from plasmatui.model.operation import StepRecord
 from plasmatui.model.words import Stage, StepResult
-from plasmatui.operations.power.started_boot import boot_after, remember_boot
+from plasmatui.operations.power.started_boot import boot_started_by, remember_current_boot
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.step_history import History
+from plasmatui.operations.runner.step_history import StepHistory
 from plasmatui.watch.timeline import Correlator
 from tests.unit.watch.timeline.signals import A, console, net_boot
 
@@ -24,15 +24,15 @@ ORDERED = 1000.0
 def seen(boot: BootTimeline | None, *steps: str, former: int | None = None, ended: BootTimeline | None = None) -> bool:
     """Whether `boot` follows a power order of 1000 s, which ended boot number `former`, or the boot `ended`."""
     record = StepRecord("power-up", "", "", ORDERED, ORDERED + 1, StepResult.DONE, "")
-    boots = SimpleNamespace(current=lambda _: ended or boot)
-    history = History({}, lambda: (record,))
+    boots = SimpleNamespace(current_boot=lambda _: ended or boot)
+    history = StepHistory({}, lambda: (record,))
     work = cast(
-        "NodeWork", SimpleNamespace(node="n1", history=history, former_boot=former, site=SimpleNamespace(boots=boots))
+        "NodeWork", SimpleNamespace(node="n1", history=history, previous_boot=former, site=SimpleNamespace(boots=boots))
     )
     if ended is not None:
-        remember_boot(work)
-        boots.current = lambda _: boot
-    return boot_after(work, *(steps or ("power-up",))) is not None
+        remember_current_boot(work)
+        boots.current_boot = lambda _: boot
+    return boot_started_by(work, *(steps or ("power-up",))) is not None
 
 
 def boot(**begins: float | None) -> BootTimeline:
@@ -96,10 +96,10 @@ def test_logs_of_a_server_whose_clock_is_behind_do_not_make_the_console_older(be
 
 def test_a_clock_that_is_set_back_after_the_order_does_not_hide_the_boot(monkeypatch) -> None:
     record, boots = StepRecord("power-up", "", "", ORDERED), [boot(firmware=ORDERED - 9000)]
-    site = SimpleNamespace(boots=SimpleNamespace(current=lambda _: boots[-1]))
-    work = cast("NodeWork", SimpleNamespace(node="n1", history=History({}, lambda: (record,)), site=site))
-    remember_boot(work)
+    site = SimpleNamespace(boots=SimpleNamespace(current_boot=lambda _: boots[-1]))
+    work = cast("NodeWork", SimpleNamespace(node="n1", history=StepHistory({}, lambda: (record,)), site=site))
+    remember_current_boot(work)
     boots.append(replace(boot(firmware=ORDERED - 3595), number=3))
-    assert boot_after(work, "power-up") is None
+    assert boot_started_by(work, "power-up") is None
     monkeypatch.setattr(time, "time", lambda clock=time.time: clock() - 3600)
-    assert boot_after(work, "power-up") is boots[-1]
+    assert boot_started_by(work, "power-up") is boots[-1]

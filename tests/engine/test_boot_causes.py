@@ -24,7 +24,7 @@ async def finding(running, node, id_):
 
 
 async def test_stalled_boot_shows_its_last_words_without_the_noise_of_a_sibling(start, inventory, monkeypatch):
-    monkeypatch.setattr("plasmatui.engine.boots.console_feeds.SILENT", 0.05)
+    monkeypatch.setattr("plasmatui.engine.boots.console_feeds.QUIET_CONSOLE_SECONDS", 0.05)
     monkeypatch.setattr("plasmatui.watch.rules.system.STALL_DEFAULT", 0.8)
     running = await start(inventory=inventory)
     prints(running, "n2", UP)
@@ -40,7 +40,7 @@ async def test_dmesg_on_a_console_is_no_boot(start, inventory, seen_boot):
     running = await start(inventory=inventory)
     prints(running, "n1", (f"{UP}root\n" if seen_boot else "") + f"root@host:~# dmesg\n{KERNEL}{INIT}root@host:~# ")
     prints(running, "n2", UP)
-    await until(lambda: running.engine._watch.boots.current("n2"))
+    await until(lambda: running.engine._boot_watch.boots.current_boot("n2"))
     assert [boot.outcome for boot in await boots(running, "n1")] == ["healthy"] * seen_boot
 
 
@@ -71,7 +71,7 @@ async def test_bmc_without_an_event_log_changes_nothing(start, inventory):
 async def test_own_findings_are_read_at_a_reload(start, inventory, tmp_path):
     running = await start(inventory=inventory)
     (tmp_path / "findings.yaml").write_text(TOY + "  - id: broken\n")
-    await running.engine._watch.replace(dataclasses.replace(inventory, path=tmp_path / "inventory.yaml"))
+    await running.engine._boot_watch.apply_inventory(dataclasses.replace(inventory, path=tmp_path / "inventory.yaml"))
     assert "findings.yaml:9: " in running.engine._store.notices["findings"]
     prints(running, "n1", f"{KERNEL}{INIT}TPM is in DA lockout mode\nYou are in emergency mode.\n")
     assert "Clear the lockout" in (await finding(running, "n1", "tpm-locked")).remedy

@@ -35,9 +35,9 @@ async def test_only_a_rendered_script_that_would_boot_the_disk_is_refused(
     (tmp_path / "inventory.yaml").write_text(INVENTORY)
     inventory = load(tmp_path / "inventory.yaml")
     script = boot_script(make_site(inventory), {}, ("n1",)) if served == "rendered" else served
-    monkeypatch.setattr(netboot_check, "_boot_script", lambda _: asyncio.sleep(0, script))
+    monkeypatch.setattr(netboot_check, "_fetch_boot_script", lambda _: asyncio.sleep(0, script))
     plans = [NodePlan(node) for node in inventory.nodes]
-    (n1, n2, n3), _ = await netboot_check.bootable(BootOrder(), plans, inventory, boots=True)
+    (n1, n2, n3), _ = await netboot_check.check_netboot_plans(BootOrder(), plans, inventory, boots=True)
     assert n1 == plans[0]
     if served == "rendered":
         assert "--pending n2" in n2.skipped
@@ -45,21 +45,23 @@ async def test_only_a_rendered_script_that_would_boot_the_disk_is_refused(
     else:
         assert (n2, n3.skipped) == (plans[1], "")
         assert "no provisioning_ip" in n3.notes[0]
-    assert (await netboot_check.bootable(BootOrder(disk=True), plans, inventory, boots=True))[0] == tuple(plans)
+    assert (await netboot_check.check_netboot_plans(BootOrder(disk=True), plans, inventory, boots=True))[0] == tuple(
+        plans
+    )
 
 
 def test_a_boot_with_an_error_fails_when_it_stands_still_or_loops(monkeypatch: pytest.MonkeyPatch) -> None:
     clock = SimpleNamespace(monotonic=lambda: 0.0)
     monkeypatch.setattr(stalled_boot, "time", clock)
-    stopped = stalled_boot.Standstill()
+    stopped = stalled_boot.StallTimer()
 
     def left(now: float, percent: float, stage: Stage = Stage.HTTP_INITRD) -> float:
         clock.monotonic = lambda: now
         span = StageSpan(stage, 0.0, None, "running", percent=percent)
-        return stopped.left(BootTimeline("n1", 1, 0.0, None, "stopped", (span,)))
+        return stopped.seconds_left(BootTimeline("n1", 1, 0.0, None, "stopped", (span,)))
 
     assert left(0, 0, Stage.DHCP_LOADER) > 32, "the longest pause between two requests of firmware"
     assert left(30, 10) > 0
     assert left(60, 20) > 0
-    assert left(60 + stalled_boot.GRACE, 20) <= 0
-    assert left(stalled_boot.LOOP_LIMIT, 30) <= 0
+    assert left(60 + stalled_boot.STALL_GRACE, 20) <= 0
+    assert left(stalled_boot.BOOT_LOOP_TIMEOUT, 30) <= 0

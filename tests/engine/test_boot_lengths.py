@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.engine.boots.stage_durations import UsualTimes
+from plasmatui.engine.boots.stage_durations import StageDurations
 from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.words import Stage
 
@@ -20,25 +20,25 @@ FIRMWARE, INITRD, UP = (Stage.FIRMWARE, 105.0), (Stage.HTTP_INITRD, 120.0), (Sta
 
 
 def test_the_first_good_boot_tells_the_next_ones_how_long_they_take() -> None:
-    usual = UsualTimes()
-    usual.profiles = {"a": "worker", "b": "worker", "c": "control"}
-    assert usual.whole(boot("b", FIRMWARE)) is None
-    usual.learn(boot("a", FIRMWARE, INITRD, outcome="stopped"))
-    assert usual.whole(boot("b", FIRMWARE)) is None, "one that failed tells nothing"
-    usual.learn(boot("a", FIRMWARE, INITRD, UP, outcome="installer-up", number=2))
-    assert usual.whole(boot("b", FIRMWARE)) == 40.0
-    assert usual.size("b", Stage.HTTP_INITRD) == 2_000_000
-    assert usual.whole(boot("c", FIRMWARE)) is None, "machines of another profile"
+    usual = StageDurations()
+    usual.profile_by_node = {"a": "worker", "b": "worker", "c": "control"}
+    assert usual.typical_boot_seconds(boot("b", FIRMWARE)) is None
+    usual.record_boot(boot("a", FIRMWARE, INITRD, outcome="stopped"))
+    assert usual.typical_boot_seconds(boot("b", FIRMWARE)) is None, "one that failed tells nothing"
+    usual.record_boot(boot("a", FIRMWARE, INITRD, UP, outcome="installer-up", number=2))
+    assert usual.typical_boot_seconds(boot("b", FIRMWARE)) == 40.0
+    assert usual.last_transfer_bytes("b", Stage.HTTP_INITRD) == 2_000_000
+    assert usual.typical_boot_seconds(boot("c", FIRMWARE)) is None, "machines of another profile"
 
 
 def test_a_boot_from_the_disk_is_not_measured_by_one_from_the_network() -> None:
-    usual = UsualTimes()
+    usual = StageDurations()
     good = boot("a", FIRMWARE, INITRD, UP, outcome="installer-up")
     disk = boot("b", FIRMWARE, (Stage.DISK_BOOT, 108.0), (Stage.FIRST_BOOT, 110.0), outcome="healthy")
-    usual.recall((), (good, disk))
-    assert usual.whole(boot("d", FIRMWARE)) is None, "it may become either"
-    assert usual.whole(boot("d", FIRMWARE, INITRD)) == 40.0
-    assert usual.whole(boot("d", FIRMWARE, (Stage.DISK_BOOT, 108.0))) == 10.0
+    usual.restore((), (good, disk))
+    assert usual.typical_boot_seconds(boot("d", FIRMWARE)) is None, "it may become either"
+    assert usual.typical_boot_seconds(boot("d", FIRMWARE, INITRD)) == 40.0
+    assert usual.typical_boot_seconds(boot("d", FIRMWARE, (Stage.DISK_BOOT, 108.0))) == 10.0
     seen_late = boot("e", (Stage.FIRST_BOOT, 100.0), outcome="healthy")
-    usual.learn(seen_late)
-    assert usual.whole(boot("d", FIRMWARE, (Stage.DISK_BOOT, 108.0))) == 10.0, "its begin was not seen"
+    usual.record_boot(seen_late)
+    assert usual.typical_boot_seconds(boot("d", FIRMWARE, (Stage.DISK_BOOT, 108.0))) == 10.0, "its begin was not seen"

@@ -18,15 +18,15 @@ from tests.engine.conftest import Start, until
 async def test_of_a_long_log_the_newest_lines_are_kept(
     start: Start, inventory: Inventory, server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(evidence, "LINES", 5)
-    monkeypatch.setattr(evidence, "PAGE", 2)
-    monkeypatch.setattr(evidence, "CONSOLE_BYTES", 4)
+    monkeypatch.setattr(evidence, "MAX_LOG_LINES", 5)
+    monkeypatch.setattr(evidence, "LINES_PER_PAGE", 2)
+    monkeypatch.setattr(evidence, "MAX_CONSOLE_BYTES", 4)
     running = await start(inventory=inventory)
     await following(running)
     for number in range(9):
         server.fetch(IPS["n1"], f"/file{number}")
     running.backend.on_console("n1", b"0123456789")
-    lines = running.engine._watch.lines
+    lines = running.engine._boot_watch.lines
     await until(lambda: sum(count.lines for count in lines.counts().values()) == 9)
     directory = tmp_path / "bundle"
     async with await running.client() as client:

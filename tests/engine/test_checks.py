@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.checks.checklist import WORK
+from plasmatui.checks.checklist import CHECK_FUNCTIONS
 from plasmatui.client import EngineError
 from plasmatui.model import wire
 from plasmatui.model.checks import CHECKS, ON_REQUEST, CheckState
@@ -12,7 +12,7 @@ from tests.engine.conftest import Start
 
 
 def test_every_check_that_is_listed_is_done() -> None:
-    assert list(WORK) == [check.id for check in (*CHECKS, *ON_REQUEST)]
+    assert list(CHECK_FUNCTIONS) == [check.id for check in (*CHECKS, *ON_REQUEST)]
     assert len({check.id for check in CHECKS}) == len(CHECKS) >= 30
 
 
@@ -22,7 +22,7 @@ async def test_a_check_that_breaks_costs_itself_alone(start: Start, monkeypatch:
     async def broken(_: object) -> None:
         raise RuntimeError("secret")
 
-    monkeypatch.setitem(WORK, "journal", broken)
+    monkeypatch.setitem(CHECK_FUNCTIONS, "journal", broken)
     async with await running.client(read_only=True) as client:
         answers = {each.id: each async for each in client.stream(wire.AskChecks(("journal", "disks-named")))}
     assert answers["journal"].state is CheckState.UNKNOWN

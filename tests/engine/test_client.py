@@ -96,7 +96,7 @@ async def test_a_failing_callback_does_not_leave_anybody_waiting(start: Start) -
     lost: list[str] = []
     client.on_changes, client.on_lost = fail, lost.append
     await client.ask(wire.Watch())
-    running.engine._store.note("something")
+    running.engine._store.publish_note("something")
     running.engine._store.flush()
     await until(lambda: lost)
     assert client.lost == lost[0]

@@ -14,12 +14,12 @@ class Store:
         self.states = {"n1": type("State", (), {"bmc": type("Bmc", (), {"finding": ""})})}
         self.warning = None
 
-    def tell(self, _node, _source, event):
+    def apply_event(self, _node, _source, event):
         self.warning = event.finding.evidence[0] if isinstance(event, FindingRaised) else None
 
 
 def read(clocks, ahead, *, runs_after=0.0, takes=0.2):
-    clocks.compare("n1", parse_offset(f"{int(NOW + runs_after + ahead)}\n", NOW, NOW + takes), NOW)
+    clocks.update_skew_finding("n1", parse_offset(f"{int(NOW + runs_after + ahead)}\n", NOW, NOW + takes), NOW)
 
 
 @pytest.mark.parametrize(

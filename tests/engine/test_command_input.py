@@ -16,7 +16,7 @@ async def test_client_waits_for_the_slowest_node_and_the_others_are_kept_alive(m
     demand = asyncio.create_task(shared.wait_for_demand())
     assert [await anext(fast), await anext(fast)] == [b"abcd", b""]
     assert (demand.done(), full) == (False, [True])
-    shared.leave("stuck")
+    shared.remove_node("stuck")
     await demand
     shared.add(b"e", is_last=True)
     assert [piece async for piece in fast] == [b"e"]

@@ -7,7 +7,7 @@ import pytest
 from plasmatui.model.diagnosis import Boot, Cause, Evidence
 from plasmatui.model.health import is_no_member
 from plasmatui.model.repairs import TREATMENTS, Repair, Treatment
-from plasmatui.operations.recover.fresh_readings import Condition
+from plasmatui.operations.recover.fresh_readings import NodeCondition
 
 
 def test_only_direct_evidence_has_a_command_as_its_step():
@@ -25,38 +25,42 @@ def test_only_direct_evidence_has_a_command_as_its_step():
 
 def repairs_of(condition):
     tried = []
-    while (repair := condition.untried_repair(tried)) is not None:
+    while (repair := condition.next_untried_repair(tried)) is not None:
         tried.append(repair)
     return tried
 
 
 def test_repairs_are_tried_once_each_from_the_smallest():
     failed = Evidence(has_failed_service=True)
-    assert repairs_of(Condition(failed, units=("iam.service",))) == [Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK]
-    assert repairs_of(Condition(failed)) == [Repair.REBOOT, Repair.ROLLBACK]
-    assert repairs_of(Condition(Evidence(accepts_login=False, boot=Boot.STOPPED), ssh="no answer")) == [
+    assert repairs_of(NodeCondition(failed, down_units=("iam.service",))) == [
+        Repair.RESTART,
+        Repair.REBOOT,
+        Repair.ROLLBACK,
+    ]
+    assert repairs_of(NodeCondition(failed)) == [Repair.REBOOT, Repair.ROLLBACK]
+    assert repairs_of(NodeCondition(Evidence(accepts_login=False, boot=Boot.STOPPED), ssh_problem="no answer")) == [
         Repair.REBOOT,
         Repair.LAST_GOOD,
     ]
-    assert repairs_of(Condition(Evidence(has_failed_unit=True), units=("smartd.service",))) == [Repair.RESTART]
+    assert repairs_of(NodeCondition(Evidence(has_failed_unit=True), down_units=("smartd.service",))) == [Repair.RESTART]
 
 
 def test_older_system_is_not_tried_for_a_service_that_has_worked_on_this_one():
-    assert repairs_of(Condition(Evidence(has_failed_service=True), has_worked=True)) == [Repair.REBOOT]
+    assert repairs_of(NodeCondition(Evidence(has_failed_service=True), has_worked_on_system=True)) == [Repair.REBOOT]
 
 
 def test_recover_looks_past_what_is_for_another_command():
     evidence = Evidence(keeps_restarting=True, is_left_cordoned=True, has_failed_service=True)
-    assert Condition(evidence).cause is Cause.SERVICE
+    assert NodeCondition(evidence).cause is Cause.SERVICE
 
 
 def test_new_cause_needs_only_its_row_to_be_repaired(monkeypatch):
     monkeypatch.setitem(TREATMENTS, Cause.FULL_DISK, Treatment("", repairs=(Repair.REBOOT,)))
-    assert repairs_of(Condition(Evidence(has_full_disk=True))) == [Repair.REBOOT]
+    assert repairs_of(NodeCondition(Evidence(has_full_disk=True))) == [Repair.REBOOT]
 
 
 def test_node_that_works_needs_no_repair_for_a_part():
-    assert Condition(Evidence(has_lost_storage=True)).cause is None
+    assert NodeCondition(Evidence(has_lost_storage=True)).cause is None
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ import pytest
 from plasmatui.engine.consoles import consoles as module
 from plasmatui.engine.consoles import recorder
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.consoles.recording import SegmentFiles, _private
+from plasmatui.engine.consoles.recording import SegmentFiles, _open_private
 from plasmatui.engine.interfaces import ClientId, ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
@@ -38,12 +38,12 @@ class Rig:
         self.busy: frozenset[str] = frozenset()
         self.full = False
         self.store = Store(
-            [Node("a"), Node("b")], on_line=lambda line, _: self.lines.append(line), on_audit=self.audit.append
+            [Node("a"), Node("b")], on_event_line=lambda line, _: self.lines.append(line), on_audit=self.audit.append
         )
         self.hub = ConsoleHub(
             directory,
             self.store,
-            always=always,
+            records_always=always,
             busy=lambda: self.busy,
             make_files=lambda path: SegmentFiles(path, opener=self._open),
         )
@@ -52,7 +52,7 @@ class Rig:
     def _open(self, path: str, flags: int) -> int:
         if self.full:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), path)
-        return _private(path, flags)
+        return _open_private(path, flags)
 
     def _emit(self, node: str, payload: Payload) -> None:
         self.hub.on_state(node, payload.state)  # type: ignore[union-attr]
@@ -90,12 +90,12 @@ async def rig(tmp_path: Path) -> AsyncIterator[Rig]:
 async def test_readers_get_the_past_and_every_byte_after_it(rig: Rig) -> None:
     rig.hub.on_data("a", b"before ")
     one, two = Reader(), Reader()
-    opened = await rig.hub.read("a", 1, one, 65536)
+    opened = await rig.hub.add_reader("a", 1, one, 65536)
     assert (opened.offset, opened.data, opened.state.readers) == (0, b"before ", 1)
     for number in range(300):
         rig.hub.on_data("a", b"%03d " % number)
         if number == 150:
-            late = await rig.hub.read("a", 2, two, 8)
+            late = await rig.hub.add_reader("a", 2, two, 8)
         if number % 20 == 0:
             await asyncio.sleep(0.003)
     await until(lambda: one.text.endswith(b"299 "))
@@ -110,33 +110,33 @@ async def test_readers_get_the_past_and_every_byte_after_it(rig: Rig) -> None:
 
 
 async def test_history_from_disk_and_memory(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("plasmatui.engine.consoles.recording.TAIL", 1000)
+    monkeypatch.setattr("plasmatui.engine.consoles.recording.MEMORY_TAIL_BYTES", 1000)
     whole = b"".join(b"%07d\n" % number for number in range(2000))
     for place in range(0, len(whole), 160):
         rig.hub.on_data("a", whole[place : place + 160])
     await rig.hub._recorder.flush()
     rig.hub.on_data("a", b"tail")
     await rig.hub._recorder.flush()
-    assert await rig.hub.history("a", 80, 16) == (80, b"0000010\n0000011\n")
-    assert await rig.hub.history("a", len(whole), 100) == (len(whole), b"tail")
-    assert await rig.hub.history("a", 10**9, 5) == (len(whole) + 4, b"")
-    opened = await rig.hub.read("a", 1, Reader(), 12_000)
+    assert await rig.hub.read_history("a", 80, 16) == (80, b"0000010\n0000011\n")
+    assert await rig.hub.read_history("a", len(whole), 100) == (len(whole), b"tail")
+    assert await rig.hub.read_history("a", 10**9, 5) == (len(whole) + 4, b"")
+    opened = await rig.hub.add_reader("a", 1, Reader(), 12_000)
     assert (whole + b"tail").endswith(opened.data)
     assert opened.offset + len(opened.data) == len(whole) + 4
     assert len(opened.data) == 12_000
 
 
 async def test_watched_consoles_are_wanted_while_needed(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "LINGER", 0.2)
+    monkeypatch.setattr(module, "IDLE_CLOSE_DELAY", 0.2)
     assert rig.keeper.wanted == frozenset()
-    await rig.hub.read("a", 1, Reader(), 0)
+    await rig.hub.add_reader("a", 1, Reader(), 0)
     assert rig.keeper.wanted == {"a"}
     assert (rig.state().status, rig.state().recording, rig.state().readers) == (ConsoleStatus.OPEN, True, 1)
     rig.busy = frozenset({"b"})
-    rig.hub.refresh()
+    rig.hub.update_wanted()
     assert rig.keeper.wanted == {"a", "b"}
     rig.busy = frozenset()
-    rig.hub.leave("a", 1)
+    rig.hub.remove_reader("a", 1)
     assert rig.keeper.wanted == {"a", "b"}, "they linger"
     await until(lambda: rig.keeper.wanted == frozenset(), 5)
     assert (rig.state().status, rig.state().recording) == (ConsoleStatus.CLOSED, False)
@@ -145,8 +145,8 @@ async def test_watched_consoles_are_wanted_while_needed(rig: Rig, monkeypatch: p
 async def test_always_means_all(tmp_path: Path) -> None:
     rig = await Rig(tmp_path, always=True).start()
     assert rig.keeper.wanted == {"a", "b"}
-    assert rig.hub.holds_engine
-    assert rig.hub.open == 2
+    assert rig.hub.keeps_engine_running
+    assert rig.hub.open_count == 2
     await rig.hub.close()
 
 
@@ -182,10 +182,10 @@ async def test_one_pen(rig: Rig) -> None:
 
 async def test_the_pen_goes_with_its_client(rig: Rig) -> None:
     reader = Reader()
-    await rig.hub.read("a", 1, reader, 0)
+    await rig.hub.add_reader("a", 1, reader, 0)
     rig.hub.start_typing("a", ANNA, steal=False)
     rig.hub.start_typing("b", ANNA, steal=False)
-    rig.hub.leave_all(1)
+    rig.hub.remove_client(1)
     assert rig.state("a").pen is None
     assert rig.state("b").pen is None
     rig.hub.on_data("a", b"later")
@@ -194,10 +194,10 @@ async def test_the_pen_goes_with_its_client(rig: Rig) -> None:
 
 
 async def test_a_full_disk_leaves_the_console_live(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recorder, "RETRY", 0.2)
+    monkeypatch.setattr(recorder, "RETRY_DELAY", 0.2)
     monkeypatch.setattr(recorder, "FLUSH_INTERVAL", 0.02)
     reader = Reader()
-    await rig.hub.read("a", 1, reader, 0)
+    await rig.hub.add_reader("a", 1, reader, 0)
     rig.full = True
     rig.hub.on_data("a", b"during ")
     await until(lambda: not rig.state().recording)
@@ -206,7 +206,7 @@ async def test_a_full_disk_leaves_the_console_live(rig: Rig, monkeypatch: pytest
     assert any("console is not recorded" in line.text for line in rig.lines)
     rig.hub.on_data("a", b"the outage")
     await until(lambda: reader.text == b"during the outage")
-    assert (await rig.hub.history("a", 0, 100))[1] == b"during the outage"
+    assert (await rig.hub.read_history("a", 0, 100))[1] == b"during the outage"
     rig.full = False
     await until(lambda: rig.state().recording)
     assert rig.store.snapshot().notices == ()
@@ -230,10 +230,10 @@ async def test_close_writes_the_rest(tmp_path: Path) -> None:
 
 async def test_nodes_without_a_console(rig: Rig) -> None:
     with pytest.raises(ProblemError) as refused:
-        await rig.hub.read("ghost", 1, Reader(), 0)
+        await rig.hub.add_reader("ghost", 1, Reader(), 0)
     assert refused.value.problem.id == "no-bmc"
     rig.hub.on_data("ghost", b"x")
-    await rig.hub.replace(["b"])
+    await rig.hub.replace_nodes(["b"])
     with pytest.raises(ProblemError):
         rig.hub.state("a")
     assert rig.hub.state("b").status is ConsoleStatus.CLOSED
@@ -253,7 +253,7 @@ async def test_a_slow_disk_never_holds_up_the_loop(tmp_path: Path) -> None:
     rig.hub._recorder._make_files = Slow
     await rig.start()
     reader = Reader()
-    await rig.hub.read("a", 1, reader, 0)
+    await rig.hub.add_reader("a", 1, reader, 0)
     rig.hub.on_data("a", b"x")
     try:
         await until(writing.is_set)
@@ -272,7 +272,7 @@ async def test_reading_the_past_while_it_is_written_doubles_nothing(rig: Rig) ->
         for part in (b"line %d" % number, b" ends\n"):
             whole += part
             rig.hub.on_data("a", part)
-            reads.append(asyncio.create_task(rig.hub.tail("a", 0.0, 1000)))
+            reads.append(asyncio.create_task(rig.hub.bytes_since("a", 0.0, 1000)))
             await asyncio.sleep(0)
         assert (await asyncio.gather(*reads))[-1] == whole
     assert [path.read_bytes() for path in (rig.directory / "a").glob("*.raw")] == [whole]
@@ -281,10 +281,10 @@ async def test_reading_the_past_while_it_is_written_doubles_nothing(rig: Rig) ->
 @pytest.mark.real_time
 async def test_a_cancelled_read_loses_no_bytes_of_the_recording(rig: Rig) -> None:
     rig.hub.on_data("a", b"first ")
-    await rig.hub.tail("a", 0.0, 100)
-    rig.hub._recorder._disk.submit(time.sleep, 0.1)
+    await rig.hub.bytes_since("a", 0.0, 100)
+    rig.hub._recorder._disk_executor.submit(time.sleep, 0.1)
     rig.hub.on_data("a", b"last")
-    read = asyncio.create_task(rig.hub.tail("a", 0.0, 100))
+    read = asyncio.create_task(rig.hub.bytes_since("a", 0.0, 100))
     await asyncio.sleep(0.01)
     read.cancel()
-    assert await rig.hub.tail("a", 0.0, 100) == b"first last"
+    assert await rig.hub.bytes_since("a", 0.0, 100) == b"first last"

@@ -25,8 +25,8 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import OperationState, Power, PowerAction
-from plasmatui.operations.runner.plan_contract import Contract
-from plasmatui.operations.runner.rollout import Turns, waves
+from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.rollout import WaveScheduler, group_into_waves
 from tests.engine.conftest import until
 from tests.engine.test_rollout import changed
 from tests.support.entries import CHANGES, HARMLESS, OWN, own_with, write_inventory
@@ -115,7 +115,7 @@ async def test_start_after_a_changed_command_answers_with_the_new_plan(lab):
 async def test_changes_that_do_not_matter_are_ignored(lab, old, new):
     plan = await lab.plan("n3")
     lab.edit(old, new)
-    lab.running.backend.describe = lambda node, action: "a driver has learned another path"
+    lab.running.backend.describe_call = lambda node, action: "a driver has learned another path"
     await lab.client.ask(start_request(plan))
     await lab.ended()
     assert lab.on() == ["n1", "n2"]
@@ -133,10 +133,10 @@ async def test_plan_reads_a_changed_inventory_and_refuses_a_broken_one(lab):
 
 
 async def test_node_left_out_of_the_plan_stays_out_when_its_bmc_is_back(lab):
-    unusable = lab.running.backend.unusable
-    lab.running.backend.unusable = lambda node: wire.Problem("bmc-unreachable", "dead") if node == "n2" else None
+    unusable = lab.running.backend.why_unusable
+    lab.running.backend.why_unusable = lambda node: wire.Problem("bmc-unreachable", "dead") if node == "n2" else None
     plan = await lab.plan("n1", "n2")
-    lab.running.backend.unusable = unusable
+    lab.running.backend.why_unusable = unusable
     await lab.client.ask(start_request(plan))
     await lab.ended()
     assert (lab.node("n2").error, lab.on()) == ("refused", ["n2", "n3"])
@@ -213,15 +213,17 @@ async def test_cancel_of_one_node_lets_the_others_go_on(lab):
 
 
 async def test_cancelled_canary_is_replaced_by_one_node_of_the_next_batch():
-    turns = Turns((("a",), ("b", "c", "d")), lambda without: waves([n for n in "abcd" if n not in without], (), (), 3))
-    waits = {node: asyncio.create_task(turns.turn(node, lambda _: None)) for node in "bcd"}
+    turns = WaveScheduler(
+        (("a",), ("b", "c", "d")), lambda without: group_into_waves([n for n in "abcd" if n not in without], (), (), 3)
+    )
+    waits = {node: asyncio.create_task(turns.wait_for_turn(node, lambda _: None)) for node in "bcd"}
     for node in "bcd":
-        turns.ready(node)
-    turns.withdraw("a")
-    turns.ended(NodeRecord("a", OperationState.CANCELLED))
+        turns.mark_ready(node)
+    turns.mark_withdrawn("a")
+    turns.mark_ended(NodeRecord("a", OperationState.CANCELLED))
     assert await waits["b"] == ""
-    assert (turns.together("b"), waits["c"].done()) == ({"b"}, False)
-    turns.ended(changed("b"))
+    assert (turns.wave_of("b"), waits["c"].done()) == ({"b"}, False)
+    turns.mark_ended(changed("b"))
     assert await asyncio.gather(waits["c"], waits["d"]) == ["", ""]
 
 
@@ -233,10 +235,14 @@ async def test_every_setting_that_changes_after_the_confirmation_stops_every_des
     running = await start(inventory=written(OWN))
     for key, value in CHANGES.items():
         confirmed, edited = written(own_with(key)), written(own_with(key) | {key: value})
-        before = dataclasses.replace(running.engine._runner._site, inventory=lambda kept=confirmed: kept, latest=None)
-        after = dataclasses.replace(before, latest=lambda edited=edited: edited)
+        before = dataclasses.replace(
+            running.engine._runner._site, inventory=lambda kept=confirmed: kept, latest_inventory=None
+        )
+        after = dataclasses.replace(before, latest_inventory=lambda edited=edited: edited)
         for order in (*DESTRUCTIVE, DecommissionOrder(), DecommissionOrder(erase=True)):
-            found = Contract(order, after).differences("n1", Contract(order, before).basis("n1"))
+            found = PlanContract(order, after).describe_differences(
+                "n1", PlanContract(order, before).current_basis("n1")
+            )
             assert found == (() if key in HARMLESS else ("its entry in the inventory has changed",)), (key, order)
 
 

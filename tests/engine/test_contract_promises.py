@@ -26,9 +26,9 @@ from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import PowerAction
 from plasmatui.operations.runner import plan_contract
-from plasmatui.operations.runner.interfaces import Depth, NoIdentities, ShortMemory
-from plasmatui.operations.runner.node_in_use import Use
-from plasmatui.operations.runner.plan_contract import WIPED, Contract
+from plasmatui.operations.runner.interfaces import IdentityCheckDepth, NoIdentities, VolatileStore
+from plasmatui.operations.runner.node_in_use import NodeUse
+from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX, PlanContract
 
 INVENTORY = """version: 1
 cluster: {name: lab}
@@ -47,9 +47,11 @@ class Machine(NoIdentities):
     def __init__(self, site, patch):
         self.bmc, self.uuid, self.driver, self.found = "one", "one", "ipmi", ()
         self.system, self.vms, self.services, self.lock = "old", None, (), None
-        self.surveys, self.asked_for_use, self.memory = [], 0, ShortMemory()
-        self.site = dataclasses.replace(site, identities=self, state=self._state, memory=self.memory, latest=None)
-        patch.setattr(plan_contract, "observe_use", self._use)
+        self.surveys, self.asked_for_use, self.memory = [], 0, VolatileStore()
+        self.site = dataclasses.replace(
+            site, identities=self, state=self._state, memory=self.memory, latest_inventory=None
+        )
+        patch.setattr(plan_contract, "read_node_use", self._use)
 
     def _state(self, node):
         paths = dict.fromkeys(("running", "base", "next"), self.system)
@@ -59,15 +61,15 @@ class Machine(NoIdentities):
 
     async def _use(self, nodes, _):
         self.asked_for_use += len(nodes)
-        return dict.fromkeys(nodes, Use(self.services))
+        return dict.fromkeys(nodes, NodeUse(self.services))
 
-    async def survey(self, nodes, depth, among):
+    async def read_identities(self, nodes, depth, operation_size):
         self.surveys.append(depth)
 
-    def marks(self, node):
+    def uuids(self, node):
         return self.bmc, self.uuid
 
-    def protocol(self, node):
+    def bmc_protocol(self, node):
         return self.driver
 
     def contradictions(self, node, system=""):
@@ -123,29 +125,31 @@ async def test_which_differences_count(machine):
     for row in DIFFERENCES:
         order, at_first, later, text = row
         vars(machine).update(usual | at_first)
-        planned, running = Contract(order, machine.site), Contract(order, machine.site)
-        await planned.observe(["n1"])
-        basis = planned.basis("n1")
+        planned, running = PlanContract(order, machine.site), PlanContract(order, machine.site)
+        await planned.read_identity_and_use(["n1"])
+        basis = planned.current_basis("n1")
         vars(machine).update(later)
         if "wiped" in later:
-            machine.memory[WIPED + "n1"] = order.brief().encode()
-        await running.observe(["n1"])
-        assert running.differences("n1", basis, "meant") == ((text,) if text else ()), row
-        assert running.differences("n1", Basis()) == (), "a plan of an older version says nothing"
+            machine.memory[WIPED_KEY_PREFIX + "n1"] = order.brief().encode()
+        await running.read_identity_and_use(["n1"])
+        assert running.describe_differences("n1", basis, "meant") == ((text,) if text else ()), row
+        assert running.describe_differences("n1", Basis()) == (), "a plan of an older version says nothing"
 
 
 async def test_work_that_nobody_has_observed_is_unknown_to_a_wipe(machine):
     machine.vms = 0
-    assert [Contract(order, machine.site).basis("n1").use for order in (OFF, REPLACE)] == ["idle", ""]
+    assert [PlanContract(order, machine.site).current_basis("n1").use for order in (OFF, REPLACE)] == ["idle", ""]
 
 
 async def test_a_node_that_has_left_the_inventory_has_changed(machine):
-    basis = Contract(PROVISION, machine.site).basis("n1")
+    basis = PlanContract(PROVISION, machine.site).current_basis("n1")
     empty = dataclasses.replace(machine.site.inventory(), nodes={})
-    for gone in ({"latest": lambda: empty}, {"inventory": lambda: empty}):
+    for gone in ({"latest_inventory": lambda: empty}, {"inventory": lambda: empty}):
         site = dataclasses.replace(machine.site, **gone)
-        assert Contract(PROVISION, site).differences("n1", basis) == ("its entry in the inventory has changed",)
-        assert plan_contract.entry_is_outdated("n1", site) == ("latest" in gone)
+        assert PlanContract(PROVISION, site).describe_differences("n1", basis) == (
+            "its entry in the inventory has changed",
+        )
+        assert plan_contract.entry_is_outdated("n1", site) == ("latest_inventory" in gone)
 
 
 async def test_which_evidence_stops_which_order(machine):
@@ -159,42 +163,42 @@ async def test_which_evidence_stops_which_order(machine):
         (REPLACE, "differs:uuid", False, False, False),
         (REPLACE, "crossed:n2", True, True, False),
     ):
-        machine.found, checked = (found,), Contract(order, machine.site)
-        problem, other = checked.objection("n1"), await checked.another_bmc("n1", 0.0)
+        machine.found, checked = (found,), PlanContract(order, machine.site)
+        problem, other = checked.why_refused("n1"), await checked.check_bmc_identity("n1", 0.0)
         assert (bool(problem), bool(other)) == (stops, by_bmc), (order, found)
-        assert ("plasmatui accept n1" in str(problem), checked.contradiction("n1")) == (may_accept, problem)
+        assert ("plasmatui accept n1" in str(problem), checked.identity_problem("n1")) == (may_accept, problem)
 
 
 async def test_how_closely_a_node_is_looked_at(machine):
     for order, retry, depths, use in (
         (NOTE, False, [], 0),
-        (OFF, True, [Depth.GLANCE], 0),
-        (STOP, False, [Depth.SSH], 0),
-        (IdentifyOrder(60), False, [Depth.BMC], 0),
-        (DecommissionOrder(), False, [Depth.SSH], 0),
-        (DecommissionOrder(), True, [Depth.SSH], 1),
-        (PROVISION, False, [Depth.FULL], 1),
+        (OFF, True, [IdentityCheckDepth.QUICK], 0),
+        (STOP, False, [IdentityCheckDepth.SSH], 0),
+        (IdentifyOrder(60), False, [IdentityCheckDepth.BMC], 0),
+        (DecommissionOrder(), False, [IdentityCheckDepth.SSH], 0),
+        (DecommissionOrder(), True, [IdentityCheckDepth.SSH], 1),
+        (PROVISION, False, [IdentityCheckDepth.FULL], 1),
     ):
-        machine.surveys, machine.asked_for_use, checked = [], 0, Contract(order, machine.site, retry=retry)
+        machine.surveys, machine.asked_for_use, checked = [], 0, PlanContract(order, machine.site, retry=retry)
         for seconds in (0, 1, 10):
             await asyncio.sleep(seconds)
-            await checked.observe(["n1"])
+            await checked.read_identity_and_use(["n1"])
         assert (machine.surveys, machine.asked_for_use) == (depths * 3, use * 2), (order, retry)
-        plan = checked.described(NodePlan("n1", checked.steps_of("n1")))
+        plan = checked.with_basis_and_summary(NodePlan("n1", checked.steps_of("n1")))
         assert (plan.summary is None) == (order in (NOTE, LIGHT))
 
 
 async def test_only_an_installation_from_its_beginning_is_refused_a_node_in_use(machine):
     machine.services = ("iam",)
     for order, begun, refused in ((PROVISION, False, True), (PROVISION, True, False), (REPLACE, False, False)):
-        checked = Contract(order, machine.site)
-        assert checked.obstacle("n1") is None, "nothing is known yet"
-        await checked.observe(["n1"])
-        assert bool(checked.obstacle("n1", begun=begun)) == refused
+        checked = PlanContract(order, machine.site)
+        assert checked.why_refused_without_name("n1") is None, "nothing is known yet"
+        await checked.read_identity_and_use(["n1"])
+        assert bool(checked.why_refused_without_name("n1", begun=begun)) == refused
 
 
 @pytest.mark.parametrize("effect", Effect)
 async def test_own_host_is_spared_only_what_stops_or_wipes_it(machine, effect):
     machine.is_own_host = lambda _: True
-    refused = Contract(REBOOT, machine.site).own_host("n1", (effect,)) is not None
+    refused = PlanContract(REBOOT, machine.site).own_host_problem("n1", (effect,)) is not None
     assert refused is (effect in (Effect.STOPS_MACHINE, Effect.DESTROYS))

@@ -5,12 +5,12 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from plasmatui.engine.alerts.scheduler import NewsDesk
-from plasmatui.engine.health.hardware_monitor import HardwareWatch
+from plasmatui.engine.alerts.scheduler import AlertScheduler
+from plasmatui.engine.health.hardware_monitor import HardwareMonitor
 from plasmatui.engine.identity import identity_reader
 from plasmatui.engine.identity.known_machines import KnownMachines
 from plasmatui.engine.identity.node_files import NodeFiles
-from plasmatui.engine.operations.failed_operations import _not_superseded
+from plasmatui.engine.operations.failed_operations import _without_superseded_nodes
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.node import BmcState, NodeState, PowerState
 from plasmatui.model.operation import NodeRecord, UpdateOrder
@@ -20,60 +20,70 @@ RUNNING = NodeState("n1", PowerState(Power.ON), bmc=BmcState(BmcStatus.UP))
 
 
 def test_contradiction_that_a_client_is_given_becomes_a_finding_at_once():
-    known = Mock(_reported=set(), _store=SimpleNamespace(nodes={"n1"}))
+    known = Mock(_nodes_with_finding=set(), _store=SimpleNamespace(nodes={"n1"}))
     known.contradictions.return_value = ("its BMC reports a different machine",)
-    KnownMachines.verdict(known, "n1")
-    known._settle.assert_called_once_with("n1")
+    KnownMachines.publish_contradictions(known, "n1")
+    known._update_finding.assert_called_once_with("n1")
 
 
 def test_only_the_named_nodes_are_warned_of_as_other_machines():
     files = Mock()
     files._memory.under.return_value = {"n1": b"n1", "n2": b"n2"}
-    (warning,) = NodeFiles._doubts(files, {"n1"})
+    (warning,) = NodeFiles._machine_doubt_warnings(files, {"n1"})
     assert warning.startswith("The hardware of n1 has changed.")
 
 
 def test_voters_that_were_just_confirmed_are_not_asked_again():
-    asker = Mock(_tasks={}, _voters_due=0.0)
-    assert len(identity_reader.Survey._ask_voters(asker, identity_reader.Depth.GLANCE)) == 1
-    assert identity_reader.Survey._ask_voters(asker, identity_reader.Depth.GLANCE) == []
+    asker = Mock(_reading_tasks={}, _next_voter_check_at=0.0)
+    assert len(identity_reader.IdentityReader._confirm_voters(asker, identity_reader.IdentityCheckDepth.QUICK)) == 1
+    assert identity_reader.IdentityReader._confirm_voters(asker, identity_reader.IdentityCheckDepth.QUICK) == []
 
 
 async def test_check_of_identities_waits_for_bmc_and_system(monkeypatch):
-    monkeypatch.setattr(identity_reader, "_within", within := AsyncMock())
-    asker = Mock(_ask_bmc={"n1": "BMC of n1"}.get, _ask_system={"n1": "system of n1", "n2": "system of n2"}.get)
-    await identity_reader.Survey.read_all(asker, ["n1", "n2"])
+    monkeypatch.setattr(identity_reader, "_wait_at_most", within := AsyncMock())
+    asker = Mock(
+        _start_reading_bmc={"n1": "BMC of n1"}.get,
+        _start_reading_system={"n1": "system of n1", "n2": "system of n2"}.get,
+    )
+    await identity_reader.IdentityReader.read_all(asker, ["n1", "n2"])
     within.assert_awaited_once_with(None, ["BMC of n1", "system of n1", "system of n2"])
 
 
 @pytest.mark.parametrize(
-    ("answers", "depth"), [(False, identity_reader.Depth.GLANCE), (True, identity_reader.Depth.BMC)]
+    ("answers", "depth"),
+    [(False, identity_reader.IdentityCheckDepth.QUICK), (True, identity_reader.IdentityCheckDepth.BMC)],
 )
 async def test_order_for_a_silent_node_does_not_wait_for_a_long_survey(monkeypatch, answers, depth):
-    monkeypatch.setattr(identity_reader, "_within", AsyncMock())
-    asker = Mock(_answered=lambda _: answers, _candidates=Mock(return_value=["n2"]), _ask_systems=AsyncMock())
-    asker._known.rack.nodes = {}
-    await identity_reader.Survey._find_owners(asker, ["n1"], set(), identity_reader.Depth.GLANCE)
-    assert asker._ask_systems.await_args.args == (["n2"], depth)
+    monkeypatch.setattr(identity_reader, "_wait_at_most", AsyncMock())
+    asker = Mock(
+        _has_system_answered=lambda _: answers,
+        _owner_candidates=Mock(return_value=["n2"]),
+        _read_due_systems=AsyncMock(),
+    )
+    asker._known_machines.rack_evidence.nodes = {}
+    await identity_reader.IdentityReader._find_bmc_owners(
+        asker, ["n1"], set(), identity_reader.IdentityCheckDepth.QUICK
+    )
+    assert asker._read_due_systems.await_args.args == (["n2"], depth)
 
 
 def test_failure_keeps_the_nodes_that_no_later_operation_has_begun():
     row = NodeRecord("n1", OperationState.FAILED)
     failure = FailedOperation(7, "update", "update", 1.0, (row,), not_begun=("n2", "n3"))
     later = SimpleNamespace(order=UpdateOrder(), nodes=(NodeRecord("n2", OperationState.DONE),))
-    assert _not_superseded(failure, later, {}).not_begun == ("n3",)
+    assert _without_superseded_nodes(failure, later, {}).not_begun == ("n3",)
 
 
 @pytest.mark.parametrize(("finding", "is_certain"), [("bmc-unreachable", False), ("service-unhealthy", True)])
 def test_restart_of_a_bmc_holds_back_only_alerts_about_that_bmc(finding, is_certain):
     desk = Mock(_store=SimpleNamespace(states={"n1": RUNNING}))
-    desk._machines.expectations.is_bmc_disrupted.return_value = True
-    desk._machines.expectations.of.return_value = SimpleNamespace(is_changing=False)
+    desk._machine_monitor.expectations.is_bmc_disrupted.return_value = True
+    desk._machine_monitor.expectations.expected_of.return_value = SimpleNamespace(is_changing=False)
     subject = SimpleNamespace(node="n1", id=finding, operation=0, part="")
-    assert NewsDesk._is_certain(desk, subject) == is_certain
+    assert AlertScheduler._is_status_reliable(desk, subject) == is_certain
 
 
 @pytest.mark.parametrize("is_disrupted", [False, True])
 def test_sensors_are_not_read_while_an_operation_restarts_the_node_or_its_bmc(is_disrupted):
     watch = Mock(_store=SimpleNamespace(states={"n1": RUNNING}), _is_disrupted=lambda _: is_disrupted)
-    assert HardwareWatch._is_steady(watch, "n1") == (not is_disrupted)
+    assert HardwareMonitor._is_running_steadily(watch, "n1") == (not is_disrupted)

@@ -28,14 +28,14 @@ async def test_a_node_without_a_bmc_is_named() -> None:
     devices = make_devices(rack(2, without_bmc=1), lambda _: None, lambda _, __: None)
     await devices.start()
     try:
-        problem = devices.unusable("n2")
+        problem = devices.why_unusable("n2")
         assert problem is not None
         assert problem.id == "no-bmc"
         answer = await devices.query("n2", "power")
         assert answer.problem == problem
-        assert devices.unusable("n1") is None
-        assert "127.0.0.1:623" in devices.describe("n1", PowerAction.ON)
-        assert "127.0.0.1:623" in devices.describe("n1", BootDevice(Device.PXE))
+        assert devices.why_unusable("n1") is None
+        assert "127.0.0.1:623" in devices.describe_call("n1", PowerAction.ON)
+        assert "127.0.0.1:623" in devices.describe_call("n1", BootDevice(Device.PXE))
     finally:
         await devices.close()
 
@@ -55,7 +55,7 @@ async def test_a_dead_bmc_is_an_obstacle_with_a_reason() -> None:
                 for each in events
             )
         )
-        problem = devices.unusable("n1")
+        problem = devices.why_unusable("n1")
         assert problem is not None
         assert problem.id == "bmc-unreachable"
     finally:
@@ -72,9 +72,9 @@ async def test_a_console_comes_from_where_the_inventory_says_now() -> None:
     await devices.start()
     try:
         assert inventory("one").with_console == ("n1",)
-        devices.keeper.want(frozenset({"n1"}))
+        devices.open_consoles.set_wanted(frozenset({"n1"}))
         await until(lambda: b"one" in heard)
-        await devices.retarget(inventory("two"))
+        await devices.apply_inventory(inventory("two"))
         await until(lambda: b"two" in heard)
     finally:
         await devices.close()
@@ -86,10 +86,10 @@ async def test_power_by_programs_needs_no_bmc() -> None:
     devices = make_devices(inventory, lambda _: None, lambda _, __: None)
     await devices.start()
     try:
-        assert [devices.unusable(node) is None for node in ("n1", "n2", "n3")] == [True, True, False]
+        assert [devices.why_unusable(node) is None for node in ("n1", "n2", "n3")] == [True, True, False]
         assert (await devices.query("n2", "power")).power is Power.OFF
-        assert devices.describe("n2", PowerAction.ON) == "true"
-        assert "127.0.0.1:623" in devices.describe("n1", "sensors")  # the rest is its BMC's
+        assert devices.describe_call("n2", PowerAction.ON) == "true"
+        assert "127.0.0.1:623" in devices.describe_call("n1", "sensors")  # the rest is its BMC's
         problem = (await devices.query("n2", "sensors")).problem
         assert problem is not None
         assert problem.id == "unsupported"

@@ -8,12 +8,12 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.cluster.result import ServiceHealth
-from plasmatui.engine.health.service_states import is_missed_on_purpose, service_findings, services_of
+from plasmatui.engine.health.service_states import is_absence_expected, service_findings, to_node_services
 from plasmatui.model.evidence import failed_services
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, WorkloadFacts
 from plasmatui.model.words import Health
-from plasmatui.operations.runner.confirmed_down import is_seen_down
+from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from tests.support.states import (
     BOOTED,
     IN_INSTALLER,
@@ -41,8 +41,8 @@ def workload(kind, *, ready):
     ],
 )
 def test_monitoring_and_recover_call_the_same_services_failed(service, has_failed):
-    state = node("n1", *service_findings([service], NOW, silence_wrong=True).values())
-    (reading,) = services_of("n1", [service], None, off=False).services
+    state = node("n1", *service_findings([service], NOW, should_answer=True).values())
+    (reading,) = to_node_services("n1", [service], None, off=False).services
     assert (bool(failed_services(state)), reading.has_failed) == (has_failed, has_failed)
 
 
@@ -51,7 +51,7 @@ def test_monitoring_and_recover_call_the_same_services_failed(service, has_faile
 )
 def test_cluster_gets_time_to_see_a_node_that_has_just_booted(ago, findings, is_excused):
     state = node("n1", *findings, stage=replace(BOOTED, since=NOW - ago), facts=workload("ceph", ready=False))
-    assert is_missed_on_purpose(state, Expected.SERVING, NOW) is is_excused
+    assert is_absence_expected(state, Expected.SERVING, NOW) is is_excused
 
 
 @pytest.mark.parametrize(
@@ -69,8 +69,10 @@ def test_cluster_gets_time_to_see_a_node_that_has_just_booted(ago, findings, is_
 async def test_silence_does_not_show_that_a_node_is_down(fields, outcome, ago, has_crashed_before, is_down):
     boot = SimpleNamespace(outcome=outcome, dead_end=outcome == "stopped", begin=time.time() - ago)
     earlier = Mock(halted=has_crashed_before, resets_itself=False)
-    boots = Mock(current=lambda _: boot, timelines=AsyncMock(return_value=(boot, earlier)))
-    assert await is_seen_down("n1", Mock(state=lambda _: node("n1", "node-down", **fields), boots=boots)) is is_down
+    boots = Mock(current_boot=lambda _: boot, timelines=AsyncMock(return_value=(boot, earlier)))
+    assert (
+        await is_confirmed_down("n1", Mock(state=lambda _: node("n1", "node-down", **fields), boots=boots)) is is_down
+    )
 
 
 async def test_node_that_restarts_after_the_crash_of_a_running_system_is_not_seen_down():
@@ -80,5 +82,5 @@ async def test_node_that_restarts_after_the_crash_of_a_running_system_is_not_see
     for boot, ago, is_down in ((crashed, 300, False), (crashed, 1000, True), (following, 1000, False)):
         panic = finding("kernel-panic", since=time.time() - ago)
         site.state.return_value = node("n1", panic, stage=replace(STOPPED, resets_itself=True))
-        site.boots.current.return_value = boot
-        assert await is_seen_down("n1", site) is is_down
+        site.boots.current_boot.return_value = boot
+        assert await is_confirmed_down("n1", site) is is_down

@@ -7,8 +7,8 @@ import pytest
 import pytest_asyncio
 
 from plasmatui.engine.health import system_faults
-from plasmatui.engine.health.expected_state import LOGGED_IN, Expectations
-from plasmatui.engine.health.system_monitor import SystemLooks
+from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX, Expectations
+from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.model.command import CommandError
 from plasmatui.model.expected import Expected
 from plasmatui.model.health import ANSWERED
@@ -28,7 +28,7 @@ class Site(States):
         self.expectations = Expectations(self.store, self.memory)
 
     def observe(self, **fields):
-        self.expectations.observe(self.set(**fields))
+        self.expectations.update(self.set(**fields))
         return self["n1"]
 
 
@@ -43,12 +43,12 @@ async def site():
         ({"lifecycle": Lifecycle.ACTIVE}, "", Expected.SERVING),
         ({"lifecycle": Lifecycle.DRAINED}, "", Expected.DRAINED),
         ({"lifecycle": Lifecycle.UPDATING}, "", Expected.DISRUPTED),
-        ({"lifecycle": Lifecycle.RETIRED}, LOGGED_IN, Expected.UNUSED),
+        ({"lifecycle": Lifecycle.RETIRED}, LOGGED_IN_KEY_PREFIX, Expected.UNUSED),
         ({}, "", Expected.UNUSED),
-        ({}, LOGGED_IN, Expected.SERVING),
-        ({"stage": IN_INSTALLER}, LOGGED_IN, Expected.UNUSED),
+        ({}, LOGGED_IN_KEY_PREFIX, Expected.SERVING),
+        ({"stage": IN_INSTALLER}, LOGGED_IN_KEY_PREFIX, Expected.UNUSED),
         ({"stage": IN_INSTALLER}, ANSWERED, Expected.SERVING),
-        ({"stage": IN_INSTALLER, "holds_system": True}, LOGGED_IN, Expected.RESCUE),
+        ({"stage": IN_INSTALLER, "holds_system": True}, LOGGED_IN_KEY_PREFIX, Expected.RESCUE),
     ],
 )
 async def test_node_without_an_operation(site, fields, remembered, expected):
@@ -147,7 +147,7 @@ async def test_bmc_is_excused_only_during_its_own_restart(site, order, effect, i
 @pytest.mark.parametrize("ending", [{"error": "run-failed"}, {"phases": (PhaseRecord(Phase.RUN, PhaseState.DONE),)}])
 async def test_firmware_may_be_written_until_a_later_login_finds_the_node_well_and_in_service(site, ending):
     site.row(RebootOrder(run="flash"), "failed", **ending)
-    site.expectations.command_ended("n1")
+    site.expectations.note_reboot_command_ended("n1")
     assert site.observe().may_write_firmware
     assert site.observe(facts=login(), lifecycle=Lifecycle.DRAINED).may_write_firmware
     assert site.observe(lifecycle=Lifecycle.ACTIVE, findings=["service-silent"]).may_write_firmware
@@ -159,7 +159,7 @@ async def test_command_that_was_left_running_must_be_seen_to_end(site):
     site.row(RebootOrder(run="flash"), "failed", error="run-unfinished", phases=phases)
     await asyncio.sleep(1)
     assert site.observe(facts=login()).may_write_firmware
-    site.expectations.command_ended("n1")
+    site.expectations.note_reboot_command_ended("n1")
     assert not site.observe().may_write_firmware
 
 
@@ -173,10 +173,10 @@ async def test_reboot_that_has_run_no_command_writes_no_firmware(site, order, ef
 
 async def test_reading_during_the_operation_does_not_end_its_command(site):
     site.row(RebootOrder(run="flash"), "held")
-    site.expectations.command_ended("n1")
+    site.expectations.note_reboot_command_ended("n1")
     assert site.observe(operation=0, facts=login()).may_write_firmware
     site.row(RebootOrder(run="flash"), "done")
-    site.expectations.command_ended("n1")
+    site.expectations.note_reboot_command_ended("n1")
     assert not site.observe(findings=["service-silent"]).may_write_firmware
 
 
@@ -187,11 +187,19 @@ async def test_reading_during_the_operation_does_not_end_its_command(site):
 async def test_monitoring_logs_in_to_a_held_node_unless_it_is_being_installed(site, state, lifecycle, is_read):
     site.set(lifecycle=lifecycle)
     site.row(RebootOrder(), state)
-    assert SystemLooks(site.store, Mock(), Mock(), Mock(expectations=site.expectations), Mock())._runs("n1") is is_read
+    assert (
+        SystemMonitor(site.store, Mock(), Mock(), Mock(expectations=site.expectations), Mock())._is_on_and_undisrupted(
+            "n1"
+        )
+        is is_read
+    )
 
 
 @pytest.mark.parametrize(("runs", "has_ended"), [((), True), ((Mock(),), False), (CommandError("ssh-lost", ""), False)])
 async def test_command_has_ended_only_if_systemd_says_so(site, monkeypatch, runs, has_ended):
     site.set(may_write_firmware=True)
     answer(monkeypatch, system_faults, read_command_blockers=runs)
-    assert await system_faults.Examiner(site.store, Mock(), Mock())._has_command_ended("n1", None) is has_ended
+    assert (
+        await system_faults.SystemInspector(site.store, Mock(), Mock())._has_reboot_command_ended("n1", None)
+        is has_ended
+    )

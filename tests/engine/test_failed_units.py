@@ -10,7 +10,7 @@ from plasmatui.model.event import FindingRaised
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Severity
-from plasmatui.remote.unit_endings import ENDED_BADLY, ENDED_WELL
+from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
 from plasmatui.remote.units import units_argv
 from tests.engine import test_on_call
 from tests.engine.test_on_call import ROUND, verdict
@@ -25,7 +25,7 @@ def fail(machine, *names):
     machine.failed_units = json.dumps([{"unit": name} for name in names])
 
 
-async def restart_every(machine, seconds, count, ending=ENDED_BADLY, **properties):
+async def restart_every(machine, seconds, count, ending=UNIT_FAILURE_MESSAGE_ID, **properties):
     """`ending`: the journal's message about each run, or None if it has none."""
     for number in range(1, count + 1):
         machine.endings["app.service"] = [ending] * min(number, 20) if ending else []
@@ -131,7 +131,7 @@ async def test_old_restarts_a_burst_and_a_repeating_job_are_quiet(site, machine)
     assert verdict(site) == "well"
 
 
-@pytest.mark.parametrize(("ending", "expected"), [(ENDED_WELL, "well"), (None, "warning")])
+@pytest.mark.parametrize(("ending", "expected"), [(UNIT_SUCCESS_MESSAGE_ID, "well"), (None, "warning")])
 async def test_restarts_raise_no_alert_unless_the_runs_are_known_to_end_badly(site, machine, ending, expected):
     await restart_every(machine, 20, 70, ending, Restart="always")
     assert (site.messages, verdict(site)) == ([], expected)
@@ -139,7 +139,7 @@ async def test_restarts_raise_no_alert_unless_the_runs_are_known_to_end_badly(si
 
 async def test_a_crash_loop_ends_with_a_run_that_ends_well(site, machine):
     await restart_every(machine, 20, 45)
-    machine.endings["app.service"].append(ENDED_WELL)
+    machine.endings["app.service"].append(UNIT_SUCCESS_MESSAGE_ID)
     machine.units["app.service"]["NRestarts"] += 1
     assert await site.told(200) == [["RESOLVED n001: unit-failed app.service"]]
 
@@ -156,7 +156,7 @@ async def test_the_unit_of_a_silent_service_raises_no_second_alert(site, machine
     site.edit(settings="hooks: {notify: [mail]}\nservices: {app: {port: 80}}")
     subjects = (Part("app", PartKind.SERVICE),)
     silent = Finding("service-unhealthy", Severity.ERROR, "", "", time.time(), ("app",), subjects=subjects)
-    site.store.tell("n001", "test", FindingRaised(silent))
+    site.store.apply_event("n001", "test", FindingRaised(silent))
     fail(machine, "app.service")
     assert await site.told(2 * ROUND) == [["PROBLEM n001: service-unhealthy"]]
 

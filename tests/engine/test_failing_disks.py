@@ -92,8 +92,8 @@ async def test_a_count_warns_only_for_a_week_after_it_has_grown(site, machine):
 
 async def test_disks_are_read_once_an_hour(site, machine, monkeypatch):
     asked = []
-    ask_disks = smart.ask_disks
-    monkeypatch.setattr(smart, "ask_disks", lambda host, devices: asked.append(1) or ask_disks(host, devices))
+    ask_disks = smart.read_disk_reports
+    monkeypatch.setattr(smart, "read_disk_reports", lambda host, devices: asked.append(1) or ask_disks(host, devices))
     fit(machine, sdc=disk("SERIAL1"))
     machine.full.add("/srv")  # so the node is read every minute
     await asyncio.sleep(3600 + ROUND)
@@ -117,9 +117,9 @@ async def test_a_node_that_cannot_use_smartctl_is_well_and_the_checklist_says_wh
     fit(machine, sdc=disk("SERIAL1", passed=False))
     machine.outputs[smart.PROBE_ARGV[-1]] = probe
     assert await faults(site) == {}
-    assert words in site.looks.disks.why_unwatched("n001")
+    assert words in site.looks.disk_monitor.why_unmonitored("n001")
     site.edit(ignored="smart")
-    assert not site.looks.disks.why_unwatched("n001")
+    assert not site.looks.disk_monitor.why_unmonitored("n001")
 
 
 @pytest.mark.parametrize(
@@ -181,5 +181,5 @@ SMART_ARRAY = {"smartctl": {"messages": [{"string": "/dev/sda: requires option '
 async def test_the_checklist_names_a_node_whose_real_disks_cannot_be_read(site, machine, disks, words):
     fit(machine, **disks)
     assert await faults(site) == {}
-    why = site.looks.disks.why_unwatched("n001")
+    why = site.looks.disk_monitor.why_unmonitored("n001")
     assert words in why if words else not why

@@ -24,7 +24,7 @@ async def new_site(tmp_path, monkeypatch):
         for name in site.rack:
             site.set_bmc(name, answers=True)
             if name not in blank:
-                site.store.tell(name, "test", LifecycleChanged(Lifecycle.ACTIVE))
+                site.store.apply_event(name, "test", LifecycleChanged(Lifecycle.ACTIVE))
         await asyncio.sleep(0.1)
         return site
 
@@ -40,15 +40,15 @@ async def request(site):
 @pytest.mark.parametrize(("count", "is_requested", "read"), [(50, True, 50), (51, True, 20), (50, False, 0)])
 async def test_only_a_small_site_is_read_at_once_and_only_on_request(new_site, count, is_requested, read):
     site = await new_site(count)
-    assert len(site.store.look.unread) == count
+    assert len(site.store.health_check_state.unread) == count
     if is_requested:
         await request(site)
     await asyncio.sleep(11)
     assert len(site.store.systems) == read
-    site.store.health_look(HealthLook(active=True))
-    assert set(site.store.look.unread) >= site.rack.keys() - site.store.systems.keys()
+    site.store.set_health_check_state(HealthLook(active=True))
+    assert set(site.store.health_check_state.unread) >= site.rack.keys() - site.store.systems.keys()
     await asyncio.sleep(90)
-    assert site.store.look.unread == ()
+    assert site.store.health_check_state.unread == ()
 
 
 async def test_nodes_that_are_off_dead_or_blank_do_not_stay_unread(new_site):
@@ -58,9 +58,9 @@ async def test_nodes_that_are_off_dead_or_blank_do_not_stay_unread(new_site):
     site.rack["n002"].answers = False
     await request(site)
     await asyncio.sleep(5)
-    assert site.store.look.unread == ("n002", "n003")
+    assert site.store.health_check_state.unread == ("n002", "n003")
     await asyncio.sleep(30)
-    assert site.store.look.unread == ()
+    assert site.store.health_check_state.unread == ()
     assert site.store.systems.keys() == {"n002", "n004"}
 
 
@@ -69,6 +69,6 @@ async def test_node_that_proves_late_to_have_a_system_is_read_at_once(new_site):
     await request(site)
     await asyncio.sleep(7)
     assert not site.store.systems
-    site.store.tell("n001", "test", LifecycleChanged(Lifecycle.ACTIVE))
+    site.store.apply_event("n001", "test", LifecycleChanged(Lifecycle.ACTIVE))
     await asyncio.sleep(4)
     assert "n001" in site.store.systems

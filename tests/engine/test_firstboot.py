@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.cluster.raft import Member, RaftGroup
 from plasmatui.inventory.loader import load
-from plasmatui.operations.install.bootstrap_or_join import joined_config, leader_of, lives_without
+from plasmatui.operations.install.bootstrap_or_join import cluster_exists_without, config_for_joining, leader_to_join
 from plasmatui.pxe.render.first_boot import cluster_config
 
 
@@ -29,18 +29,18 @@ def group(name: str, *members: str, leader: str = "") -> RaftGroup:
 )
 def test_a_cluster_that_does_not_count_the_node_is_joined(members: tuple[str, ...], lives: bool) -> None:
     """One that lists it is still being formed, and waits for it."""
-    assert lives_without((group("chainfire", *members), RaftGroup("flaredb")), "n1") is lives
+    assert cluster_exists_without((group("chainfire", *members), RaftGroup("flaredb")), "n1") is lives
 
 
 def test_one_group_that_lives_is_enough() -> None:
-    assert lives_without((RaftGroup("chainfire"), group("flaredb", "n2")), "n1")
+    assert cluster_exists_without((RaftGroup("chainfire"), group("flaredb", "n2")), "n1")
 
 
 def test_who_is_joined_leads_and_is_another_node() -> None:
     chainfire, flaredb = group("chainfire", "n1", "n2", leader="n1"), group("flaredb", "n1", "n2", leader="n2")
-    assert leader_of((chainfire, flaredb), "n3") == "n1"
-    assert leader_of((chainfire, flaredb), "n1") == "n2"
-    assert leader_of((group("chainfire", "n2"),), "n1") == ""
+    assert leader_to_join((chainfire, flaredb), "n3") == "n1"
+    assert leader_to_join((chainfire, flaredb), "n1") == "n2"
+    assert leader_to_join((group("chainfire", "n2"),), "n1") == ""
 
 
 def test_a_bootstrap_configuration_becomes_one_that_joins_by_the_leader(tmp_path: Path) -> None:
@@ -55,7 +55,7 @@ def test_a_bootstrap_configuration_becomes_one_that_joins_by_the_leader(tmp_path
     inventory = load(path)
     first = json.loads(cluster_config(inventory, inventory.nodes["n1"]))
     assert first["bootstrap"] is True
-    joins = joined_config({**first, "ours": 1}, inventory, "n3")
+    joins = config_for_joining({**first, "ours": 1}, inventory, "n3")
     assert joins == {
         "node_id": "n1", "node_role": "cp", "bootstrap": False, "cluster_name": "c",
         "leader_url": "https://n3.example.com:2379", "raft_addr": "10.0.200.11:2380", "ours": 1,

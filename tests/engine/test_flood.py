@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from plasmatui.engine.boots import pending_writes
-from plasmatui.engine.boots.boot_watch import WatchHub
-from plasmatui.engine.boots.signal_ordering import Ordering
+from plasmatui.engine.boots.boot_watch import BootWatchHub
+from plasmatui.engine.boots.signal_ordering import SignalOrdering
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, LogSource
 from plasmatui.journal import sqlite
@@ -61,8 +61,8 @@ async def test_a_flood_waits_for_a_slow_journal_and_loses_no_signal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     disk = SlowDisk(monkeypatch)
-    monkeypatch.setattr(pending_writes, "PENDING", 50)
-    monkeypatch.setattr(Ordering, "push", _at_once)
+    monkeypatch.setattr(pending_writes, "MAX_PENDING_SIGNALS", 50)
+    monkeypatch.setattr(SignalOrdering, "push", _at_once)
     monkeypatch.setattr(sqlite, "MAX_PENDING", 100)  # a dropped row would be one of these
     log = tmp_path / "access.log"
     log.touch()
@@ -78,19 +78,19 @@ async def test_a_flood_waits_for_a_slow_journal_and_loses_no_signal(
         logs=(LogSource("http", "nginx-access", str(log)),),
     )
     disk.fast.set()
-    store = Store(NODES, on_line=lambda *_: None, on_audit=lambda _: None)
-    hub = WatchHub(inventory, store, BootJournal(journal))
+    store = Store(NODES, on_event_line=lambda *_: None, on_audit=lambda _: None)
+    hub = BootWatchHub(inventory, store, BootJournal(journal))
     await hub.start()
-    (feed,) = hub.logs.feeds
+    (feed,) = hub.log_feeds.feeds
     await until(lambda: feed.source.state.status == "running")
     await journal.flush()
     disk.fast.clear()
     wanted = flood(log)
-    await until(lambda: not hub.boots.room.free.is_set())
+    await until(lambda: not hub.boots.backpressure.has_room.is_set())
     read = feed.source.position.number
     assert read < wanted, "the log is read no further"
     disk.fast.set()
-    await until(lambda: feed.source.position.number == wanted and hub.boots.room.free.is_set())
+    await until(lambda: feed.source.position.number == wanted and hub.boots.backpressure.has_room.is_set())
     await hub.close()
     recalled = await BootJournal(journal).recall()
     await journal.close()
@@ -104,6 +104,6 @@ async def test_a_flood_waits_for_a_slow_journal_and_loses_no_signal(
     assert len(reached) == len(NODES)
 
 
-def _at_once(self: Ordering, signal: Any, heard: float) -> None:
+def _at_once(self: SignalOrdering, signal: Any, heard: float) -> None:
     """One log needs no order: what waits is what the journal was not given."""
-    self._take(signal, heard, False)
+    self._on_release(signal, heard, False)

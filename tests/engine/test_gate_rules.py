@@ -12,12 +12,19 @@ from plasmatui.cluster.result import ServiceHealth
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Health
 from plasmatui.operations.health_gate import gate
-from plasmatui.operations.health_gate.judged_system import Subject
-from plasmatui.operations.health_gate.verdict import NodeHealth, Sample, ailments, baseline, older_problems, problems
-from plasmatui.remote.unit_endings import Endings
-from plasmatui.remote.units import Unit, Units
+from plasmatui.operations.health_gate.judged_system import SystemInBoot
+from plasmatui.operations.health_gate.verdict import (
+    HealthBaseline,
+    HealthSample,
+    build_baseline,
+    find_health_problems,
+    find_preexisting_problems,
+    why_not_working,
+)
+from plasmatui.remote.unit_endings import RunOutcomes
+from plasmatui.remote.units import Unit, UnitsSnapshot
 from plasmatui.storage.expected import Holdings
-from plasmatui.storage.presence import Presence
+from plasmatui.storage.presence import StoragePresence
 from tests.support.stepwork import StepWork, answer, failure_of
 
 CRASHED = Unit("activating", "auto-restart", "exit-code", id="job")
@@ -28,7 +35,9 @@ def sample(status=Health.OK, unit="active", *, askable=True, groups=(), loaded=N
     """Return a reading of a node with the service etcd."""
     health = {"etcd": ServiceHealth("n1", "etcd", status, askable=askable)} if status else {}
     own = {"etcd.service": Unit(unit)} if unit else {}
-    return Sample("n1", {"etcd": "etcd.service"}, health, groups, Units(loaded=own | (loaded or {}), **units))
+    return HealthSample(
+        "n1", {"etcd": "etcd.service"}, health, groups, UnitsSnapshot(loaded=own | (loaded or {}), **units)
+    )
 
 
 def member(name="etcd", leader="n2", status="healthy", **fields):
@@ -36,11 +45,11 @@ def member(name="etcd", leader="n2", status="healthy", **fields):
 
 
 def restarted(count):
-    return sample(loaded={"job": Unit("active", restarts=count, id="job", run="run")})
+    return sample(loaded={"job": Unit("active", restarts=count, id="job", invocation_id="run")})
 
 
 WELL, ILL, STOPPED = sample(), sample(Health.FAILED), sample(Health.UNKNOWN, "inactive")
-FAILED_JOB, CRASHING_JOB, BOOTING = sample(failed=("job",)), sample(loaded={"job": CRASHED}), sample(booting=True)
+FAILED_JOB, CRASHING_JOB, BOOTING = sample(failed=("job",)), sample(loaded={"job": CRASHED}), sample(is_booting=True)
 
 
 @pytest.mark.parametrize(
@@ -60,14 +69,14 @@ FAILED_JOB, CRASHING_JOB, BOOTING = sample(failed=("job",)), sample(loaded={"job
         (STOPPED, member("other", status="dead"), []),
         (STOPPED, member(leader=""), ["etcd: no leader that a majority agrees on"]),
         (member(), member(), []),
-        (member(), member(status="dead"), [f"etcd: {member(status='dead').groups[0].members[0].condition}"]),
+        (member(), member(status="dead"), [f"etcd: {member(status='dead').raft_groups[0].members[0].condition}"]),
         (member(), member(voter=False), ["etcd: it is no longer a voter"]),
         (member(voter=False), member(voter=False), []),
         (member(status="dead"), member(status="dead"), []),
     ],
 )
 def test_node_must_be_as_well_as_before_and_run_its_services(before, after, expected):
-    assert [each.text for each in problems(after, baseline([before]))] == expected
+    assert [each.text for each in find_health_problems(after, build_baseline([before]))] == expected
 
 
 @pytest.mark.parametrize(
@@ -75,12 +84,12 @@ def test_node_must_be_as_well_as_before_and_run_its_services(before, after, expe
     [(sample(Health.UNKNOWN, "failed", failed=("etcd.service",)), True), (STOPPED, False), (WELL, False)],
 )
 def test_only_a_service_that_had_failed_has_a_fault_from_before_the_change(before, is_older):
-    assert bool(older_problems(sample(Health.UNKNOWN, "failed"), baseline([before]))) is is_older
+    assert bool(find_preexisting_problems(sample(Health.UNKNOWN, "failed"), build_baseline([before]))) is is_older
 
 
 def test_healthy_member_and_service_that_cannot_be_asked_are_no_ailments():
-    assert ailments(member()) == ailments(sample(Health.FAILED, askable=False)) == []
-    assert str(baseline([WELL])) == "healthy: etcd"
+    assert why_not_working(member()) == why_not_working(sample(Health.FAILED, askable=False)) == []
+    assert str(build_baseline([WELL])) == "healthy: etcd"
 
 
 class Gate(StepWork):
@@ -88,17 +97,19 @@ class Gate(StepWork):
 
     def __init__(self, monkeypatch):
         super().__init__()
-        self.readings, self.checks, self.endings, self.began = {}, [], Endings(crashes=1), 0.0
+        self.readings, self.checks, self.endings, self.began = {}, [], RunOutcomes(crashes=1), 0.0
         self.answers_after = 0.0
         self.policy = self.site.inventory().policy
         self.policy.check, self.site.inventory().ignore_sensors, self.site.inventory().services = "", {}, {}
         self.host = AsyncMock(**{"run.return_value": Completed(1)})
-        answer(monkeypatch, gate, system=self.host, healthy="", health_hooks=(), monitored_storage=Holdings())
-        answer(monkeypatch, gate, ask_crash_loops=set(), faulty_units=set())
-        answer(monkeypatch, gate, read_presence=Presence({}, (), {}, frozenset(), None, False))
-        monkeypatch.setattr(gate, "sample_of", self._sample)
-        monkeypatch.setattr(gate, "ask_endings", self._endings)
-        monkeypatch.setattr(gate, "require_subject", self._compare)
+        answer(
+            monkeypatch, gate, system_host=self.host, run_health_hooks="", health_hooks=(), monitored_storage=Holdings()
+        )
+        answer(monkeypatch, gate, find_crash_loops=set(), faulty_units=set())
+        answer(monkeypatch, gate, read_presence=StoragePresence({}, (), {}, frozenset(), None, False))
+        monkeypatch.setattr(gate, "read_health_sample", self._sample)
+        monkeypatch.setattr(gate, "read_run_outcomes", self._endings)
+        monkeypatch.setattr(gate, "require_same_system_and_boot", self._compare)
 
     @property
     def seconds(self):
@@ -119,12 +130,14 @@ class Gate(StepWork):
 
     async def wait(self, readings, soak=0, **before):
         self.readings, self.began = readings, time.monotonic()
-        health = NodeHealth(("etcd",), **before)
-        return await failure_of(self.look("gate", lambda: gate.wait_healthy(self, Subject(), health, 60, soak)))
+        health = HealthBaseline(("etcd",), **before)
+        return await failure_of(
+            self.run_read_step("gate", lambda: gate.wait_for_healthy_node(self, SystemInBoot(), health, 60, soak))
+        )
 
     async def remember_health(self, readings):
         self.readings, self.began = readings, time.monotonic()
-        return await gate.remember_health(self)
+        return await gate.record_baseline_health(self)
 
 
 @pytest.fixture
@@ -148,7 +161,7 @@ def work(monkeypatch):
         ({0: BOOTING, 100: WELL}, {}, True, 101),
         ({0: BOOTING}, {}, False, 600),
         ({0: BOOTING}, {"boot": ("unfinished",)}, True, 1.5),
-        ({0: sample(booting=True, loaded=LOCKED_DISK)}, {}, True, 1.5),
+        ({0: sample(is_booting=True, loaded=LOCKED_DISK)}, {}, True, 1.5),
         ({0: restarted(1)}, {}, True, 45),
         ({0: restarted(1)}, {"failed": ("job",)}, True, 1.5),
         ({0: restarted(1)}, {"restarted": ("job 1 run",)}, True, 1.5),
@@ -158,7 +171,7 @@ def work(monkeypatch):
 )
 async def test_gate_decides_as_soon_as_it_can(work, readings, options, passes, seconds):
     assert (await work.wait(readings, **options) is None) is passes
-    assert seconds <= work.seconds <= seconds + 2 * gate.MAX_INTERVAL
+    assert seconds <= work.seconds <= seconds + 2 * gate.MAX_SAMPLE_INTERVAL
 
 
 @pytest.mark.parametrize("soak", range(15, 21))
@@ -168,11 +181,11 @@ async def test_soak_that_ends_during_a_slow_sample_does_not_pass_on_an_earlier_r
     assert "unit job has failed" in failure.message
 
 
-@pytest.mark.parametrize("endings", [Endings(has_good_run=True), Endings()])
+@pytest.mark.parametrize("endings", [RunOutcomes(has_good_run=True), RunOutcomes()])
 async def test_restarts_of_a_unit_that_was_never_steady_delay_nothing_without_a_crash(work, endings):
     work.endings = endings
     assert await work.wait({second: restarted(second + 1) for second in range(100)}) is None
-    assert work.seconds < gate.SOAK
+    assert work.seconds < gate.DEFAULT_SOAK_SECONDS
 
 
 async def test_boot_is_compared_at_intervals_and_at_once_by_a_new_engine(work):

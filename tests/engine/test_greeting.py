@@ -42,10 +42,10 @@ async def test_every_program_can_ask_and_end_the_engine(start: Start) -> None:
     running = await start(1)
     me = {"type": "engine", "version": __version__, "protocol": wire.PROTOCOL, "pid": os.getpid(), "refused": ""}
     assert await told(running.paths.socket, {"type": "who", "later": "words are ignored"}) == me
-    assert not running.engine.stopped.is_set()
+    assert not running.engine.stop_requested.is_set()
     assert await told(running.paths.socket, {"type": "end", "force": False, "user": "anna"}) == me
-    assert running.engine.stopped.is_set()
-    assert running.engine.reason == "anna stopped it"
+    assert running.engine.stop_requested.is_set()
+    assert running.engine.stop_reason == "anna stopped it"
 
 
 async def test_an_engine_at_work_ends_only_when_forced(start: Start) -> None:
@@ -57,9 +57,9 @@ async def test_an_engine_at_work_ends_only_when_forced(start: Start) -> None:
         assert (
             refused.refused == "operation 1 is running. Wait for it to finish, or add --force to stop the engine anyway"
         )
-        assert not running.engine.stopped.is_set()
+        assert not running.engine.stop_requested.is_set()
         assert (await ask(running.paths.socket, End(force=True, user="anna"))).refused == ""
-        assert running.engine.stopped.is_set()
+        assert running.engine.stop_requested.is_set()
 
 
 async def test_a_client_of_another_version_names_the_engine(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,7 +12,7 @@ from plasmatui.coordination.coordinator import Alone, CoordinationError
 from plasmatui.engine.health import quorum_guard
 from plasmatui.inventory.loader import load
 from plasmatui.journal.memory import Memory
-from plasmatui.operations.runner.interfaces import Absence, Ends
+from plasmatui.operations.runner.interfaces import RaftAbsence, RefusalEnds
 
 INVENTORY = """version: 1
 cluster: {name: lab}
@@ -34,13 +34,13 @@ class Cluster(Alone):
         self.silent = self.cut_off = self.split = False
         self.readings, self.memory = 0, Memory(SimpleNamespace(put_rows=lambda _: None))
         patch.setattr("plasmatui.cluster.members.read_groups", self._read)
-        patch.setattr(quorum_guard, "split_without", self._split)
+        patch.setattr(quorum_guard, "why_no_leader_without", self._split)
         self.guard = quorum_guard.QuorumGuard(
             lambda: inventory,
             lambda: SimpleNamespace(nodes_of=lambda _: self.voters.split()),
             self.memory,
-            SimpleNamespace(others=lambda nodes: asyncio.sleep(0, tuple(sorted(nodes & {*self.installed})))),
-            out=lambda: frozenset(self.drained.split()),
+            SimpleNamespace(possible_members=lambda nodes: asyncio.sleep(0, tuple(sorted(nodes & {*self.installed})))),
+            out_of_service=lambda: frozenset(self.drained.split()),
             coordinator=self,
             hosts=object,
             drained=lambda: frozenset(self.drained.split()),
@@ -68,13 +68,13 @@ class Cluster(Alone):
     async def arrange(self, seen=True, busy="", reset="", **facts):
         """`busy`: operation 1 works on these nodes. `reset`: this one got a power order, and is not down yet."""
         if seen:
-            await self.guard.look(("v1",))
+            await self.guard.check_plan(("v1",))
         vars(self).update(facts)
         for node in busy.split():
-            self.guard.resume(node, 1)
+            self.guard.resume_as_lost(node, 1)
         if reset:
-            self.guard.act_begins(reset, delayed=True)
-            self.guard.act_ends(reset, effective=True)
+            self.guard.begin_disruption(reset, delayed=True)
+            self.guard.end_disruption(reset, effective=True)
 
 
 @pytest.fixture(scope="module")
@@ -90,42 +90,57 @@ def cluster(inventory, monkeypatch):
 
 FIVE, ANNA = "v1 v2 v3 v4 v5", {"v3": "anna on host b"}
 NEW = {"seen": False, "silent": True}
-RETIRES, REJOINS = {"absence": Absence.RETIRES}, {"absence": Absence.REJOINS}
+RETIRES, REJOINS = {"absence": RaftAbsence.RETIRES}, {"absence": RaftAbsence.REJOINS}
 
 
 @pytest.mark.parametrize(
     ("situation", "node", "options", "ends", "text"),
     [
         ({}, "v2", {}, None, ""),
-        ({"down": "v3"}, "v2", {}, Ends.RECOVERY, "and quorum needs 2.$"),
+        ({"down": "v3"}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
         ({"down": "v3"}, "v2", {"override": True}, None, ""),
-        ({"down": "v3"}, "v2", {"restores": True}, Ends.RECOVERY, "quorum needs 2"),
+        ({"down": "v3"}, "v2", {"restores": True}, RefusalEnds.WHEN_VOTER_RECOVERS, "quorum needs 2"),
         ({"down": "v1 v3"}, "v2", {"restores": True}, None, ""),
-        ({"drained": "v3"}, "v2", {}, Ends.PERSON, "v3 is drained.*Run `plasmatui undrain v3` first"),
-        ({"drained": "v3 plain", "busy": "v3"}, "v2", {}, Ends.TURN, "Operation 1 is running on v3"),
-        ({"down": "v3", "busy": "v2"}, "v2", {}, Ends.RECOVERY, "and quorum needs 2.$"),
-        ({"down": "v3", "busy": "plain"}, "v2", {}, Ends.TURN, "and quorum needs 2.$"),
-        ({"reset": "v3"}, "v2", {}, Ends.TURN, "v3 may still go down"),
+        ({"drained": "v3"}, "v2", {}, RefusalEnds.WHEN_PERSON_ACTS, "v3 is drained.*Run `plasmatui undrain v3` first"),
+        (
+            {"drained": "v3 plain", "busy": "v3"},
+            "v2",
+            {},
+            RefusalEnds.WHEN_NODE_IS_RELEASED,
+            "Operation 1 is running on v3",
+        ),
+        ({"down": "v3", "busy": "v2"}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
+        ({"down": "v3", "busy": "plain"}, "v2", {}, RefusalEnds.WHEN_NODE_IS_RELEASED, "and quorum needs 2.$"),
+        ({"reset": "v3"}, "v2", {}, RefusalEnds.WHEN_NODE_IS_RELEASED, "v3 may still go down"),
         ({"reset": "plain"}, "v2", {}, None, ""),
-        ({"elsewhere": ANNA}, "v2", {}, Ends.RECOVERY, "v3 is reserved by anna"),
-        ({"elsewhere": ANNA, "down": "v1"}, "v3", {}, Ends.RECOVERY, "and quorum needs 2.$"),
-        ({"split": True}, "v2", {}, Ends.RECOVERY, "do not reach each other"),
-        ({"split": True, "down": "v3"}, "v2", {}, Ends.RECOVERY, "quorum needs 2"),
+        ({"elsewhere": ANNA}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "v3 is reserved by anna"),
+        ({"elsewhere": ANNA, "down": "v1"}, "v3", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
+        ({"split": True}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "do not reach each other"),
+        ({"split": True, "down": "v3"}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "quorum needs 2"),
         ({"split": True}, "v2", {"restores": True}, None, ""),
-        ({"silent": True}, "v2", {}, Ends.RECOVERY, "cannot be read"),
+        ({"silent": True}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "cannot be read"),
         ({"silent": True, "cut_off": True}, "plain", {}, None, ""),
-        *(({"cut_off": True}, node, {}, Ends.RECOVERY, "shared store") for node in ("v4", "member", "bare", "gone")),
+        *(
+            ({"cut_off": True}, node, {}, RefusalEnds.WHEN_VOTER_RECOVERS, "shared store")
+            for node in ("v4", "member", "bare", "gone")
+        ),
         ({"cut_off": True}, "v2", {"override": True}, None, ""),
         ({"cut_off": True}, "v2", {"restores": True}, None, ""),
         (NEW, "v2", {}, None, ""),
-        ({**NEW, "installed": ["v1"]}, "v2", {}, Ends.PERSON, "one may exist: v1"),
-        ({**NEW, "installed": ["v1"], "busy": "v3"}, "v2", {}, Ends.TURN, "one may exist: v1"),
+        ({**NEW, "installed": ["v1"]}, "v2", {}, RefusalEnds.WHEN_PERSON_ACTS, "one may exist: v1"),
+        ({**NEW, "installed": ["v1"], "busy": "v3"}, "v2", {}, RefusalEnds.WHEN_NODE_IS_RELEASED, "one may exist: v1"),
         ({**NEW, "installed": ["v1"], "busy": "v1"}, "v2", {}, None, ""),
-        ({}, "v2", RETIRES, Ends.PERSON, "one failure would stop the group"),
+        ({}, "v2", RETIRES, RefusalEnds.WHEN_PERSON_ACTS, "one failure would stop the group"),
         ({"voters": FIVE}, "v2", RETIRES, None, ""),
-        ({"voters": FIVE, "down": "v4 v5"}, "v2", RETIRES, Ends.RECOVERY, "Taking v2 out"),
-        ({"voters": FIVE, "busy": "v3"}, "v2", REJOINS, Ends.TURN, "only one voter at a time"),
-        ({"voters": FIVE, "elsewhere": ANNA}, "v2", REJOINS, Ends.RECOVERY, "only one voter at a time"),
+        ({"voters": FIVE, "down": "v4 v5"}, "v2", RETIRES, RefusalEnds.WHEN_VOTER_RECOVERS, "Taking v2 out"),
+        ({"voters": FIVE, "busy": "v3"}, "v2", REJOINS, RefusalEnds.WHEN_NODE_IS_RELEASED, "only one voter at a time"),
+        (
+            {"voters": FIVE, "elsewhere": ANNA},
+            "v2",
+            REJOINS,
+            RefusalEnds.WHEN_VOTER_RECOVERS,
+            "only one voter at a time",
+        ),
         ({"voters": FIVE, "elsewhere": ANNA}, "v3", REJOINS, None, ""),
         ({"voters": FIVE, "busy": "v3"}, "v2", {}, None, ""),
         ({"voters": FIVE, "busy": "v2"}, "v2", REJOINS, None, ""),
@@ -136,18 +151,18 @@ RETIRES, REJOINS = {"absence": Absence.RETIRES}, {"absence": Absence.REJOINS}
 )
 async def test_who_may_be_disturbed_and_what_ends_a_refusal(cluster, situation, node, options, ends, text):
     await cluster.arrange(**situation)
-    refusal = await cluster.guard.enter(node, **{"number": 2, "override": False, **options})
+    refusal = await cluster.guard.admit_node(node, **{"number": 2, "override": False, **options})
     assert (refusal and refusal.ends) is ends
     assert not refusal or re.search(text, refusal.text), refusal.text
-    counted = node in cluster.guard.voters_away()
+    counted = node in cluster.guard.reserved_voters()
     assert counted == (node != "plain" and (not refusal or node in situation.get("busy", "")))
 
 
 async def test_a_node_that_a_group_lists_as_a_voter_is_guarded_whatever_the_inventory_says(cluster):
     await cluster.arrange(voters="v1 v2 plain", down="v1")
-    await cluster.guard.look(("v1",))
-    assert "quorum needs 2" in (await cluster.guard.enter("plain", 2, override=False)).text
-    assert (await cluster.guard.risk("plain"), await cluster.guard.risk("v1")) == (
+    await cluster.guard.check_plan(("v1",))
+    assert "quorum needs 2" in (await cluster.guard.admit_node("plain", 2, override=False)).text
+    assert (await cluster.guard.describe_risk("plain"), await cluster.guard.describe_risk("v1")) == (
         "chainfire can lose no more voters; v1 down",
         "",
     )
@@ -175,15 +190,15 @@ async def test_a_node_that_a_group_lists_as_a_voter_is_guarded_whatever_the_inve
 )
 async def test_what_a_plan_says(cluster, situation, nodes, options, refused, turns, text):
     await cluster.arrange(**situation)
-    found = await cluster.guard.look(nodes.split(), **options)
+    found = await cluster.guard.check_plan(nodes.split(), **options)
     assert (" ".join(found.verdict.refused), found.verdict.voters_take_turns) == (refused, turns)
     assert bool(found.refused) == (refused == nodes)
     assert re.search(text, " ".join((*found.notes, found.refused)).strip()), found
 
 
 async def test_no_group_is_asked_about_a_worker_before_a_cluster_was_seen(cluster):
-    assert (await cluster.guard.look(("plain",))).notes == ()
-    assert (await cluster.guard.enter("plain", 1, override=False), cluster.readings) == (None, 0)
+    assert (await cluster.guard.check_plan(("plain",))).notes == ()
+    assert (await cluster.guard.admit_node("plain", 1, override=False), cluster.readings) == (None, 0)
 
 
 @pytest.mark.parametrize(
@@ -202,42 +217,49 @@ async def test_no_group_is_asked_about_a_worker_before_a_cluster_was_seen(cluste
 async def test_a_voter_counts_as_out_while_an_act_may_take_effect(cluster, seen, node, delayed, effective, is_out):
     await cluster.arrange(seen)
     guard_ = cluster.guard
-    guard_.resume(node, 1)
-    guard_.act_begins(node, delayed=delayed)
-    guard_.act_ends(node, effective=effective)
-    assert guard_.out_until(node) == 0, "its operation still has it"
-    guard_.leave(node, 1)
-    assert (guard_.out_until(node) > 0, guard_.voters_away()) == (is_out, {node} if is_out else set())
+    guard_.resume_as_lost(node, 1)
+    guard_.begin_disruption(node, delayed=delayed)
+    guard_.end_disruption(node, effective=effective)
+    assert guard_.counts_as_out_until(node) == 0, "its operation still has it"
+    guard_.release_node(node, 1)
+    assert (guard_.counts_as_out_until(node) > 0, guard_.reserved_voters()) == (is_out, {node} if is_out else set())
     watching = asyncio.create_task(guard_.run())
     await asyncio.sleep(1)
     cluster.down = node
     await asyncio.sleep(1)
     readings = cluster.readings
     await asyncio.sleep(5)
-    assert (guard_.out_until(node), cluster.readings) == (0, readings), "it was seen down, so its group decides"
+    assert (guard_.counts_as_out_until(node), cluster.readings) == (0, readings), (
+        "it was seen down, so its group decides"
+    )
     watching.cancel()
 
 
 async def test_a_node_waits_for_its_turn_only_while_another_one_is_taken(cluster):
     await cluster.arrange(busy="v2")
-    assert await cluster.guard.turn("v2") is False
-    waiting = asyncio.create_task(cluster.guard.turn("v3"))
+    assert await cluster.guard.wait_for_release("v2") is False
+    waiting = asyncio.create_task(cluster.guard.wait_for_release("v3"))
     await asyncio.sleep(1)
-    cluster.guard.leave("v2", 7)
+    cluster.guard.release_node("v2", 7)
     await asyncio.sleep(1)
     assert not waiting.done()
-    cluster.guard.leave("v2", 1)
-    assert (await waiting, await cluster.guard.turn("v3")) == (True, False)
+    cluster.guard.release_node("v2", 1)
+    assert (await waiting, await cluster.guard.wait_for_release("v3")) == (True, False)
     cluster.voters = FIVE
-    assert await cluster.guard.enter("v3", 2, override=False, absence=Absence.REJOINS) is None
+    assert await cluster.guard.admit_node("v3", 2, override=False, absence=RaftAbsence.REJOINS) is None
 
 
 @pytest.mark.parametrize(
-    ("lasting", "busy", "ends"), [(True, "other", Ends.PERSON), (False, "other", Ends.TURN), (False, "", Ends.RECOVERY)]
+    ("lasting", "busy", "ends"),
+    [
+        (True, "other", RefusalEnds.WHEN_PERSON_ACTS),
+        (False, "other", RefusalEnds.WHEN_NODE_IS_RELEASED),
+        (False, "", RefusalEnds.WHEN_VOTER_RECOVERS),
+    ],
 )
 async def test_what_ends_the_refusal_of_a_workload(cluster, lasting, busy, ends):
     found = SimpleNamespace(lasting=lasting, text="ceph is degraded", services=("ceph",))
-    cluster.guard._workloads = SimpleNamespace(enter=lambda *_, **__: asyncio.sleep(0, found))
+    cluster.guard._workload_guard = SimpleNamespace(enter=lambda *_, **__: asyncio.sleep(0, found))
     await cluster.arrange(busy=busy)
-    refusal = await cluster.guard.enter("plain", 2, override=False)
+    refusal = await cluster.guard.admit_node("plain", 2, override=False)
     assert (refusal.ends, "add --override ceph" in refusal.text) == (ends, True)

@@ -10,16 +10,16 @@ from dataclasses import dataclass
 import pytest
 import pytest_asyncio
 
-from plasmatui.engine.health.system_monitor import SystemLooks
+from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.health_gate import gate
-from plasmatui.operations.health_gate.judged_system import Subject
-from plasmatui.operations.health_gate.verdict import Sample
-from plasmatui.remote.unit_endings import ENDED_BADLY
+from plasmatui.operations.health_gate.judged_system import SystemInBoot
+from plasmatui.operations.health_gate.verdict import HealthSample
+from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID
 from plasmatui.remote.units import read_units
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.node_summary import standing
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.node_summary import node_status
 from tests.support import watched
 from tests.support.living import FOREVER, LivingMachine, Run, crash
 from tests.support.stepwork import StepWork, answer, failure_of
@@ -87,7 +87,7 @@ def nothing(_):
 
 mounted_by_hand, unmounted, drops_out = LivingMachine.mounts_data, LivingMachine.unmounts_data, LivingMachine.loses_disk
 STEADY = Run(FOREVER)
-ONLY_WARNINGS, NO_JOURNAL = having(journal_keeps=(ENDED_BADLY,)), having(journal_keeps=())
+ONLY_WARNINGS, NO_JOURNAL = having(journal_keeps=(UNIT_FAILURE_MESSAGE_ID,)), having(journal_keeps=())
 RESEATED = (data(PARTITION), boots_with_data(EARLY), reboots(), mounted_by_hand)
 UNLOCKED_BY_HAND = (data(VOLUME, layers=LVM_ON_LUKS, crypttab=ASKS), boots_with_data(LATE))
 WARNING, ALERT, ABSENT, MISSING = "unit-warning", "unit-failed", "storage-not-mounted", "storage-missing"
@@ -215,12 +215,12 @@ PAIRS = [
 
 @pytest_asyncio.fixture
 async def site(tmp_path, monkeypatch):
-    await SystemLooks._import_rooms()
-    monkeypatch.setattr(SystemLooks, "_import_rooms", staticmethod(lambda: asyncio.sleep(0)))
+    await SystemMonitor._import_lazy_modules()
+    monkeypatch.setattr(SystemMonitor, "_import_lazy_modules", staticmethod(lambda: asyncio.sleep(0)))
     monkeypatch.setattr(watched, "Machine", LivingMachine)
     made = watched.Watched(tmp_path, monkeypatch, 1)
     await made.restart(rounds=False)
-    made.store.tell(NODE, "test", LifecycleChanged(Lifecycle.ACTIVE))
+    made.store.apply_event(NODE, "test", LifecycleChanged(Lifecycle.ACTIVE))
     yield made
     made.stop()
 
@@ -231,10 +231,17 @@ def work(site, monkeypatch):
     node = site.rack[NODE]
 
     async def sample_of(name, _, units=None):
-        return Sample(name, {}, {}, (), units or await read_units(node, (), 10))
+        return HealthSample(name, {}, {}, (), units or await read_units(node, (), 10))
 
-    answer(monkeypatch, gate, system=node, health_hooks=(), require_subject=None, require_command_ended=None)
-    monkeypatch.setattr(gate, "sample_of", sample_of)
+    answer(
+        monkeypatch,
+        gate,
+        system_host=node,
+        health_hooks=(),
+        require_same_system_and_boot=None,
+        require_earlier_command_ended=None,
+    )
+    monkeypatch.setattr(gate, "read_health_sample", sample_of)
     made = StepWork()
     made.node = NODE
     made.site.inventory, made.site.memory = site.inventory, site.memory
@@ -243,7 +250,7 @@ def work(site, monkeypatch):
 
 
 async def findings(site):
-    await site.looks.look(NODE)
+    await site.looks.check_node(NODE)
     return " ".join(finding.id for finding in site.store.states[NODE].findings)
 
 
@@ -259,9 +266,13 @@ async def live(site, steps):
 @pytest.mark.parametrize("story", [story for pair in PAIRS for story in pair], ids=lambda story: story.name)
 async def test_gate_and_monitoring_compare_a_node_with_its_own_past(site, work, story):
     await live(site, story.past)
-    before = await gate.remember_health(work)
+    before = await gate.record_baseline_health(work)
     story.change(site.rack[NODE])
-    error = await failure_of(work.look("gate", lambda: gate.wait_healthy(work, Subject(), before, 60, gate.SOAK)))
+    error = await failure_of(
+        work.run_read_step(
+            "gate", lambda: gate.wait_for_healthy_node(work, SystemInBoot(), before, 60, gate.DEFAULT_SOAK_SECONDS)
+        )
+    )
     await live(site, [65] * 5)
     assert (error is not None, await findings(site)) == (story.fails_gate, story.finding)
 
@@ -273,7 +284,7 @@ async def test_warning_of_a_unit_that_has_got_worse_needs_one_reading_and_ends_o
     assert await findings(site) == WARNING
     state = site.store.states[NODE]
     assert "app.service used to run steadily" in state.findings[0].evidence[0]
-    assert standing(state, PLAIN, 0.0).word == "app.service restarts"
+    assert node_status(state, PLAIN_GLYPHS, 0.0).word == "app.service restarts"
     await site.restart(rounds=False)
     assert await findings(site) == WARNING
     await live(site, (goes_on(STEADY), 30))

@@ -17,17 +17,17 @@ from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.raft import Member, RaftGroup
 from plasmatui.cluster.result import ServiceHealth
 from plasmatui.engine.health import service_monitor
-from plasmatui.engine.health.connections import Systems
+from plasmatui.engine.health.connections import NodeConnections
 from plasmatui.engine.health.expected_state import Expectations
-from plasmatui.engine.health.service_monitor import pace_of
+from plasmatui.engine.health.service_monitor import check_interval
 from plasmatui.engine.health.service_states import (
-    group_state,
     quorum_findings,
     service_findings,
-    services_of,
-    silence_is_wrong,
+    should_services_answer,
+    to_group_state,
+    to_node_services,
 )
-from plasmatui.engine.health.service_trends import KEPT, Trends
+from plasmatui.engine.health.service_trends import MAX_POINTS, ServiceTrends
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
 from plasmatui.journal.memory import Memory
@@ -100,15 +100,15 @@ def inventory(private_directories: Path) -> Inventory:
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(service_monitor, "FAST", 0.02)
-    monkeypatch.setattr(service_monitor, "NORMAL", 0.02)
-    monkeypatch.setattr(service_monitor, "SLOW", 0.02)
-    monkeypatch.setattr(service_monitor, "COST", 0.0)
+    monkeypatch.setattr(service_monitor, "FAST_INTERVAL", 0.02)
+    monkeypatch.setattr(service_monitor, "NORMAL_INTERVAL", 0.02)
+    monkeypatch.setattr(service_monitor, "SLOW_INTERVAL", 0.02)
+    monkeypatch.setattr(service_monitor, "MIN_SECONDS_PER_SERVICE", 0.0)
 
 
 def cluster_of(running: Running, inventory: Inventory) -> FakeCluster:
     made = FakeCluster(inventory)
-    running.engine._systems._cluster = made
+    running.engine._connections._cluster = made
     return made
 
 
@@ -123,7 +123,7 @@ async def test_without_a_cluster_nothing_is_asked_until_somebody_wants_it(start:
     async with await running.client() as client:
         snapshot = await client.ask(wire.Watch())
         assert not snapshot.look.active
-        assert running.engine._health.active is False
+        assert running.engine._service_monitor.may_have_cluster is False
         assert cluster.asked == []
         assert await client.ask(wire.LookHealth()) == wire.Done()
         snapshot = await client.ask(wire.Watch())
@@ -134,14 +134,14 @@ async def test_without_a_cluster_nothing_is_asked_until_somebody_wants_it(start:
         ]
         states = {state.name: state.health for state in snapshot.states}
         assert states == {"n1": Health.OK, "n2": Health.OK, "n3": Health.OK, "n4": Health.UNKNOWN}
-    assert running.engine._health.active, "a service answered: from now on it is looked at"
+    assert running.engine._service_monitor.may_have_cluster, "a service answered: from now on it is looked at"
 
 
 async def test_what_changes_is_seen_and_is_over_again(start: Start, inventory: Inventory) -> None:
     running = await start(inventory=inventory)
     cluster = cluster_of(running, inventory)
     store = running.engine._store
-    await running.engine._health.look()
+    await running.engine._service_monitor.check_now()
     cluster.says["n2", "iam"] = {"status": "degraded", "database": "connected"}
     await until(lambda: store.states["n2"].health is Health.DEGRADED)
     assert findings(running, "n2") == {"service-unhealthy": "iam: degraded, database connected"}
@@ -155,7 +155,7 @@ async def test_what_changes_is_seen_and_is_over_again(start: Start, inventory: I
     await until(lambda: store.states["n2"].health is Health.OK)
     assert findings(running, "n2") == {}
     cluster.leader = "n2"
-    await until(lambda: store.groups[0].leader == "n2")
+    await until(lambda: store.raft_group_states[0].leader == "n2")
     assert any(line.text == "chainfire: n2 is the leader, previously n1" for line in store.events)
     cluster.bad["n3"] = "certificate-expired"
     await until(lambda: "certificate-expired" in findings(running, "n3"))
@@ -167,13 +167,13 @@ async def test_silence_is_unknown_and_costs_the_quorum_its_margin(start: Start, 
     cluster = cluster_of(running, inventory)
     store = running.engine._store
     for name, power in (("n1", Power.ON), ("n2", Power.ON), ("n3", Power.OFF)):
-        store.tell(name, "test", PowerSeen(power))
-    await running.engine._health.look()
+        store.apply_event(name, "test", PowerSeen(power))
+    await running.engine._service_monitor.check_now()
     cluster.silent = {"n2"}
     await until(lambda: "service-silent" in findings(running, "n2"))
     assert store.states["n2"].health is Health.UNKNOWN
     await until(lambda: "quorum-at-risk" in findings(running, "n1"))
-    assert store.groups[0].at_risk
+    assert store.raft_group_states[0].at_risk
     told = "chainfire: 2 of 3 voters are healthy, and quorum needs 2; n2 no answer within 3 s"
     assert findings(running, "n1") == {"quorum-at-risk": told}
     before = len([each for each in cluster.asked if each[0] == "n2" and each[2] == "/health"])
@@ -185,9 +185,9 @@ async def test_silence_is_unknown_and_costs_the_quorum_its_margin(start: Start, 
     after = len([each for each in cluster.asked if each[0] == "n2" and each[2] == "/health"])
     assert after == before, "a silent node is asked less often"
     cluster.silent.clear()
-    await running.engine._health.look()
+    await running.engine._service_monitor.check_now()
     assert [findings(running, node) for node in ("n1", "n2", "n3")] == [{}, {}, {}]
-    assert store.groups[0].margin == 1
+    assert store.raft_group_states[0].margin == 1
 
 
 async def test_only_what_changed_goes_out(start: Start, inventory: Inventory) -> None:
@@ -213,14 +213,14 @@ async def test_only_what_changed_goes_out(start: Start, inventory: Inventory) ->
 async def test_a_large_cluster_is_asked_often_only_where_something_changed(
     start: Start, inventory: Inventory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(service_monitor, "FEW", 0)
-    monkeypatch.setattr(service_monitor, "NORMAL", 60.0)
-    monkeypatch.setattr(service_monitor, "SLOW", 60.0)
+    monkeypatch.setattr(service_monitor, "MAX_SERVICES_FOR_FAST_CHECKS", 0)
+    monkeypatch.setattr(service_monitor, "NORMAL_INTERVAL", 60.0)
+    monkeypatch.setattr(service_monitor, "SLOW_INTERVAL", 60.0)
     running = await start(inventory=inventory)
     cluster, store = cluster_of(running, inventory), running.engine._store
-    await running.engine._health.look()
+    await running.engine._service_monitor.check_now()
     cluster.says["n2", "iam"] = {"status": "degraded"}
-    await running.engine._health.look()
+    await running.engine._service_monitor.check_now()
     cluster.asked.clear()
     cluster.says.clear()
     await until(lambda: store.states["n2"].health is Health.OK)
@@ -230,16 +230,16 @@ async def test_a_large_cluster_is_asked_often_only_where_something_changed(
 async def test_a_reload_forgets_what_is_gone(start: Start, inventory: Inventory) -> None:
     running = await start(inventory=inventory)
     cluster = cluster_of(running, inventory)
-    await running.engine._health.look()
+    await running.engine._service_monitor.check_now()
     fewer = dataclasses.replace(inventory, nodes={name: inventory.nodes[name] for name in ("n1", "n2")})
     engine = running.engine
-    engine._inventory.current = fewer
+    engine._active_inventory.current = fewer
     engine._store.replace_nodes(fewer.nodes.values())
-    await engine._systems.retarget(fewer)
-    engine._health.retarget()
-    await engine._health.look()
+    await engine._connections.apply_inventory(fewer)
+    engine._service_monitor.apply_inventory()
+    await engine._service_monitor.check_now()
     assert engine._store.services.keys() == {"n1", "n2"}
-    assert engine._store.groups[0].voters == 2
+    assert engine._store.raft_group_states[0].voters == 2
     assert cluster.inventory is fewer
 
 
@@ -250,14 +250,14 @@ async def test_a_reload_forgets_what_is_gone(start: Start, inventory: Inventory)
 async def test_one_late_answer_or_a_stall_blames_no_node(
     start, inventory, monkeypatch, path, times, stood_still, blamed
 ):
-    for pace in ("FAST", "NORMAL", "SLOW"):
+    for pace in ("FAST_INTERVAL", "NORMAL_INTERVAL", "SLOW_INTERVAL"):
         monkeypatch.setattr(service_monitor, pace, 3600.0)
     running = await start(inventory=inventory)
-    cluster, watch = cluster_of(running, inventory), running.engine._health
-    watch._stood_still = lambda _: stood_still
-    await watch.look()
+    cluster, watch = cluster_of(running, inventory), running.engine._service_monitor
+    watch._suspended_seconds = lambda _: stood_still
+    await watch.check_now()
     cluster.late.update({(node, "chainfire", path): times for node in ("n1", "n2")})
-    await watch.look()
+    await watch.check_now()
     node = running.engine._store.states["n2"]
     assert (node.health is not Health.OK or bool(node.findings)) is blamed
 
@@ -265,28 +265,118 @@ async def test_one_late_answer_or_a_stall_blames_no_node(
 @pytest.mark.parametrize(
     ("facts", "pace"),
     [
-        ({"changed": 1000.0, "running": False, "attached": True, "well": True, "asked": 8}, 10.0),
-        ({"changed": 1000.0, "running": False, "attached": False, "well": True, "asked": 8}, 20.0),
-        ({"changed": 1000.0, "running": False, "attached": False, "well": False, "asked": 8}, 10.0),
-        ({"changed": 2.0, "running": False, "attached": False, "well": True, "asked": 8}, 3.0),
-        ({"changed": 1000.0, "running": True, "attached": False, "well": True, "asked": 8}, 3.0),
-        ({"changed": 1000.0, "running": True, "attached": False, "well": True, "asked": 200}, 3.0),
-        ({"changed": 2.0, "running": True, "attached": True, "well": True, "asked": 2048}, 20.0),
-        ({"changed": 1000.0, "running": False, "attached": True, "well": True, "asked": 1600}, 20.0),
-        ({"changed": 1000.0, "running": False, "attached": True, "well": False, "asked": 8000}, 24.0),
-        ({"changed": 1000.0, "running": False, "attached": False, "well": True, "asked": 20_000}, 60.0),
+        (
+            {
+                "seconds_since_change": 1000.0,
+                "has_operations": False,
+                "has_clients": True,
+                "is_all_healthy": True,
+                "service_count": 8,
+            },
+            10.0,
+        ),
+        (
+            {
+                "seconds_since_change": 1000.0,
+                "has_operations": False,
+                "has_clients": False,
+                "is_all_healthy": True,
+                "service_count": 8,
+            },
+            20.0,
+        ),
+        (
+            {
+                "seconds_since_change": 1000.0,
+                "has_operations": False,
+                "has_clients": False,
+                "is_all_healthy": False,
+                "service_count": 8,
+            },
+            10.0,
+        ),
+        (
+            {
+                "seconds_since_change": 2.0,
+                "has_operations": False,
+                "has_clients": False,
+                "is_all_healthy": True,
+                "service_count": 8,
+            },
+            3.0,
+        ),
+        (
+            {
+                "seconds_since_change": 1000.0,
+                "has_operations": True,
+                "has_clients": False,
+                "is_all_healthy": True,
+                "service_count": 8,
+            },
+            3.0,
+        ),
+        (
+            {
+                "seconds_since_change": 1000.0,
+                "has_operations": True,
+                "has_clients": False,
+                "is_all_healthy": True,
+                "service_count": 200,
+            },
+            3.0,
+        ),
+        (
+            {
+                "seconds_since_change": 2.0,
+                "has_operations": True,
+                "has_clients": True,
+                "is_all_healthy": True,
+                "service_count": 2048,
+            },
+            20.0,
+        ),
+        (
+            {
+                "seconds_since_change": 1000.0,
+                "has_operations": False,
+                "has_clients": True,
+                "is_all_healthy": True,
+                "service_count": 1600,
+            },
+            20.0,
+        ),
+        (
+            {
+                "seconds_since_change": 1000.0,
+                "has_operations": False,
+                "has_clients": True,
+                "is_all_healthy": False,
+                "service_count": 8000,
+            },
+            24.0,
+        ),
+        (
+            {
+                "seconds_since_change": 1000.0,
+                "has_operations": False,
+                "has_clients": False,
+                "is_all_healthy": True,
+                "service_count": 20_000,
+            },
+            60.0,
+        ),
     ],
 )
 def test_pace(facts: dict[str, object], pace: float, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.undo()
-    assert pace_of(**facts) == pytest.approx(pace)  # type: ignore[arg-type]
+    assert check_interval(**facts) == pytest.approx(pace)  # type: ignore[arg-type]
 
 
 def expected_of(state, record=None, *, seen=True):
     memory = Memory(Mock())
     if seen:
         memory.put(ANSWERED + state.name, b"1")
-    return Expectations(Mock(operations=Rows([record] if record else [])), memory).of(state)
+    return Expectations(Mock(operations=Rows([record] if record else [])), memory).expected_of(state)
 
 
 @pytest.mark.parametrize(
@@ -304,7 +394,7 @@ def expected_of(state, record=None, *, seen=True):
     ],
 )
 def test_whose_silence_is_wrong(state: NodeState, answered: float | None, wrong: bool) -> None:
-    assert silence_is_wrong(state, expected_of(state, seen=answered is not None), answered) is wrong
+    assert should_services_answer(state, expected_of(state, seen=answered is not None), answered) is wrong
 
 
 @pytest.mark.parametrize(
@@ -329,7 +419,7 @@ def test_what_is_out_on_purpose_is_no_finding(
     state = NodeState("n1", lifecycle=lifecycle, operation=int(record is not None))
     assert expected_of(state, record).is_out_of_service is out
     found = (ServiceHealth("n1", "iam", Health.DEGRADED, "chainfire disconnected"),)
-    assert bool(service_findings(found, 5.0, silence_wrong=False, out=out)) is not out
+    assert bool(service_findings(found, 5.0, should_answer=False, is_out_of_service=out)) is not out
 
 
 @pytest.mark.parametrize(
@@ -347,17 +437,17 @@ def test_a_majority_that_is_lost_is_a_finding_unless_it_is_only_coming(
 ) -> None:
     names = ("n1", "n2", "n3")
     members = tuple(Member(name, name, status="dead" if name in missing else "healthy") for name in names)
-    state = group_state(RaftGroup("chainfire", members, "n3", asked=("n3",)), None, 1.0)
+    state = to_group_state(RaftGroup("chainfire", members, "n3", asked=("n3",)), None, 1.0)
     findings = quorum_findings((state,), {"chainfire": names}, 1.0, out, joining)
     assert {id_ for each in findings.values() for id_ in each} == ({found} if found else set())
 
 
 def test_a_group_that_nobody_tells_of_is_unknown_not_lost() -> None:
-    found = group_state(RaftGroup("chainfire", unknown={"n1": "no answer"}), None, 1.0)
+    found = to_group_state(RaftGroup("chainfire", unknown={"n1": "no answer"}), None, 1.0)
     assert (found.health, found.lost, found.message) == (
         Health.UNKNOWN, False, "its members cannot be read: n1: no answer",
     )  # fmt: skip
-    one = group_state(RaftGroup("chainfire", (Member("n1", "n1", status="ok"),), "n1", asked=("n1",)), found, 2.0)
+    one = to_group_state(RaftGroup("chainfire", (Member("n1", "n1", status="ok"),), "n1", asked=("n1",)), found, 2.0)
     assert (one.health, one.at_risk, one.since) == (Health.OK, False, 2.0)
 
 
@@ -368,34 +458,36 @@ def test_certificates_that_end_soon_and_clocks_that_are_off_are_warnings() -> No
         ServiceHealth("n1", "chainfire", Health.OK, ends=12.5 * day, skew=-6.0),
         ServiceHealth("n1", "old", Health.OK, ends=-day),
     )
-    findings = service_findings(found, 0.0, silence_wrong=True)
+    findings = service_findings(found, 0.0, should_answer=True)
     assert findings.keys() == {"certificate-ends-soon", "certificate-expired", "clock-skew"}
     assert findings["certificate-expired"].severity is Severity.ERROR
     assert findings["certificate-ends-soon"].severity is findings["clock-skew"].severity is Severity.WARNING
     assert findings["certificate-ends-soon"].evidence == ("chainfire: the certificate expires in 12 days",)
     assert findings["clock-skew"].evidence == ("its clock is about 6s behind this host's",)
-    told = services_of("n1", found, None, False)
+    told = to_node_services("n1", found, None, False)
     assert (told.skew, told.ends) == (-6.0, -day)
-    again = services_of("n1", (ServiceHealth("n1", "iam", Health.UNKNOWN),), told, False)
+    again = to_node_services("n1", (ServiceHealth("n1", "iam", Health.UNKNOWN),), told, False)
     assert again.skew == -6.0, "what is not told now is as it was told last"
 
 
 def test_trends_are_kept_per_node_and_over_all() -> None:
-    trends = Trends()
-    for round_ in range(KEPT + 5):
+    trends = ServiceTrends()
+    for round_ in range(MAX_POINTS + 5):
         for number in range(20):
-            bad = number == 3 and round_ == KEPT + 4
+            bad = number == 3 and round_ == MAX_POINTS + 4
             status = Health.DEGRADED if bad else Health.OK
-            trends.take(f"n{number}", (ServiceHealth(f"n{number}", "iam", status, latency=0.001 * (number + 1)),))
-        trends.take("n99", (ServiceHealth("n99", "iam"), ServiceHealth("n99", "k8shost", askable=False)))
-        over_all = trends.end_look()
+            trends.add_results(
+                f"n{number}", (ServiceHealth(f"n{number}", "iam", status, latency=0.001 * (number + 1)),)
+            )
+        trends.add_results("n99", (ServiceHealth("n99", "iam"), ServiceHealth("n99", "k8shost", askable=False)))
+        over_all = trends.finish_check()
     assert [trend.service for trend in over_all] == ["iam"]
-    assert over_all[0].latencies == (19.0,) * KEPT
-    assert over_all[0].unwell == (*(1,) * (KEPT - 1), 2)
-    assert trends.of("n99")[0].latencies == (0.0,) * KEPT
-    trends.forget(("n1",), ())
-    assert trends.of("n99") == ()
-    assert trends.end_look() == ()
+    assert over_all[0].latencies == (19.0,) * MAX_POINTS
+    assert over_all[0].unwell == (*(1,) * (MAX_POINTS - 1), 2)
+    assert trends.trends_of("n99")[0].latencies == (0.0,) * MAX_POINTS
+    trends.keep_only(("n1",), ())
+    assert trends.trends_of("n99") == ()
+    assert trends.finish_check() == ()
 
 
 async def test_member_that_lost_its_power_is_not_ok(start: Start, inventory: Inventory, command, monkeypatch) -> None:
@@ -410,7 +502,7 @@ async def test_member_that_lost_its_power_is_not_ok(start: Start, inventory: Inv
     async def switch(power: Power) -> None:
         cluster.silent = {"n4"} if power is Power.OFF else set()
         running.backend.machines["n4"].power_is = power
-        running.engine._store.tell("n4", "ipmi", PowerSeen(power))
+        running.engine._store.apply_event("n4", "ipmi", PowerSeen(power))
 
     async def answer() -> tuple[int, bool, str | None]:
         code, output = await command("health @worker --json")
@@ -420,7 +512,7 @@ async def test_member_that_lost_its_power_is_not_ok(start: Start, inventory: Inv
 
     running, cluster = None, FakeCluster(inventory)
     cluster.silent = {"n4"}
-    monkeypatch.setattr(Systems, "cluster", cluster)
+    monkeypatch.setattr(NodeConnections, "cluster", cluster)
     ok, lost = (0, True, None), (3, False, "power-lost")
     await boot(Power.OFF)
     assert await answer() == ok, "a spare machine that never was a member"
@@ -445,20 +537,20 @@ async def test_member_that_lost_its_power_is_not_ok(start: Start, inventory: Inv
 
 
 async def test_services_that_never_answered_beside_others_are_a_warning(start, inventory, monkeypatch):
-    monkeypatch.setattr("plasmatui.engine.health.service_states.FOUND_ON", 0.0)
+    monkeypatch.setattr("plasmatui.engine.health.service_states.FOUND_RUNNING_GRACE_PERIOD", 0.0)
     running = await start(inventory=inventory)
     cluster_of(running, inventory).silent.add("n3")
     for power in (Power.ON, Power.OFF):
-        running.engine._store.tell("n3", "test", PowerSeen(power))
-        await running.engine._health.look()
+        running.engine._store.apply_event("n3", "test", PowerSeen(power))
+        await running.engine._service_monitor.check_now()
         assert ("services-not-seen" in findings(running, "n3")) is (power is Power.ON)
 
 
 async def test_a_look_at_one_node_asks_no_service_of_another(start, inventory, monkeypatch):
-    monkeypatch.setattr(service_monitor, "pace_of", lambda **_: 9999.0)
+    monkeypatch.setattr(service_monitor, "check_interval", lambda **_: 9999.0)
     running = await start(inventory=inventory)
     cluster = cluster_of(running, inventory)
-    await running.engine._health.look()
+    await running.engine._service_monitor.check_now()
     cluster.asked.clear()
-    await running.engine._health.look(("n2",))
+    await running.engine._service_monitor.check_now(("n2",))
     assert {node for node, service, _ in cluster.asked if service == "iam"} == {"n2"}

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.boots.boot_tracker import BootWatch
+from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.engine.process.process import make_directories
 from plasmatui.engine.server import outbound
 from plasmatui.journal import pruning
@@ -148,7 +148,7 @@ async def test_a_summary_has_the_nodes_that_failed_there_last(start, private_dir
     async with await running.client() as client:
         assert await failures() == [(2, "n2", 1), (1, "n3", 1)]
         await client.ask(wire.StartOrder(PowerOrder(PowerAction.ON), ("n3",)))
-        await until(lambda: not running.engine._runner.running)
+        await until(lambda: not running.engine._runner.running_numbers)
         assert await failures() == [(2, "n2", 1)]
 
 
@@ -158,7 +158,7 @@ async def test_clients_put_together_what_the_engine_has(start, monkeypatch, slow
     running, chance = await start(5), random.Random(7)
     store, seen, sent = running.engine._store, {}, []
     if slow:
-        monkeypatch.setattr(outbound, "SLOW", 0)
+        monkeypatch.setattr(outbound, "SLOW_CLIENT_BYTES", 0)
 
     async def watch(name):
         client = await running.client()
@@ -169,13 +169,13 @@ async def test_clients_put_together_what_the_engine_has(start, monkeypatch, slow
     store.subscribe(lambda changes, _: sent.extend(changes.rows))
     early = await watch("early")
     rows = [NodeRecord(f"n{index}", RUNNING) for index in range(1, 6)]
-    store.operation(power(1, RUNNING, rows))
+    store.update_operation(power(1, RUNNING, rows))
     for turn in range(300):
         index = chance.randrange(5)
         steps, step = rows[index].steps, StepRecord(f"step-{turn}", "", "", turn)
         steps = chance.choice([(*steps, step), (*steps, step), (*steps[:-1], step), steps[:-1], (*steps[:-2], step)])
         rows[index] = replace(rows[index], steps=steps)
-        store.row(1, rows[index])
+        store.update_row(1, rows[index])
         if chance.random() < 0.4:
             store.flush()
         if chance.random() < 0.1:
@@ -184,7 +184,7 @@ async def test_clients_put_together_what_the_engine_has(start, monkeypatch, slow
             late = await watch("late")
         if turn == 200:
             await late.ask(wire.ListOperations(1, 1))
-    store.operation(replace(power(1, DONE, ()), size=5))
+    store.update_operation(replace(power(1, DONE, ()), size=5))
     await until(lambda: len(seen) == 2 and all(each.state.ended for each in seen.values()))
     assert seen["early"].nodes == seen["late"].nodes == tuple(rows)
     assert sum(len(row.node.steps) for row in sent) <= 300, "a change carries the steps that changed"
@@ -227,12 +227,14 @@ def test_pruning_visits_the_rows_that_it_deletes_and_no_others(monkeypatch):
 async def test_a_start_interprets_each_stored_boot_once(start, monkeypatch):
     running = await start(1, on=("n1",))
     running.backend.on_console("n1", KERNEL)
-    await until(lambda: running.engine._watch.boots.current("n1"))
+    await until(lambda: running.engine._boot_watch.boots.current_boot("n1"))
     await running.close()
     read, interpreted = Correlator._read, []
     monkeypatch.setattr(Correlator, "_read", lambda *args, **more: interpreted.append(args[1]) or read(*args, **more))
-    monkeypatch.setattr(BootWatch, "_run", lambda _: asyncio.Event().wait())  # which would evaluate it again later
-    assert (await start(1, on=("n1",))).engine._watch.boots.current("n1").number == 1
+    monkeypatch.setattr(
+        BootTracker, "_evaluate_forever", lambda _: asyncio.Event().wait()
+    )  # which would evaluate it again later
+    assert (await start(1, on=("n1",))).engine._boot_watch.boots.current_boot("n1").number == 1
     assert interpreted == ["n1"]
 
 

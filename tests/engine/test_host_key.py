@@ -11,8 +11,8 @@ import pytest
 
 from plasmatui.model.command import CommandError
 from plasmatui.operations.power import boot
-from plasmatui.operations.power.boot import TRUST, _vouch
-from plasmatui.operations.runner.errors import STOP, NodeLeftError
+from plasmatui.operations.power.boot import ANSWER_TRUST, _confirm_host_key
+from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError
 from plasmatui.operations.runner.node_work import NodeWork
 from tests.engine.conftest import until
 
@@ -24,32 +24,34 @@ class Boots:
         self.shown: set[str] = set()
         self.vouched: list[str] = []
 
-    def fingerprints(self, _node: str) -> frozenset[str]:
+    def host_key_fingerprints(self, _node: str) -> frozenset[str]:
         return frozenset(self.shown)
 
-    def vouch(self, _node: str, fingerprint: str, text: str) -> None:
+    def trust_host_key(self, _node: str, fingerprint: str, text: str) -> None:
         self.vouched.append(text)
         self.shown.add(fingerprint)
 
-    async def news(self, _node: str, _limit: float) -> None:
+    async def wait_for_change(self, _node: str, _timeout: float) -> None:
         await asyncio.sleep(0)
 
 
 class Work:
     """As much of a node's work as asking takes."""
 
-    node, number, former_boot = "n1", 7, 0
+    node, operation_number, previous_boot = "n1", 7, 0
 
     def __init__(self) -> None:
         self.boots = Boots()
-        self.site = SimpleNamespace(boots=self.boots, hosts=lambda: SimpleNamespace(offered=self._offered))
+        self.site = SimpleNamespace(
+            boots=self.boots, hosts=lambda: SimpleNamespace(read_host_fingerprint=self._offered)
+        )
         self.asked: asyncio.Future[str] | None = None
         self.said: list[str] = []
 
     async def _offered(self, _node: str, _role: object) -> object:
         return SimpleNamespace(sha256=KEY, algorithm="ssh-ed25519")
 
-    async def ask(self, _question: str, _answers: tuple[str, ...]) -> str:
+    async def ask_operator(self, _question: str, _answers: tuple[str, ...]) -> str:
         self.asked = asyncio.get_running_loop().create_future()
         return await self.asked
 
@@ -64,7 +66,7 @@ class Work:
 
 
 async def begun(work: Work) -> asyncio.Task[None]:
-    task = asyncio.create_task(_vouch(cast("NodeWork", work)))
+    task = asyncio.create_task(_confirm_host_key(cast("NodeWork", work)))
     await until(lambda: work.asked is not None)
     return task
 
@@ -84,7 +86,7 @@ async def test_a_console_that_is_late_answers_the_question() -> None:
 async def test_a_person_believes_it() -> None:
     work = Work()
     task = await begun(work)
-    assert work.answer(TRUST)
+    assert work.answer(ANSWER_TRUST)
     await asyncio.wait_for(task, 30)
     assert work.boots.vouched == [f"{KEY}, trusted by the operator in operation 7"]
 
@@ -92,27 +94,27 @@ async def test_a_person_believes_it() -> None:
 async def test_a_person_does_not_believe_it() -> None:
     work = Work()
     task = await begun(work)
-    assert work.answer(STOP)
-    with pytest.raises(NodeLeftError, match="rejected its host key"):
+    assert work.answer(ANSWER_STOP)
+    with pytest.raises(NodeCancelledError, match="rejected its host key"):
         await asyncio.wait_for(task, 30)
     assert work.boots.vouched == []
 
 
 async def test_sshd_that_starts_after_the_wait_for_its_key_is_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
     work, refusals = Work(), []
-    work.limit, work.progress = lambda _: boot.SSH_LIMIT, lambda _: None
+    work.timeout_of, work.show_progress = lambda _: boot.INSTALLER_SSH_TIMEOUT, lambda _: None
 
     async def not_yet(*_: object) -> None:
         refusals.append(1)
         raise CommandError("ssh-refused", "connection refused")
 
-    async def wait_up(*_: object, **__: object) -> None:
+    async def wait_until_up(*_: object, **__: object) -> None:
         if len(refusals) < 3:
             raise CommandError("ssh-refused", "not seen on its serial console", lasting=True)
 
     work._offered = not_yet
-    monkeypatch.setattr(boot, "KEY_WAIT", 0.0)
-    monkeypatch.setattr(boot, "installer", lambda _: SimpleNamespace(wait_up=wait_up))
+    monkeypatch.setattr(boot, "HOST_KEY_TIMEOUT", 0.0)
+    monkeypatch.setattr(boot, "running_installer_host", lambda _: SimpleNamespace(wait_until_up=wait_until_up))
     work.site.inventory = lambda: SimpleNamespace(ssh=SimpleNamespace(host_keys="strict"))
-    await boot._ssh(cast("NodeWork", work), AsyncMock())
+    await boot._wait_for_trusted_ssh(cast("NodeWork", work), AsyncMock())
     assert (len(refusals), work.asked) == (3, None)

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.engine.operations.recorder import JournalLedger
-from plasmatui.engine.operations.step_logs import OperationLogs
+from plasmatui.engine.operations.recorder import JournalRecorder
+from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.locks import MemoryLocks
 from plasmatui.journal.sqlite import SqliteJournal
@@ -23,10 +23,10 @@ NODES = 1000
 
 async def test_an_order_to_all_nodes_holds_up_nobody(tmp_path: Path) -> None:
     inventory = rack(NODES)
-    journal, logs = SqliteJournal(tmp_path / "journal.db"), OperationLogs(tmp_path / "operations")
-    store = Store(inventory.nodes.values(), on_line=journal.add_event, on_audit=journal.add_audit)
+    journal, logs = SqliteJournal(tmp_path / "journal.db"), StepLogs(tmp_path / "operations")
+    store = Store(inventory.nodes.values(), on_event_line=journal.add_event, on_audit=journal.add_audit)
     store.subscribe(lambda changes, frame: None)
-    ledger = JournalLedger(store, journal, logs, lambda: None)
+    ledger = JournalRecorder(store, journal, logs, lambda: None)
     site = make_site(inventory, FakeBackend(inventory), ledger, tmp_path / "jobs")
     runner = Runner(site, MemoryLocks(), pace=lambda: Pace(NODES))
     await journal.open()

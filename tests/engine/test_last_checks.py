@@ -13,7 +13,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.operations import kind_registry
-from plasmatui.operations.kind import Kind
+from plasmatui.operations.kind import OperationKind
 from plasmatui.operations.runner.runner import Runner
 from tests.engine.conftest import until
 from tests.engine.test_survival import DONE, FAILED, ORDER, Rig, World
@@ -31,12 +31,14 @@ async def booted(monkeypatch: pytest.MonkeyPatch):
     world = World(gates={"wait": asyncio.Event()})
 
     async def act(work, _) -> None:
-        await work.act("boot", world._effect(work.node, "boot"))
-        await work.look("wait", world.gates["wait"].wait)
-        await work.act("wipe", world._effect(work.node, "wipe"))
+        await work.run_change_step("boot", world._effect(work.node, "boot"))
+        await work.run_read_step("wait", world.gates["wait"].wait)
+        await work.run_change_step("wipe", world._effect(work.node, "wipe"))
 
     monkeypatch.setitem(
-        kind_registry.KINDS, type(ORDER), Kind(act, lambda *_: STEPS, lambda _: 3, bmc=False, verb="wipe")
+        kind_registry.KINDS_BY_ORDER_TYPE,
+        type(ORDER),
+        OperationKind(act, lambda *_: STEPS, lambda _: 3, needs_bmc=False, verb="wipe"),
     )
     rig = Rig(world)
     rig.runner.start(ORDER, ("n1", "n2"), "anna")
@@ -69,10 +71,12 @@ async def locked(monkeypatch: pytest.MonkeyPatch):
     """A rig, and the set of its nodes that somebody has locked."""
     world, nodes = World(), set()
     monkeypatch.setitem(
-        kind_registry.KINDS, type(ORDER), Kind(world.act, world.steps, lambda _: 3, bmc=False, verb="wipe")
+        kind_registry.KINDS_BY_ORDER_TYPE,
+        type(ORDER),
+        OperationKind(world.act, world.steps, lambda _: 3, needs_bmc=False, verb="wipe"),
     )
     rig = Rig(world)
-    rig.site = replace(rig.site, locked=lambda asked, _: "olga has locked it" if nodes & set(asked) else "")
+    rig.site = replace(rig.site, describe_locks=lambda asked, _: "olga has locked it" if nodes & set(asked) else "")
     rig.runner = Runner(rig.site, MemoryLocks(), pace=Pace)
     yield rig, nodes
     await rig.runner.close(0.1)

@@ -127,7 +127,7 @@ async def test_other_users_find_the_shared_engine_after_the_link_moved(deploy, s
 
 async def test_plan_warns_of_a_boot_service_that_cannot_be_told(deploy, start, tmp_path, monkeypatch):
     path = find_inventory(deploy("1", text(more="pxe: {boot_service: '127.0.0.1:8081'}\n")))
-    monkeypatch.setattr(boot_offers, "UNIT_STATES", tmp_path)
+    monkeypatch.setattr(boot_offers, "LEGACY_UNIT_STATE_DIR", tmp_path)
     async with await (await start(inventory=load(path))).client() as client:
 
         async def warns():

@@ -36,10 +36,10 @@ class Team(Alone):
         self.facts.put, self.facts.tell, self.facts.is_queued = self._put, self.queued.__setitem__, self.queued.get
         self.audited, self.refreshes, self.holder = [], 0, ""
         self.memory = memory or Memory(SimpleNamespace(put_rows=lambda _: None))
-        self.marks = notes_and_locks.MarkRequests(self, self.memory)
+        self.marks = notes_and_locks.NotesAndLocks(self, self.memory)
         self.marks.coordinator = self
 
-    def tell(self, node, source, payload):
+    def apply_event(self, node, source, payload):
         self.states[node] = reduce(self.states[node], Event(node, source, payload, time.time(), 0.0))
 
     def audit(self, user, node, text, result, **_):
@@ -103,7 +103,7 @@ async def test_who_changes_a_lock(team, who, request_, answer, locker, audited):
 )
 def test_whose_lock_it_is(lock, origin, is_own):
     assert (
-        notes_and_locks.is_own(NodeLock("", lock[0], "", 0.0, 0.0, lock[1]), Origin(origin[0], login=origin[1]))
+        notes_and_locks.is_own_lock(NodeLock("", lock[0], "", 0.0, 0.0, lock[1]), Origin(origin[0], login=origin[1]))
         == is_own
     )
 
@@ -112,11 +112,13 @@ def test_whose_lock_it_is(lock, origin, is_own):
 async def test_a_plan_names_the_locks_and_an_attempt_is_audited(team, who, to_start):
     await team.ask(ANNA, wire.LockNodes(NODES, "repair", until=time.time() + 60))
     team.audited.clear()
-    plan = team.marks.with_locks(Plan(DrainOrder(), tuple(map(NodePlan, NODES)), Pace(), "", 2), who, to_start=to_start)
+    plan = team.marks.add_locks_to_plan(
+        Plan(DrainOrder(), tuple(map(NodePlan, NODES)), Pace(), "", 2), who, to_start=to_start
+    )
     shown, empty = (plan.own_locks, plan.locked) if who is ANNA else (plan.locked, plan.own_locks)
     assert (shown.count(" until "), shown.endswith("repair and 1 more"), empty) == (3, True, "")
     assert len(team.audited) == 4 * (who is BEN and to_start)
-    assert team.marks.against(("n1", "gone"), BEN.id.origin).endswith("repair")
+    assert team.marks.describe_foreign_locks(("n1", "gone"), BEN.id.origin).endswith("repair")
 
 
 async def test_a_lock_ends_at_its_time_and_no_other_one_with_it(team):
@@ -134,7 +136,7 @@ async def test_the_next_engine_has_the_locks_and_notes_of_the_nodes_that_it_know
     for request in (wire.LockNodes(NODES, "repair"), UNLOCK, *(wire.PutNote(node, "loud") for node in NODES)):
         await team.ask(ANNA, request)
     following = Team(team.memory, NODES[:2])
-    following.marks.recall()
+    following.marks.restore()
     assert [(bool(state.lock), len(state.notes)) for state in following.states.values()] == [(False, 1), (True, 1)]
 
 
@@ -153,9 +155,9 @@ async def test_a_lock_does_not_depend_on_the_shared_store_and_reaches_it_later(t
     for shared in (False, True):
         if shared:
             team.queued.clear()
-        team.marks.forget_shared()
+        team.marks.clear_unshared_markers()
         following = Team(team.memory)
-        following.marks.share_again()
+        following.marks.resend_unshared_locks()
         assert list(following.queued) == ["lock/n1"] * (locked and not shared)
 
 
@@ -170,7 +172,7 @@ async def test_a_lock_that_other_hosts_know_ends_only_with_the_shared_store(team
 @pytest.mark.parametrize(("request_", "holder", "taken"), [(BREAK, "host b", 1), (BREAK, "", 0), (UNLOCK, "host b", 0)])
 async def test_only_a_broken_lock_takes_a_node_from_a_dead_engine(team, request_, holder, taken):
     fenced = []
-    team.holder, team.marks.refuse_older = holder, lambda *token: asyncio.sleep(0, fenced.append(token))
+    team.holder, team.marks.fence_node = holder, lambda *token: asyncio.sleep(0, fenced.append(token))
     await team.ask(ADMIN, request_)
     assert team.audited == ["root take the node from host b: done"] * taken
     assert fenced == [("n1", 7)] * request_.break_lock

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from plasmatui.engine.process.syslog_forwarder import LONGEST, messages
+from plasmatui.engine.process.syslog_forwarder import MAX_MESSAGE_BYTES, to_syslog_messages
 from plasmatui.inventory.inventory import InventoryError, LogServer
 from plasmatui.inventory.loader import load
 from plasmatui.journal.forwarding import BATCH, Batch, Position
@@ -70,8 +70,10 @@ async def test_audit_and_findings_are_sent_once(start, listener, logged):
     async with await running.client() as client:
         await client.ask(wire.LockNodes(("n1",), "new disk"))
     for _ in range(2):
-        store.tell("n2", "test", FindingRaised(Finding("kernel-panic", Severity.ERROR, "It panicked.", "Look.", 1.0)))
-    store.tell("n2", "test", FindingCleared("kernel-panic"))
+        store.apply_event(
+            "n2", "test", FindingRaised(Finding("kernel-panic", Severity.ERROR, "It panicked.", "Look.", 1.0))
+        )
+    store.apply_event("n2", "test", FindingCleared("kernel-panic"))
     await until(lambda: listener.fields("resolved"))
     await asyncio.sleep(30)
     assert [(each["cluster"], each["node"]) for each in listener.fields("audit")] == [("lab", "n1")]
@@ -130,8 +132,8 @@ async def test_the_audit_from_before_the_key_was_set_is_not_sent(start, listener
 
 def test_a_long_line_with_line_breaks_stays_one_message_that_rsyslog_takes_whole():
     line = AuditLine(1, 0.0, "anna", "n1", 'ä\n<85>1 "' * 2000, "done")
-    (message,) = messages(Batch(Position(1, 0), (line,)), "lab")
-    assert len(message) <= LONGEST
+    (message,) = to_syslog_messages(Batch(Position(1, 0), (line,)), "lab")
+    assert len(message) <= MAX_MESSAGE_BYTES
     assert b"\n" not in message
     assert json.loads(message.split(b" ", 7)[7])["result"] == "done"
 

@@ -34,9 +34,9 @@ from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.operations.install import prerequisites
 from plasmatui.operations.members.membership_checks import why_not_join
-from plasmatui.operations.runner.interfaces import Absence
+from plasmatui.operations.runner.interfaces import RaftAbsence
 from plasmatui.operations.runner.runner import Runner
-from plasmatui.operations.runner.site_access import Change
+from plasmatui.operations.runner.site_access import InventoryEdit
 from tests.engine.conftest import until
 from tests.engine.fakes import FakeBackend, FakeGuard, make_site, told, unknown_hosts
 from tests.engine.test_operations import Ledger
@@ -89,7 +89,7 @@ class Keys:
     def __init__(self) -> None:
         self.removed: list[str] = []
 
-    def keys(self, name: str) -> tuple[str, ...]:
+    def keys_of(self, name: str) -> tuple[str, ...]:
         return ()
 
     async def remove(self, name: str) -> None:
@@ -112,11 +112,11 @@ class Rig:
             inventory=lambda: self.inventory,
             cluster=lambda: cast(Any, SimpleNamespace(services_of=lambda node: ())),
             hosts=lambda: unknown_hosts(self.keys),
-            amend=self.amend,
+            edit_inventory=self.amend,
         )
         self.runner = Runner(self.site, MemoryLocks(), pace=lambda: Pace(16, 0.0))
 
-    async def amend(self, change: Change) -> str:
+    async def amend(self, change: InventoryEdit) -> str:
         editor = Editor(self.path)
         change(editor)
         edit = editor.edit()
@@ -128,7 +128,7 @@ class Rig:
         return self.runner.start(order, nodes, "anna").number
 
     async def ended(self, number: int) -> OperationRecord:
-        await until(lambda: number not in self.runner.running)
+        await until(lambda: number not in self.runner.running_numbers)
         return self.ledger.records[number]
 
     async def asked(self, number: int) -> NodeRecord:
@@ -291,68 +291,68 @@ def guard(inventory_file: Path, cluster: Cluster) -> QuorumGuard:
 
 @pytest.mark.parametrize("override", [False, True])
 async def test_members_are_changed_for_one_voter_at_a_time(guard: QuorumGuard, override: bool) -> None:
-    assert await guard.enter("n1", 7, override=False, absence=Absence.REJOINS) is None
-    refused = told(await guard.enter("n2", 8, override=override, absence=Absence.REJOINS))
+    assert await guard.admit_node("n1", 7, override=False, absence=RaftAbsence.REJOINS) is None
+    refused = told(await guard.admit_node("n2", 8, override=override, absence=RaftAbsence.REJOINS))
     assert refused.startswith("n1 is reserved by operation 7")
-    assert await guard.enter("w1", 8, override=False, absence=Absence.RETIRES) is None, "it has no vote"
-    turn = asyncio.create_task(guard.turn("n2"))
+    assert await guard.admit_node("w1", 8, override=False, absence=RaftAbsence.RETIRES) is None, "it has no vote"
+    turn = asyncio.create_task(guard.wait_for_release("n2"))
     await asyncio.sleep(0)
     assert not turn.done()
-    guard.leave("n1", 7)
+    guard.release_node("n1", 7)
     assert await turn
-    assert await guard.enter("n2", 8, override=override, absence=Absence.REJOINS) is None
+    assert await guard.admit_node("n2", 8, override=override, absence=RaftAbsence.REJOINS) is None
 
 
 async def test_a_voter_that_is_switched_off_while_the_groups_answer_counts_as_lost(
     guard: QuorumGuard, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster.dead = {"n4"}
-    assert await guard.enter("n1", 7, override=False) is None
+    assert await guard.admit_node("n1", 7, override=False) is None
 
     async def read_groups(clients: object) -> tuple[RaftGroup, ...]:
         found = await cluster.read_groups(clients)
         if "n1" not in cluster.dead:  # it was still up when it was asked, and now its operation ends
             cluster.dead.add("n1")
-            guard.leave("n1", 7)
+            guard.release_node("n1", 7)
         return found
 
     monkeypatch.setattr(cluster_members, "read_groups", read_groups)
-    assert "refuses it" in told(await guard.enter("n2", 8, override=False))
+    assert "refuses it" in told(await guard.admit_node("n2", 8, override=False))
 
 
 async def test_a_voter_that_the_inventory_does_not_know_as_one_is_guarded(guard: QuorumGuard, cluster: Cluster) -> None:
     cluster.members = {name: ["n1", "n2", "w1"] for name in GROUPS}
     cluster.dead = {"n1"}
-    refused, *_ = await guard.look(frozenset({"w1"}))
+    refused, *_ = await guard.check_plan(frozenset({"w1"}))
     assert "Taking w1 out leaves 1" in refused
-    assert "Taking w1 out leaves 1" in told(await guard.enter("w1", 7, override=False))
+    assert "Taking w1 out leaves 1" in told(await guard.admit_node("w1", 7, override=False))
 
 
 async def test_a_refusal_names_the_operation_that_has_the_other_voter(guard: QuorumGuard, cluster: Cluster) -> None:
     cluster.dead = {"n5"}
-    assert await guard.enter("n1", 6, override=False) is None
-    refused, *_ = await guard.look(frozenset({"n2"}))
+    assert await guard.admit_node("n1", 6, override=False) is None
+    refused, *_ = await guard.check_plan(frozenset({"n2"}))
     assert "Operation 6 is running on n1. Wait for it to finish with `plasmatui ops follow 6`. To force it" in refused
 
 
 async def test_what_was_taken_up_from_a_dead_engine_is_not_overtaken(guard: QuorumGuard) -> None:
-    guard.resume("n1", 7)
-    assert "operation 7" in told(await guard.enter("n2", 8, override=False, absence=Absence.RETIRES))
-    assert await guard.enter("n1", 7, override=False, absence=Absence.REJOINS) is None, "it is its own"
+    guard.resume_as_lost("n1", 7)
+    assert "operation 7" in told(await guard.admit_node("n2", 8, override=False, absence=RaftAbsence.RETIRES))
+    assert await guard.admit_node("n1", 7, override=False, absence=RaftAbsence.REJOINS) is None, "it is its own"
 
 
 async def test_nodes_retire_as_long_as_one_more_may_be_lost(guard: QuorumGuard, cluster: Cluster) -> None:
-    refused, notes, _ = await guard.look(frozenset({"n5"}), Absence.RETIRES)
+    refused, notes, _ = await guard.check_plan(frozenset({"n5"}), RaftAbsence.RETIRES)
     assert (refused, len(notes)) == ("", 1)
     assert "leaves 4 voters, 4 of them healthy. 4 voters tolerate no more failures than 3" in notes[0]
-    refused, *_ = await guard.look(frozenset({"n3", "n4", "n5"}), Absence.RETIRES)
+    refused, *_ = await guard.check_plan(frozenset({"n3", "n4", "n5"}), RaftAbsence.RETIRES)
     assert "leaves 2 voters, so one failure would stop the group. To force it, add --override-quorum" in refused
     cluster.dead = {"n1"}
-    assert (await guard.look(frozenset({"n1", "n5"}), Absence.RETIRES))[0] == ""
+    assert (await guard.check_plan(frozenset({"n1", "n5"}), RaftAbsence.RETIRES))[0] == ""
     cluster.dead = {"n1", "n2"}
-    refused, *_ = await guard.look(frozenset({"n5"}), Absence.RETIRES)
+    refused, *_ = await guard.check_plan(frozenset({"n5"}), RaftAbsence.RETIRES)
     assert "leaves 4 voters, 2 of them healthy, and quorum needs 3" in refused
     cluster.dead = set()
     cluster.members = {name: ["n1", "n2", "n3"] for name in GROUPS}
-    assert "refuses it" in told(await guard.enter("n3", 9, override=False, absence=Absence.RETIRES))
-    assert await guard.enter("n3", 9, override=True, absence=Absence.RETIRES) is None
+    assert "refuses it" in told(await guard.admit_node("n3", 9, override=False, absence=RaftAbsence.RETIRES))
+    assert await guard.admit_node("n3", 9, override=True, absence=RaftAbsence.RETIRES) is None

@@ -48,14 +48,14 @@ class Rig:
 
     def __init__(self) -> None:
         nodes = (Node("n1", profile="worker"), Node("n2", profile="worker"))
-        self.store = Store(nodes, on_line=lambda *_: None, on_audit=lambda _: None)
+        self.store = Store(nodes, on_event_line=lambda *_: None, on_audit=lambda _: None)
         self.metrics = EngineMetrics(self.store, status, BEGIN)
         self.store.subscribe(self.metrics.on_changes)
 
     def samples(self) -> dict[str, float]:
         self.store.flush()
         found = {}
-        for family in text_string_to_metric_families(self.metrics.text().decode()):
+        for family in text_string_to_metric_families(self.metrics.render().decode()):
             for sample in family.samples:
                 labels = ",".join(f"{key}={value}" for key, value in sorted(sample.labels.items()))
                 found[f"{sample.name}{{{labels}}}" if labels else sample.name] = sample.value
@@ -90,7 +90,9 @@ async def test_failures_of_an_operation_are_there_when_it_begins(rig: Rig) -> No
     name = "plasmatui_operation_failures_total{error=bmc-unreachable,kind=drain}"
     assert name not in rig.samples()
     nodes = (NodeRecord("n1", OperationState.RUNNING),)
-    rig.store.operation(OperationRecord(1, DrainOrder(), "anna", "", BEGIN, OperationState.RUNNING, nodes, Pace()))
+    rig.store.update_operation(
+        OperationRecord(1, DrainOrder(), "anna", "", BEGIN, OperationState.RUNNING, nodes, Pace())
+    )
     assert rig.samples()[name] == 0
 
 
@@ -99,12 +101,12 @@ async def test_boots_and_their_stages_count_once(rig: Rig) -> None:
     guess = StageSpan(Stage.FIRMWARE, BEGIN + 1, BEGIN + 2, "done", inferred=True)
     up = StageSpan(Stage.INSTALLER_UP, BEGIN + 6, BEGIN + 7, "done")  # a stage of the outcome's name
     for outcome in ("running", "running", "installer-up", "installer-up"):
-        rig.store.timeline(boot(1, outcome, guess, kernel, up))
+        rig.store.update_timeline(boot(1, outcome, guess, kernel, up))
         rig.store.flush()
-    rig.store.timeline(boot(2, "stopped", StageSpan(Stage.DHCP_LOADER, BEGIN + 9, None, "running")))
-    rig.store.timeline(boot(1, "healthy", kernel))  # late news of a boot that is over
+    rig.store.update_timeline(boot(2, "stopped", StageSpan(Stage.DHCP_LOADER, BEGIN + 9, None, "running")))
+    rig.store.update_timeline(boot(1, "healthy", kernel))  # late news of a boot that is over
     running = StageSpan(Stage.HEALTHY, BEGIN + 3, BEGIN + 3, "done")
-    rig.store.timeline(boot(1, "healthy", running, node="n2"))  # it ran before
+    rig.store.update_timeline(boot(1, "healthy", running, node="n2"))  # it ran before
     found = rig.samples()
     assert found["plasmatui_boots_begun_total{profile=worker}"] == 2
     assert found["plasmatui_boots_total{outcome=healthy,profile=worker}"] == 0
@@ -117,10 +119,10 @@ async def test_boots_and_their_stages_count_once(rig: Rig) -> None:
 
 async def test_what_a_former_engine_saw_is_not_counted_again(rig: Rig) -> None:
     old = StageSpan(Stage.HTTP_KERNEL, BEGIN - 9, BEGIN - 5, "done")
-    rig.store.timeline(BootTimeline("n1", 7, BEGIN - 10, None, "healthy", (old,)))
+    rig.store.update_timeline(BootTimeline("n1", 7, BEGIN - 10, None, "healthy", (old,)))
     record = OperationRecord(3, DrainOrder(), "anna", "plasmatui drain n1", BEGIN - 9, OperationState.DONE,
                              (NodeRecord("n1", OperationState.DONE),), Pace(), end=BEGIN - 8)  # fmt: skip
-    rig.store.operation(record)
+    rig.store.update_operation(record)
     found = rig.samples()
     assert not any(
         value
@@ -132,12 +134,14 @@ async def test_what_a_former_engine_saw_is_not_counted_again(rig: Rig) -> None:
 async def test_findings_and_bmc_errors(rig: Rig) -> None:
     finding = Finding("no-dhcp-answer", Severity.ERROR, "cause", "remedy", BEGIN)
     for node in ("n1", "n2"):
-        rig.store.tell(node, "watch", FindingRaised(finding))
-    rig.store.tell("n1", "ipmi", BmcChanged(BmcState(BmcStatus.WAITING, BEGIN, "bmc-unreachable")))
+        rig.store.apply_event(node, "watch", FindingRaised(finding))
+    rig.store.apply_event("n1", "ipmi", BmcChanged(BmcState(BmcStatus.WAITING, BEGIN, "bmc-unreachable")))
     rig.samples()
-    rig.store.tell("n1", "watch", FindingCleared("no-dhcp-answer"))
-    rig.store.tell("n1", "ipmi", BmcChanged(BmcState(BmcStatus.WAITING, BEGIN + 1, "bmc-unreachable", failures=2)))
-    rig.store.tell("n2", "ipmi", BmcChanged(BmcState(BmcStatus.REFUSED, BEGIN, "of-a-later-version")))
+    rig.store.apply_event("n1", "watch", FindingCleared("no-dhcp-answer"))
+    rig.store.apply_event(
+        "n1", "ipmi", BmcChanged(BmcState(BmcStatus.WAITING, BEGIN + 1, "bmc-unreachable", failures=2))
+    )
+    rig.store.apply_event("n2", "ipmi", BmcChanged(BmcState(BmcStatus.REFUSED, BEGIN, "of-a-later-version")))
     found = rig.samples()
     assert found["plasmatui_findings_raised_total{finding=no-dhcp-answer}"] == 2
     assert found["plasmatui_findings{finding=no-dhcp-answer}"] == 1
@@ -150,21 +154,21 @@ async def test_findings_and_bmc_errors(rig: Rig) -> None:
 async def test_operations_services_and_logs(rig: Rig) -> None:
     nodes = (NodeRecord("n1", OperationState.DONE), NodeRecord("n2", OperationState.FAILED, error="timeout"))
     running = OperationRecord(1, DrainOrder(), "anna", "", BEGIN, OperationState.RUNNING, nodes, Pace())
-    rig.store.operation(running)
+    rig.store.update_operation(running)
     assert rig.samples()["plasmatui_operations_running{kind=drain}"] == 1
     for _ in range(2):
-        rig.store.operation(dataclasses_replace(running))
+        rig.store.update_operation(dataclasses_replace(running))
         found = rig.samples()
     assert found["plasmatui_operations_total{kind=drain,state=failed}"] == 1
     assert found["plasmatui_operation_nodes_total{kind=drain,state=done}"] == 1
     assert found["plasmatui_operation_failures_total{error=timeout,kind=drain}"] == 1
     assert not any(name.startswith("plasmatui_operations_running") for name in found)
-    rig.store.node_services(
+    rig.store.update_services(
         NodeServices("n1", (ServiceState("iam", Health.OK), ServiceState("k8shost", askable=False)))
     )
-    rig.store.raft_groups((GroupState("chainfire", healthy=2, voters=3, needed=2, leader="n1", readable=True),))
+    rig.store.set_raft_groups((GroupState("chainfire", healthy=2, voters=3, needed=2, leader="n1", readable=True),))
     for path, lag in (("/a", 1.0), ("/b", 7.0)):
-        rig.store.source(SourceState(path, "dhcp", "kea", "this host", "running", lag=lag))
+        rig.store.update_source(SourceState(path, "dhcp", "kea", "this host", "running", lag=lag))
     found = rig.samples()
     assert found["plasmatui_services{health=ok,service=iam}"] == 1
     assert found["plasmatui_services{health=failed,service=iam}"] == 0

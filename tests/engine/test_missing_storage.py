@@ -2,11 +2,11 @@
 
 import pytest
 
-from plasmatui.checks.filesystems import EXT4_ARGV
+from plasmatui.checks.filesystems import EXT4_ERRORS_ARGV
 from plasmatui.model.bmc import STORAGE, SensorReading
 from plasmatui.model.command import Completed
 from plasmatui.nix import raid_status
-from plasmatui.storage.mount_origin import FINISH_ARGV
+from plasmatui.storage.mount_origin import BOOT_FINISH_TIME_ARGV
 from tests.engine import test_on_call
 from tests.engine.test_on_call import FAULTED_POOL, ROUND, verdict
 from tests.support.watched import HEALTHY_POOLS, MOUNTS
@@ -76,7 +76,7 @@ async def test_what_is_not_meant_to_be_mounted_always_is_quiet(site, machine):
 def mount_data(machine, *, second):
     """The boot has finished after 20 seconds."""
     machine.mounts = MOUNTS + DATA
-    machine.outputs[FINISH_ARGV[-1]] = "20000000\n"
+    machine.outputs[BOOT_FINISH_TIME_ARGV[-1]] = "20000000\n"
     machine.outputs["multi-user.target"] = (
         "Id=multi-user.target\nActiveEnterTimestampMonotonic=19000000\n\n"
         f"Where=/data\nId=data.mount\nInactiveExitTimestampMonotonic=1\nActiveEnterTimestampMonotonic={second}000000\n"
@@ -199,7 +199,7 @@ async def test_a_lost_pool_is_one_fault_for_all_its_datasets(site, machine):
     ],
 )
 async def test_an_array_that_is_gone(site, machine, mdstat, partitions, boots, is_missing):
-    machine.outputs = {raid_status.MD_ARGV[-1]: mdstat, EXT4_ARGV[-1]: partitions}
+    machine.outputs = {raid_status.MDSTAT_ARGV[-1]: mdstat, EXT4_ERRORS_ARGV[-1]: partitions}
     machine.boots += boots
     for _ in range(2):
         assert await findings(site) == ({"storage-missing": ("md1",)} if is_missing else {})

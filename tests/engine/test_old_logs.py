@@ -71,7 +71,7 @@ async def test_files_that_cannot_be_read_are_named_and_the_others_searched(
 async def test_a_log_of_another_format_says_so(
     start: Start, inventory: Inventory, server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(log_feed, "DOUBTED", 5)
+    monkeypatch.setattr(log_feed, "MAX_UNRECOGNIZED_LINES", 5)
     running = await start(inventory=inventory)
     await following(running)
     for number in range(8):
@@ -79,7 +79,7 @@ async def test_a_log_of_another_format_says_so(
         server.write(server.http, f"some words of a program {number}")
 
     def state(path: Path) -> tuple[str, str]:
-        source = running.engine._store.sources[str(path)]
+        source = running.engine._store.log_sources[str(path)]
         return source.status, source.message
 
     await until(lambda: state(server.http)[0] == "failed")

@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from plasmatui.engine.health import restart_monitor
-from plasmatui.engine.health.system_monitor import SystemLooks
+from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.bmc import SensorReading
 from plasmatui.model.event import FindingRaised, HealthSeen, LifecycleChanged, OperationTouched, StageSeen
@@ -18,11 +18,11 @@ from plasmatui.model.judgement import judge
 from plasmatui.model.node import Finding, StageState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import Health, Lifecycle, OperationState, Severity, Stage
-from plasmatui.remote.crash_traces import Traces
-from plasmatui.remote.shutdowns import Shutdown
-from plasmatui.report.alert_message import message
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.node_summary import standing
+from plasmatui.remote.crash_traces import CrashTraces
+from plasmatui.remote.shutdowns import ShutdownEvidence
+from plasmatui.report.alert_message import format_alert_message
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.node_summary import node_status
 from tests.support.watched import Watched, headlines, supply
 
 pytestmark = pytest.mark.simulated_time
@@ -35,8 +35,8 @@ FAULTED_POOL = "  pool: tank\n\t  sdx FAULTED 0 0 0\n"
 
 @pytest_asyncio.fixture
 async def site(tmp_path, monkeypatch, request):
-    await SystemLooks._import_rooms()
-    monkeypatch.setattr(SystemLooks, "_import_rooms", staticmethod(lambda: asyncio.sleep(0)))
+    await SystemMonitor._import_lazy_modules()
+    monkeypatch.setattr(SystemMonitor, "_import_lazy_modules", staticmethod(lambda: asyncio.sleep(0)))
     made = Watched(tmp_path, monkeypatch, getattr(request, "param", 2))
     await made.restart()
     assert await made.told(150) == []
@@ -79,8 +79,8 @@ async def test_a_silent_bmc_does_not_hide_the_death_of_its_machine(site, machine
     assert verdict(site) == "down"
     site.set_bmc("n001", answers=True)
     assert await site.told(ROUND) == [["RESOLVED n001: bmc-unreachable"]]
-    site.store.tell("n001", "test", LifecycleChanged(Lifecycle.DRAINED))
-    site.machines.judge_all()
+    site.store.apply_event("n001", "test", LifecycleChanged(Lifecycle.DRAINED))
+    site.machines.update_all_findings()
     assert await site.told(60) == [["CLOSED n001: node-down"]]
 
 
@@ -95,7 +95,7 @@ async def test_a_bmc_reset_is_not_sent_along_with_another_message(site):
 
 @pytest.mark.parametrize(("outcome", "seconds"), [("healthy", 300), ("running", 900)])
 async def test_only_a_running_boot_excuses_a_long_silence(site, machine, outcome, seconds):
-    site.store.tell("n001", "test", StageSeen(StageState(Stage.HEALTHY, time.time() - 999, outcome=outcome)))
+    site.store.apply_event("n001", "test", StageSeen(StageState(Stage.HEALTHY, time.time() - 999, outcome=outcome)))
     machine.answers = False
     assert await site.told(seconds) == []
     assert await site.told(90) == [["PROBLEM n001: login-lost"]]
@@ -103,20 +103,22 @@ async def test_only_a_running_boot_excuses_a_long_silence(site, machine, outcome
 
 async def test_a_system_that_vanishes_without_a_shutdown_is_down(site, machine):
     machine.answers = False
-    machine.vanished = True
+    machine.has_stopped_answering = True
     assert await site.told(180) == [["PROBLEM n001: node-down"]]  # its keepalives have taken up to a minute
 
 
 async def test_an_operation_keeps_the_connection_of_the_watch(site, machine):
-    site.store.tell("n001", "test", OperationTouched(7, NodeRecord("n001", OperationState.RUNNING)))
+    site.store.apply_event("n001", "test", OperationTouched(7, NodeRecord("n001", OperationState.RUNNING)))
     await asyncio.sleep(60)
-    assert machine.connected
+    assert machine.is_connected
 
 
 async def test_silent_services_and_a_silent_login_are_one_outage(site, machine):
     machine.answers = False
-    site.store.tell("n001", "test", FindingRaised(Finding("service-silent", Severity.ERROR, "", "", time.time())))
-    site.store.tell("n001", "test", HealthSeen(Health.UNKNOWN))
+    site.store.apply_event(
+        "n001", "test", FindingRaised(Finding("service-silent", Severity.ERROR, "", "", time.time()))
+    )
+    site.store.apply_event("n001", "test", HealthSeen(Health.UNKNOWN))
     assert await site.told(ROUND) == [["PROBLEM n001: node-down"]]
 
 
@@ -138,7 +140,7 @@ async def test_a_supply_is_told_as_it_gets_worse_is_pulled_and_is_silenced(site,
     assert await site.told(200) == [["PROBLEM n001: part-failed"]]
     assert "no longer present" in site.messages[-1]
     site.edit(ignored="PS2")
-    site.machines.recall()
+    site.machines.restore_findings()
     assert await site.told(200) == [["SILENCED n001: part-failed PS2"]]
     assert verdict(site) == "well"
     assert [fault.part.name for fault in judge(site.store.states["n001"]).silenced] == ["PS2"]
@@ -165,7 +167,7 @@ async def test_a_source_that_hangs_is_a_fault_ends_none_and_hides_no_other(site,
     machine.hanging = {"zpool", "/srv"}
     machine.full.add("/")
     assert await site.told(ROUND) == [["PROBLEM n001: disk-full"], ["PROBLEM n001: source-unreadable"]]
-    assert "zpool did not answer" in site.looks.why_unwatched("n001")
+    assert "zpool did not answer" in site.looks.why_unmonitored("n001")
 
 
 async def test_sensors_that_stay_unreadable_are_a_fault(site, machine):
@@ -176,7 +178,7 @@ async def test_sensors_that_stay_unreadable_are_a_fault(site, machine):
 
 async def test_one_sample_of_a_slow_fan_is_no_fault(site, machine):
     machine.sensors["Fan"] = SensorReading("Fan", "Fan", 300.0, "RPM", "critical")
-    check = asyncio.create_task(site.hardware.check("n001"))
+    check = asyncio.create_task(site.hardware.check_node("n001"))
     await asyncio.sleep(5)
     machine.sensors["Fan"] = SensorReading("Fan", "Fan", 3000.0, "RPM", "ok")
     await check
@@ -191,7 +193,7 @@ async def test_new_names_of_all_supplies_are_no_loss(site, machine):
 async def test_sensors_of_one_name_and_two_kinds_are_two_parts(site, machine):
     machine.sensors["PS2"] = supply("PS2", "critical")
     machine.sensors["other"] = SensorReading("PS2", "Processor", None, "", "critical")
-    await site.hardware.check("n001")
+    await site.hardware.check_node("n001")
     assert site.store.states["n001"].finding("part-failed").parts == ("PS2 (Power Supply)", "PS2 (Processor)")
 
 
@@ -199,7 +201,7 @@ async def test_sensors_of_one_name_and_two_kinds_are_two_parts(site, machine):
 async def test_only_a_machine_with_two_supplies_can_lose_redundancy(site, machine, supplies, expected):
     machine.sensors = {name: supply(name) for name in supplies}
     machine.sensors["R"] = SensorReading("R", "Power Unit", None, "", "warning", redundancy=True)
-    await site.hardware.check("n001")
+    await site.hardware.check_node("n001")
     assert verdict(site) == expected
 
 
@@ -210,7 +212,7 @@ async def test_a_failed_supply_shows_soon_after_the_start_and_a_stored_one_with_
     site.stop()
     await asyncio.sleep(7300)
     await site.restart()
-    assert standing(site.store.states["n001"], PLAIN, time.time()).detail.text == "read 2h ago: PS2: critical"
+    assert node_status(site.store.states["n001"], PLAIN_GLYPHS, time.time()).detail.text == "read 2h ago: PS2: critical"
 
 
 async def test_units_that_the_gate_excuses_do_not_count(site, machine):
@@ -260,7 +262,7 @@ async def test_a_stored_hook_does_not_run_if_others_can_write_it_or_it_was_delet
 
 @pytest.mark.parametrize("letter", ["~", "é"])
 def test_a_message_has_a_date_and_lines_that_fit_a_mail(letter):
-    text = message("lab", time.time(), [f"  {letter * 3000}"])
+    text = format_alert_message("lab", time.time(), [f"  {letter * 3000}"])
     assert re.match(rb"plasmatui, cluster lab, \d{4}-\d\d-\d\d ", text)
     assert text.decode().count(letter) == 3000
     assert all(len(line) < 998 and not line.startswith(b"~") for line in text.splitlines())
@@ -268,8 +270,8 @@ def test_a_message_has_a_date_and_lines_that_fit_a_mail(letter):
 
 async def outage(site, monkeypatch, shutdown):
     """Let n001 be down until that is reported. With a `shutdown`, it returns in a new boot."""
-    monkeypatch.setattr(restart_monitor, "ask_shutdown", AsyncMock(return_value=shutdown))
-    monkeypatch.setattr(restart_monitor, "ask_traces", AsyncMock(return_value=Traces()))
+    monkeypatch.setattr(restart_monitor, "read_shutdown_evidence", AsyncMock(return_value=shutdown))
+    monkeypatch.setattr(restart_monitor, "read_crash_traces", AsyncMock(return_value=CrashTraces()))
     site.set_alive("n001", alive=False)
     assert await site.told(400) == [["PROBLEM n001: node-down"]]
     site.rack["n001"].boots += shutdown is not None
@@ -277,16 +279,16 @@ async def outage(site, monkeypatch, shutdown):
     return await site.told(400)
 
 
-@pytest.mark.parametrize("shutdown", [None, Shutdown.CLEAN, Shutdown.MISSING])
+@pytest.mark.parametrize("shutdown", [None, ShutdownEvidence.CLEAN, ShutdownEvidence.MISSING])
 async def test_end_of_an_outage_says_whether_the_node_has_crashed(site, monkeypatch, shutdown):
-    site.machines.restarts.power_report = lambda _: asyncio.sleep(55)
+    site.machines.restart_monitor.read_power_report = lambda _: asyncio.sleep(55)
     assert await outage(site, monkeypatch, shutdown) == [["RESOLVED n001: node-down"]]
-    assert ("n001 restarted without a shutdown" in site.messages[-1]) is (shutdown is Shutdown.MISSING)
+    assert ("n001 restarted without a shutdown" in site.messages[-1]) is (shutdown is ShutdownEvidence.MISSING)
 
 
 async def test_second_reset_without_a_trace_is_a_lasting_fault(site, monkeypatch):
-    await outage(site, monkeypatch, Shutdown.MISSING)
-    assert await outage(site, monkeypatch, Shutdown.MISSING) == [["PROBLEM n001: keeps-restarting"]]
+    await outage(site, monkeypatch, ShutdownEvidence.MISSING)
+    assert await outage(site, monkeypatch, ShutdownEvidence.MISSING) == [["PROBLEM n001: keeps-restarting"]]
 
 
 @pytest_asyncio.fixture
@@ -300,8 +302,8 @@ async def crashes(monkeypatch):
     ("place", "check"),
     [
         ("system_faults.read_storage", "system check"),
-        ("unreachable_nodes.Silences.becomes_suspect", "system check"),
-        ("hardware_monitor.Sensors", "sensor check"),
+        ("unreachable_nodes.UnreachableNodes.has_just_become_suspect", "system check"),
+        ("hardware_monitor.SensorSample", "sensor check"),
     ],
 )
 async def test_check_that_keeps_crashing_alerts_once_until_it_works_again(site, monkeypatch, crashes, place, check):
@@ -318,7 +320,7 @@ async def test_check_that_keeps_crashing_alerts_once_until_it_works_again(site, 
     assert await site.told(ROUND) == [[f"RESOLVED n[001-002]: source-unreadable {check}"]]
 
 
-@pytest.mark.parametrize("parser", ["parse_ports", "parse_usage", "_parse_joins"])
+@pytest.mark.parametrize("parser", ["parse_switch_ports", "parse_usage", "_parse_joins"])
 async def test_crash_of_a_minor_reading_hides_no_fault(site, machine, monkeypatch, crashes, parser):
     monkeypatch.setattr(f"plasmatui.engine.health.system_monitor.{parser}", Mock(side_effect=KeyError))
     machine.failed_disks.add("sdc1")
@@ -331,6 +333,6 @@ async def test_unit_that_fails_again_after_its_restart_is_not_resolved(site, mac
     assert await site.told(2 * ROUND) == [["PROBLEM n001: unit-failed"]]
     for units in ("[]", failed):
         machine.failed_units = units
-        await site.looks.look("n001")
+        await site.looks.check_node("n001")
         await asyncio.sleep(10)
     assert await site.told(ROUND) == []

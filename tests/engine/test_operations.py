@@ -28,7 +28,7 @@ from plasmatui.model.rows import Rows
 from plasmatui.model.words import OperationState, Power, PowerAction, StepResult
 from plasmatui.operations.power import bootdev, identify
 from plasmatui.operations.power import power as power_module
-from plasmatui.operations.runner.runner import Runner, StoppingError, UnknownOperationError, interrupted
+from plasmatui.operations.runner.runner import EngineStoppingError, Runner, UnknownOperationError, mark_interrupted
 from plasmatui.text import is_clean
 from tests.engine.conftest import until
 from tests.engine.fakes import FakeBackend, FakeMachine, make_site, rack
@@ -49,37 +49,37 @@ class Ledger:
         self.logged: list[tuple[str, str]] = []
         self.problem = ""
 
-    async def intent(self) -> bool:
+    async def flush_journal(self) -> bool:
         self.intents.append(self.records[self._last])
         return True
 
-    async def trouble(self) -> str:
+    async def why_unwritable(self) -> str:
         return self.problem
 
-    def changed(self, record: OperationRecord) -> None:
+    def save_operation(self, record: OperationRecord) -> None:
         self.records.put(record)
 
-    def row(self, number: int, index: int, row: NodeRecord) -> None:
+    def save_row(self, number: int, index: int, row: NodeRecord) -> None:
         self.records.put_row(number, row)
         self._last = number
 
-    def tell(self, node: str, source: str, payload: Payload) -> None:
+    def record_event(self, node: str, source: str, payload: Payload) -> None:
         self.told.append((node, payload))
 
     def audit(self, by: str, node: str, text: str, result: str = "", **more: object) -> None:
         self.audited.append((by, node, text, result))
         self.more.append(more)
 
-    def standing(self, node: str) -> str:
+    def describe_status(self, node: str) -> str:
         return "active"
 
-    def progress(self, number: int, row: NodeRecord) -> None:
+    def publish_progress(self, number: int, row: NodeRecord) -> None:
         self.records.put_row(number, row)
 
     def log(self, number: int, node: str, text: str) -> None:
         self.logged.append((node, text))
 
-    def usual(self, word: str, step: str) -> float:
+    def typical_duration(self, command_name: str, step: str) -> float:
         return 0.0
 
 
@@ -97,13 +97,13 @@ class Rig:
 
     async def run(self, order: Order, *nodes: str, pace: Pace | None = None) -> OperationRecord:
         number = self.runner.start(order, nodes, "anna", pace).number
-        await until(lambda: number not in self.runner.running)
+        await until(lambda: number not in self.runner.running_numbers)
         return self.ledger.records[number]
 
 
 @pytest.fixture
 async def rig(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Rig]:
-    monkeypatch.setattr("plasmatui.operations.power.power.LOOK_PACE", 0.005)
+    monkeypatch.setattr("plasmatui.operations.power.power.FAST_POLL_INTERVAL", 0.005)
     made = Rig()
     yield made
     await made.runner.close(0.1)
@@ -113,10 +113,10 @@ async def rig(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Rig]:
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Limits of a test instead of those of a machine."""
-    for name in ("ON_LIMIT", "OFF_LIMIT", "SOFT_LIMIT", "CYCLE_OFF_LIMIT"):
+    for name in ("POWER_ON_TIMEOUT", "POWER_OFF_TIMEOUT", "SOFT_OFF_TIMEOUT", "CYCLE_OFF_TIMEOUT"):
         monkeypatch.setattr(power_module, name, 0.2)
     for module in (power_module, bootdev, identify):
-        monkeypatch.setattr(module, "ASK_LIMIT", 0.2)
+        monkeypatch.setattr(module, "BMC_CALL_TIMEOUT", 0.2)
 
 
 def power(action: PowerAction) -> PowerOrder:
@@ -218,10 +218,10 @@ async def test_a_short_off_of_a_cycle_is_not_missed(rig: Rig) -> None:
     """The fleet's own pace of polling would be too slow for it."""
     rig.machine().power_is, rig.machine().settle = Power.ON, 0.15
 
-    async def never(node: str, wanted: Power, limit: float) -> bool:
+    async def never(node: str, wanted: Power, timeout: float) -> bool:
         return wanted is Power.ON
 
-    rig.backend.wait_power = never  # type: ignore[method-assign]
+    rig.backend.wait_for_power = never  # type: ignore[method-assign]
     record = await rig.run(power(PowerAction.CYCLE), "n1")
     assert (record.state, node(record).after) == (DONE, "on")
 
@@ -230,12 +230,12 @@ async def test_a_bmc_that_is_away_during_a_cycle_is_waited_for(rig: Rig) -> None
     machine = rig.machine()
     machine.power_is, machine.settle = Power.ON, 0.1
 
-    async def waits(node: str, wanted: Power, limit: float) -> bool:
+    async def waits(node: str, wanted: Power, timeout: float) -> bool:
         machine.error = None
         await until(lambda: machine.power_is is wanted)
         return True
 
-    rig.backend.wait_power = waits  # type: ignore[method-assign]
+    rig.backend.wait_for_power = waits  # type: ignore[method-assign]
     lost = BmcError("bmc-unreachable", "n1: no answer")
     asyncio.get_running_loop().call_later(0.05, lambda: setattr(machine, "error", lost))
     record = await rig.run(power(PowerAction.CYCLE), "n1")
@@ -384,7 +384,7 @@ async def test_two_operations_never_share_a_node(rig: Rig) -> None:
     assert rig.locks.holder("n1") == 7
     await until(lambda: rig.runner.busy_nodes() == {"n1"})
     rig.machine().gate.set()
-    await until(lambda: not rig.runner.running)
+    await until(lambda: not rig.runner.running_numbers)
     assert rig.ledger.records[first.number].state is DONE
     assert "n1 has booted since the command was run" in node(rig.ledger.records[8]).message
     assert (await rig.run(power(PowerAction.OFF), "n1")).state is DONE
@@ -403,9 +403,9 @@ async def test_cancel_leaves_waits_and_begins_nothing(rig: Rig) -> None:
     answered = rig.runner.cancel(7, "ben")
     assert node(answered, "n3").state is CANCELLED
     await until(lambda: node(rig.ledger.records[7]).state.ended)
-    assert 7 in rig.runner.running, "an order on its way is finished"
+    assert 7 in rig.runner.running_numbers, "an order on its way is finished"
     rig.machine("n2").gate.set()
-    await until(lambda: not rig.runner.running)
+    await until(lambda: not rig.runner.running_numbers)
     record = rig.ledger.records[7]
     assert [each.state for each in record.nodes] == [CANCELLED] * 3
     assert record.state is CANCELLED
@@ -422,7 +422,7 @@ async def test_cancel_during_a_long_stagger_ends_at_once(rig: Rig) -> None:
     rig.runner.start(power(PowerAction.ON), ("n1", "n2"), "anna", Pace(1, 60.0))
     await until(lambda: node(rig.ledger.records[7]).state is DONE)
     rig.runner.cancel(7, "anna")
-    await until(lambda: not rig.runner.running)
+    await until(lambda: not rig.runner.running_numbers)
     assert [each.state for each in rig.ledger.records[7].nodes] == [DONE, CANCELLED]
 
 
@@ -441,7 +441,7 @@ async def test_stopping_leaves_steps_uncertain_and_refuses_new_orders(rig: Rig) 
     assert (node(record).state, node(record).error) == (FAILED, "uncertain")
     assert [node(record, name).state for name in ("n2", "n3")] == [CANCELLED] * 2
     assert record.state.ended
-    with pytest.raises(StoppingError):
+    with pytest.raises(EngineStoppingError):
         rig.runner.start(power(PowerAction.ON), ("n2",), "anna")
 
 
@@ -548,7 +548,7 @@ async def test_identify_goes_out_by_itself(rig: Rig, monkeypatch: pytest.MonkeyP
     assert ("n1", IdentifySeen(True)) in rig.ledger.told
     await until(lambda: ("n1", IdentifySeen(False)) in rig.ledger.told)
     await rig.run(IdentifyOrder(-1), "n2")
-    assert rig.runner._lights._timers == {}, "it stays on"
+    assert rig.runner._identify_lights._timers == {}, "it stays on"
 
 
 # --- restart ---------------------------------------------------------------------------------------------------------
@@ -572,7 +572,7 @@ def test_what_a_dead_engine_left_is_uncertain() -> None:
         ),
         Pace(),
     )
-    marked = interrupted(record, 100.0)
+    marked = mark_interrupted(record, 100.0)
     assert (marked.state, marked.end) == (FAILED, 100.0)
     assert [each.state for each in marked.nodes] == [FAILED, CANCELLED, DONE, FAILED]
     assert marked.nodes[0].steps[0].result is StepResult.UNCERTAIN

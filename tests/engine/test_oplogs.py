@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.engine.operations import step_logs
-from plasmatui.engine.operations.step_logs import OperationLogs, prune
+from plasmatui.engine.operations.step_logs import StepLogs, prune_by_count
 from plasmatui.journal import step_output
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
 from plasmatui.model.words import OperationState, PowerAction
@@ -20,7 +20,7 @@ def texts(page: str) -> list[str]:
 
 async def test_pages_follow_one_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(step_output, "PAGE", 200)
-    logs = OperationLogs(tmp_path)
+    logs = StepLogs(tmp_path)
     for number in range(40):
         logs.add(7, "n1", f"line {number}\n\nmore {number}")
     offset, seen = 0, []
@@ -50,23 +50,23 @@ def ended(state=OperationState.FAILED):
 async def test_a_full_log_keeps_begin_and_end_and_marks_the_gap(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(step_logs, "MAX_LOG", 2000)
-    monkeypatch.setattr(step_logs, "KEPT_END", 250)
-    logs = OperationLogs(tmp_path)
+    monkeypatch.setattr(step_logs, "MAX_LOG_HEAD_BYTES", 2000)
+    monkeypatch.setattr(step_logs, "MAX_LOG_TAIL_BYTES", 250)
+    logs = StepLogs(tmp_path)
     logs.add(1, "n1", "\n".join(f"line {number:04}" for number in range(5000)))
-    logs.changed(1, ended(OperationState.RUNNING).nodes[0])
+    logs.on_row(1, ended(OperationState.RUNNING).nodes[0])
     offset, begin = await logs.read(1, "n1", 0)
     assert texts(begin)[:-1] == [f"line {number:04}" for number in range(200)]
     assert "the log is full" in texts(begin)[-1]
-    logs.changed(1, ended().nodes[0])
+    logs.on_row(1, ended().nodes[0])
     _, end = await logs.read(1, "n1", offset)
     assert texts(end) == ["... output is omitted here", *(f"line {number}" for number in range(4990, 5000))]
 
 
 async def test_logs_together_hold_bounded_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(step_logs, "MAX_PENDING", 1000)
-    monkeypatch.setattr(step_logs, "KEPT_END", 100)
-    logs = OperationLogs(tmp_path)
+    monkeypatch.setattr(step_logs, "MAX_PENDING_BYTES", 1000)
+    monkeypatch.setattr(step_logs, "MAX_LOG_TAIL_BYTES", 100)
+    logs = StepLogs(tmp_path)
     for node in ("n1", "n2"):
         logs.add(1, node, "line\n" * 1000 + "the cause")
     await logs.close()
@@ -77,7 +77,7 @@ async def test_logs_together_hold_bounded_memory(tmp_path: Path, monkeypatch: py
 async def test_a_disk_that_takes_nothing_costs_lines_only(tmp_path: Path) -> None:
     blocked = tmp_path / "file"
     blocked.write_text("in the way")
-    logs = OperationLogs(blocked)
+    logs = StepLogs(blocked)
     logs.add(1, "n1", "lost")
     _, page = await logs.read(1, "n1", 0)
     assert "lost" not in page
@@ -87,16 +87,16 @@ def test_old_operations_are_forgotten_but_not_unfinished_ones(tmp_path: Path) ->
     for number in (1, 2, 3, 10, 11):
         (tmp_path / str(number) / "n1").mkdir(parents=True)
     (tmp_path / "other").mkdir()
-    prune(tmp_path, frozenset({2}), kept=2)
+    prune_by_count(tmp_path, frozenset({2}), kept=2)
     assert sorted(entry.name for entry in tmp_path.iterdir()) == ["10", "11", "2", "other"]
-    prune(tmp_path / "absent", frozenset())
+    prune_by_count(tmp_path / "absent", frozenset())
 
 
 async def test_a_long_engine_forgets_as_well(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(step_logs, "TIDY_PACE", 0.01)
+    monkeypatch.setattr(step_logs, "PRUNE_INTERVAL", 0.01)
     running = await start(1)
     for directory in (running.paths.operations, running.paths.jobs):
-        for number in range(1, step_logs.KEPT + 3):
+        for number in range(1, step_logs.MAX_KEPT_OPERATIONS + 3):
             (directory / str(number)).mkdir(parents=True)
         await until(lambda: not (directory / "2").exists(), 60.0)  # noqa: B023
         assert not (directory / "1").exists()
@@ -104,7 +104,7 @@ async def test_a_long_engine_forgets_as_well(start: Start, monkeypatch: pytest.M
 
 
 def test_old_output_makes_room_by_bytes(tmp_path, monkeypatch):
-    monkeypatch.setattr(step_logs, "KEPT_BYTES", 250)
+    monkeypatch.setattr(step_logs, "MAX_KEPT_BYTES", 250)
     for number in range(1, 6):
         (tmp_path / str(number) / "n1").mkdir(parents=True)
         (tmp_path / str(number) / "n1" / "log").write_bytes(b"x" * 100)

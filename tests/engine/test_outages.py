@@ -4,11 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.engine.health import outage_evidence
-from plasmatui.engine.health.outage_evidence import DAY, PowerPast
+from plasmatui.engine.health.outage_evidence import MAX_GAP_IF_STAYS_OFF, PowerHistory
 from plasmatui.model.power_report import ChassisFlag, PowerEvent, PowerRecord, PowerReport
 from plasmatui.model.why_off import OffReason
 
-MONTH = 30 * DAY
+MONTH = 30 * MAX_GAP_IF_STAYS_OFF
 AC, LID = ChassisFlag.LAST_AC_FAILED, ChassisFlag.INTRUSION
 MAINS, HEAT, OPEN_LID = OffReason.MAINS, OffReason.HEAT, OffReason.OPEN_LID
 LOST, STARTED, TRIP = PowerEvent.MAINS_LOST, PowerEvent.STARTED, PowerEvent.OVERHEATED
@@ -19,7 +19,7 @@ class Machine:
 
     def __init__(self, *flags, is_known=True):
         self.now, self.skew, self.stays_off = 1.8e9, 0.0, True
-        self.flags, self.records, self.past = set(flags), [], PowerPast()
+        self.flags, self.records, self.past = set(flags), [], PowerHistory()
         if is_known:
             self.is_seen_on()
         self.wait(2 * MONTH)
@@ -38,18 +38,20 @@ class Machine:
 
     def is_seen_on(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
-        self.past = outage_evidence.seen_on(outage_evidence.with_running_flags(self.past, flags, self.now), self.now)
+        self.past = outage_evidence.after_seen_on(
+            outage_evidence.with_running_flags(self.past, flags, self.now), self.now
+        )
         return self
 
     def is_unseen_for(self, seconds):
-        self.past = outage_evidence.unseen(self.past, self.now)
+        self.past = outage_evidence.after_power_unknown(self.past, self.now)
         return self.wait(seconds)
 
     def reasons(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
         report = PowerReport(flags, self.stays_off, tuple(self.records), self.now + self.skew)
-        self.past, self.why_off = outage_evidence.explain(
-            outage_evidence.seen_off(self.past, self.now), report, self.now
+        self.past, self.why_off = outage_evidence.explain_why_off(
+            outage_evidence.after_seen_off(self.past, self.now), report, self.now
         )
         return self.why_off.reasons
 
@@ -117,7 +119,7 @@ def test_a_machine_without_a_past_needs_a_recent_record():
     ],
 )
 def test_it_may_have_run_again_in_a_long_gap(gap, stays_off, logs_starts, reasons):
-    machine = Machine().logs(*[STARTED] * logs_starts).wait(DAY)
+    machine = Machine().logs(*[STARTED] * logs_starts).wait(MAX_GAP_IF_STAYS_OFF)
     machine.stays_off = stays_off
     assert machine.is_unseen_for(60).logs(LOST).shows(AC).wait(gap).reasons() == reasons
 

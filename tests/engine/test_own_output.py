@@ -51,8 +51,8 @@ async def test_secret_in_the_output_is_stored_and_shown_nowhere(site, command):
 
 async def test_whatever_a_step_reports_is_masked(site, command, monkeypatch):
     """As for nix and programs on nodes, whose output is not masked before the engine has read it."""
-    start = local_jobs.JobRun.start
-    monkeypatch.setattr(local_jobs.JobRun, "start", lambda job, argv, env, **_: start(job, argv, env))
+    start = local_jobs.StepJob.start
+    monkeypatch.setattr(local_jobs.StepJob, "start", lambda job, argv, env, **_: start(job, argv, env))
     await site(("sh", "-c", 'echo "a $BMC_PW"; printf "%0290d$BMC_PW" 0; false'))
     output = (await command("run own n1 -y"))[1]
     for line in ("audit", "ops show 1 --json", "ops log 1 n1"):
@@ -81,7 +81,7 @@ async def test_output_below_the_limit_is_whole(site, command):
 
 
 async def test_output_above_the_limit_keeps_begin_and_end(site, command, monkeypatch):
-    monkeypatch.setattr(step_logs, "MAX_LOG", 20_000)
+    monkeypatch.setattr(step_logs, "MAX_LOG_HEAD_BYTES", 20_000)
     monkeypatch.setattr(local_jobs, "SHOWN_OUTPUT", 20_000)
     running = await site(("sh", "-c", "seq 500000; echo the cause; false"))
     assert "the cause" in (await command("run own n1 -y"))[1]

@@ -5,20 +5,25 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.health.disk_faults import answers_of, reading_of, with_answers, with_growth
+from plasmatui.engine.health.disk_faults import (
+    build_smart_reading,
+    update_known_disks,
+    with_counter_growth,
+    worst_report_by_disk,
+)
 from plasmatui.engine.health.part_faults import (
     KnownDisk,
     NodeParts,
-    findings_of,
-    from_earlier_version,
+    convert_legacy_findings,
+    findings_by_id,
     with_reading,
-    without_unnamed,
+    without_legacy_faults,
 )
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import Severity
-from plasmatui.storage.smart import Answer, Report
+from plasmatui.storage.smart import SmartAnswer, SmartReport
 
 UNNAMED = PartFault("mirror-degraded", Part("", PartKind.ARRAY), "")
 NAMED = PartFault("mirror-degraded", Part("md0", PartKind.ARRAY, source="md"), "")
@@ -30,7 +35,7 @@ UNREADABLE = Reading("zfs", problem="zpool hangs")
     [([Reading("md")], (NAMED,)), ([UNREADABLE], (UNNAMED, NAMED)), ([UNREADABLE, Reading("md", (NAMED,))], (NAMED,))],
 )
 def test_fault_of_an_old_version_stays_until_a_reading_replaces_it(readings, kept):
-    assert without_unnamed(NodeParts((UNNAMED, NAMED)), readings).faults == kept
+    assert without_legacy_faults(NodeParts((UNNAMED, NAMED)), readings).faults == kept
 
 
 @pytest.mark.parametrize(
@@ -44,8 +49,12 @@ def test_fault_of_an_old_version_stays_until_a_reading_replaces_it(readings, kep
 def test_only_the_failure_of_a_worn_disk_is_a_second_fault(condition, was_worn_out, expected):
     known = NodeParts(disks={"S1": KnownDisk(0.0, was_worn_out=was_worn_out)})
     disk = DiskHealth("/dev/nvme0", condition, "Model", "S1", ("a reason",))
-    reading = reading_of(
-        disks=[disk], known=known, contents=lambda _: SimpleNamespace(name="", text=""), has_sleepers=False, problems=()
+    reading = build_smart_reading(
+        disks=[disk],
+        known=known,
+        contents=lambda _: SimpleNamespace(kernel_name="", description=""),
+        has_sleeping_disks=False,
+        problems=(),
     )
     assert [(fault.finding, fault.part.name) for fault in reading.faults] == expected
 
@@ -74,12 +83,12 @@ def test_fault_keeps_its_beginning_and_serial_number_and_a_part_that_is_back_is_
     dead = replace(MEMBER, part=replace(MEMBER.part, serial=""))
     known = with_reading(NodeParts((MEMBER,), ("sda", "sdb", "sdc")), Reading("md", (dead,), {"sdb"}), 5.0)
     assert (known.faults[0].part, known.removed) == (replace(MEMBER.part, read=5.0), ("sdc",))
-    assert list(findings_of(known.faults, ["a"])) == ["part-silenced"]
+    assert list(findings_by_id(known.faults, ["a"])) == ["part-silenced"]
 
 
 def test_only_findings_of_parts_are_converted_from_an_old_version():
     stored = [Finding(id_, Severity.ERROR, "", "", 1.0, ("a line",)) for id_ in ("disk-full", "login-lost")]
-    assert [each.finding for each in from_earlier_version(stored)] == ["disk-full"]
+    assert [each.finding for each in convert_legacy_findings(stored)] == ["disk-full"]
 
 
 @pytest.mark.parametrize(
@@ -95,11 +104,14 @@ def test_only_findings_of_parts_are_converted_from_an_old_version():
 def test_disk_fails_only_if_it_keeps_losing_sectors(counts_by_day, condition):
     disk, known = DiskHealth("sda", DiskCondition.OK), {}
     for day, count in counts_by_day.items():
-        reports = [Report(Answer.STATUS, disk, {"sectors": count}, True), Report(Answer.ASLEEP, DiskHealth("sdb"))]
-        known = with_answers(known, answers_of(reports), day * 86400.0)
-    assert (list(known), with_growth(disk, known["sda"]).condition) == (["sda"], condition)
+        reports = [
+            SmartReport(SmartAnswer.STATUS, disk, {"sectors": count}, True),
+            SmartReport(SmartAnswer.ASLEEP, DiskHealth("sdb")),
+        ]
+        known = update_known_disks(known, worst_report_by_disk(reports), day * 86400.0)
+    assert (list(known), with_counter_growth(disk, known["sda"]).condition) == (["sda"], condition)
     assert known["sda"].is_only_worn_out is (condition != "failing")
-    assert not with_answers({}, {"sda": Report(Answer.STATUS, disk)}, 0.0)["sda"].was_worn_out
+    assert not update_known_disks({}, {"sda": SmartReport(SmartAnswer.STATUS, disk)}, 0.0)["sda"].was_worn_out
 
 
 @pytest.mark.parametrize(
@@ -118,5 +130,5 @@ def test_failing_disk_that_is_gone_stays_a_fault_until_another_comes(answering, 
     unreadable = PartFault("source-unreadable", Part("smart", PartKind.SOURCE, source="smart"), "")
     disks = [DiskHealth("sda", DiskCondition.OK, serial=serial) for serial in answering]
     parts = NodeParts((MEMBER, unreadable, failing), disks=known)
-    reading = reading_of(disks, parts, None, (), has_sleepers=has_sleepers)
+    reading = build_smart_reading(disks, parts, None, (), has_sleeping_disks=has_sleepers)
     assert ([each.part.name for each in reading.faults], reading.well, reading.unknown) == expected

@@ -15,8 +15,8 @@ from plasmatui.client import EngineClient, EngineError
 from plasmatui.engine.consoles.recording import Recording, SegmentFiles
 from plasmatui.engine.state import store as stores
 from plasmatui.engine.state.as_of import boot_at, boots_at, operation_at
-from plasmatui.engine.state.past import Known, replay
-from plasmatui.engine.state.reducer import lasting
+from plasmatui.engine.state.past import ReplayedState, replay_events
+from plasmatui.engine.state.reducer import persistent_node_state
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.past import PastJournal
 from plasmatui.model import event as events
@@ -111,27 +111,30 @@ def test_rebuilt_states_are_those_that_were(told: list[tuple[str, Any]], recalle
     moments: list[tuple[int, dict[str, Any]]] = []
 
     async def live() -> None:
-        store = Store([Node(name) for name in NODES], on_line=lambda line, event: kept.append((line.number, event)),
-                      on_audit=lambda _: None)  # fmt: skip
-        store.began("1")
-        store.recall_boot("n1", StageState(Stage.FIRMWARE, 5.0, state="done"), recalled)
+        store = Store(
+            [Node(name) for name in NODES],
+            on_event_line=lambda line, event: kept.append((line.number, event)),
+            on_audit=lambda _: None,
+        )
+        store.record_engine_start("1")
+        store.restore_boot("n1", StageState(Stage.FIRMWARE, 5.0, state="done"), recalled)
         for wall, (node, payload) in enumerate(told):
             store.apply(Event(node, "test", payload, float(wall), float(wall)))
-            states = {name: lasting(state) for name, state in store.states.items()}
+            states = {name: persistent_node_state(state) for name, state in store.states.items()}
             moments.append((kept[-1][0], states))
 
-    before, stores.STATES_EVERY = stores.STATES_EVERY, every
+    before, stores.EVENTS_BETWEEN_SNAPSHOTS = stores.EVENTS_BETWEEN_SNAPSHOTS, every
     try:
         asyncio.run(live())
     finally:
-        stores.STATES_EVERY = before
+        stores.EVENTS_BETWEEN_SNAPSHOTS = before
     for last, were in moments:
         known = [pair for pair in kept if pair[0] <= last]
         begins = [place for place, (_, each) in enumerate(known) if isinstance(each.payload, events.NodesKnown)]
         for begin in begins:
-            rebuilt = Known()
-            replay(rebuilt, tuple(known[begin:]))
-            found = {name: lasting(rebuilt.states.get(name) or NodeState(name)) for name in NODES}
+            rebuilt = ReplayedState()
+            replay_events(rebuilt, tuple(known[begin:]))
+            found = {name: persistent_node_state(rebuilt.states.get(name) or NodeState(name)) for name in NODES}
             assert found == were
 
 
@@ -153,7 +156,7 @@ def test_no_field_of_a_state_is_forgotten() -> None:
     for name in set(NodeState.__struct_fields__) - FLEETING:
         changed = replace(node, **{name: getattr(other, name)})
         assert changed != node, f"this test must give {name} another value"
-        assert lasting(changed) != lasting(node), f"{name} is not kept"
+        assert persistent_node_state(changed) != persistent_node_state(node), f"{name} is not kept"
 
 
 async def _past(client: EngineClient, at: float, step: int = 0) -> wire.Past:
@@ -211,7 +214,7 @@ async def test_no_engine_in_between_is_said_and_the_next_one_begins_anew(start: 
 async def test_silent_changes_are_kept_and_not_shown(start: Start) -> None:
     running = await start(1)
     async with await running.client() as client:
-        running.engine._store.tell("n1", "test", events.LifecycleChanged(Lifecycle.ENROLLED, ("cordoned",)))
+        running.engine._store.apply_event("n1", "test", events.LifecycleChanged(Lifecycle.ENROLLED, ("cordoned",)))
         await asyncio.sleep(0.01)
         assert (await _past(client, time.time())).states[0].flags == ("cordoned",)
         listed = await client.ask(wire.ListEvents())
@@ -226,15 +229,15 @@ async def test_services_and_raft_groups_are_told_as_they_stood(start: Start) -> 
     ill = NodeServices("n1", (ServiceState("iam", Health.FAILED, "no disk", 6.0),))
     group = GroupState("chainfire", leader="n1", healthy=1, voters=1, needed=1, readable=True)
     async with await running.client() as client:
-        store.node_services(well)
-        store.raft_groups((group,))
+        store.update_services(well)
+        store.set_raft_groups((group,))
         await asyncio.sleep(0.01)
         at = time.time()
         await asyncio.sleep(0.01)
         slower = NodeServices("n1", (replace(well.services[0], latency_ms=900.0),))
-        store.node_services(slower)
-        store.node_services(ill)
-        store.raft_groups(())
+        store.update_services(slower)
+        store.update_services(ill)
+        store.set_raft_groups(())
         assert ((await _past(client, at)).services, (await _past(client, at)).groups) == ((well,), (group,))
         now = await _past(client, time.time())
         assert (now.services, now.groups) == ((ill,), ())
@@ -276,12 +279,12 @@ def test_a_recording_is_cut_at_a_time(
     for data, step in parts:
         wall += step
         recording.append(data, float(wall))
-        chunk = recording.take()
+        chunk = recording.pending_chunk()
         assert chunk is not None
-        recording.written(chunk, files.write(chunk))
+        recording.mark_written(chunk, files.write(chunk))
         whole += data
         known = whole if wall <= at else known
-    assert files.until(float(at), limit) == (max(0, len(known) - limit), known[-limit:])
+    assert files.read_until(float(at), limit) == (max(0, len(known) - limit), known[-limit:])
 
 
 def span(stage: Stage, begin: float | None, end: float | None, state: str = "done", **more: Any) -> StageSpan:

@@ -22,7 +22,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.cli import bundle
 from plasmatui.client import NOBODY, EngineClient, EngineError, EngineUnreachableError, connect
 from plasmatui.engine.process.process import EngineStartError
-from plasmatui.engine.server.access import Gatekeeper, Peer, RefusedError
+from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, Peer
 from plasmatui.inventory.inventory import Access, Inventory
 from plasmatui.journal import schema
 from plasmatui.model import wire
@@ -228,14 +228,14 @@ async def test_the_name_is_the_kernels(people: People, monkeypatch: pytest.Monke
 async def test_a_slow_directory_of_users_refuses_and_blocks_nobody(
     people: People, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("plasmatui.engine.server.access.LOOKUP_LIMIT", 0.1)
+    monkeypatch.setattr("plasmatui.engine.server.access.LOOKUP_TIMEOUT", 0.1)
     gate = Gatekeeper(lambda: ACCESS)
     import threading
 
     release = threading.Event()
     monkeypatch.setattr("plasmatui.engine.server.access.pwd.getpwuid", lambda uid: release.wait())
     try:
-        with pytest.raises(RefusedError, match="did not answer"):
+        with pytest.raises(AccessRefusedError, match="did not answer"):
             await gate.admit(Peer(1, 4001, frozenset()))
     finally:
         release.set()
@@ -519,7 +519,7 @@ async def test_a_retry_concerns_only_the_nodes_that_failed(people: People) -> No
 async def test_a_lock_ends_by_itself_and_outlives_a_changed_lifecycle(people: People) -> None:
     async with people("olga") as olga:
         await olga.ask(wire.LockNodes(("n1",), "soon over", time.time() + 0.5))
-        people.running.engine._store.tell("n1", "test", LifecycleChanged(Lifecycle.DRAINED, ("cordoned",)))
+        people.running.engine._store.apply_event("n1", "test", LifecycleChanged(Lifecycle.DRAINED, ("cordoned",)))
         assert (await state_of(olga, "n1")).flags == ("cordoned", "locked")
         await until(lambda: people.running.engine._store.states["n1"].lock is None)
         assert (await state_of(olga, "n1")).flags == ("cordoned",)
@@ -534,7 +534,7 @@ async def test_notes_and_locks_outlive_the_engine(people: People, start: Start) 
         await olga.ask(wire.LockNodes(("n2",), "waits for a fan"))
         assert (await refused(olga, wire.PutNote("n1", "x" * 501))).id == "refused"
     await people.running.close()
-    again = await start(inventory=people.running.engine._inventory.current)
+    again = await start(inventory=people.running.engine._active_inventory.current)
     people.running = again
     async with people("ada") as ada:
         state = await state_of(ada, "n1")

@@ -10,7 +10,7 @@ import pytest
 from plasmatui.bmc.controller import BmcError, InPostError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
-from plasmatui.operations.power.power import restart, restart_from
+from plasmatui.operations.power.power import cycle_or_power_on, restart_from_device
 from plasmatui.operations.runner.node_work import NodeWork
 
 ON, OFF = Power.ON, Power.OFF
@@ -42,9 +42,9 @@ class Work:
     def __init__(self, bmc: Bmc) -> None:
         self.bmc = bmc
         self.said: list[str] = []
-        self.former_boot: int | None = None
+        self.previous_boot: int | None = None
         self.ended: list[str] = []
-        told = SimpleNamespace(current=lambda _: None, cycled=lambda node, _: self.ended.append(node))
+        told = SimpleNamespace(current_boot=lambda _: None, record_power_cycle=lambda node, _: self.ended.append(node))
         self.site = SimpleNamespace(boots=told)
         self.history = SimpleNamespace(note_clock=lambda: None)
 
@@ -56,7 +56,7 @@ class Work:
 
 
 async def ordered(bmc: Bmc, before: Power) -> list[PowerAction]:
-    await restart(cast("NodeWork", Work(bmc)), before)
+    await cycle_or_power_on(cast("NodeWork", Work(bmc)), before)
     return bmc.orders
 
 
@@ -89,6 +89,6 @@ async def test_machine_in_post_is_switched_off_for_its_override() -> None:
             self.orders.append(boot.device)
 
     work = Work(InPost(ON))
-    await restart_from(cast("NodeWork", work), ON, BootDevice(Device.PXE))
+    await restart_from_device(cast("NodeWork", work), ON, BootDevice(Device.PXE))
     assert work.bmc.orders == [PowerAction.OFF, Device.PXE, PowerAction.ON]
     assert work.ended == ["n1"]

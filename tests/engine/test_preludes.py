@@ -28,20 +28,20 @@ def heard(number: int, begin: float) -> BootTimeline:
 
 
 def told(preludes: PowerEvents, boot: BootTimeline | None) -> tuple[int, list[tuple[Stage, str]], str]:
-    whole = preludes.complete("n1", boot)
+    whole = preludes.merge_into_current_boot("n1", boot)
     assert whole is not None
     return whole.number, [(span.stage, span.state) for span in whole.stages], whole.outcome
 
 
 def test_an_order_that_failed_is_a_boot_that_stopped_and_the_next_order_takes_its_place() -> None:
     preludes = PowerEvents()
-    preludes.power("n1", 100.0, TOLD, 0, on=False)
+    preludes.record_power_on("n1", 100.0, TOLD, 0, on=False)
     assert told(preludes, None) == (1, [(S.POWERING_ON, "running")], "running")
-    preludes.failed("n1", Evidence("operation 1", 0, "n1 is off"))
+    preludes.record_failed_power_on("n1", Evidence("operation 1", 0, "n1 is off"))
     assert told(preludes, None) == (1, [(S.POWERING_ON, "failed")], "stopped")
-    preludes.power("n1", 130.0, TOLD, 1, on=False)
+    preludes.record_power_on("n1", 130.0, TOLD, 1, on=False)
     assert told(preludes, None) == (1, [(S.POWERING_ON, "running")], "running")
-    preludes.power("n1", 131.0, TOLD, 1, on=True)
+    preludes.record_power_on("n1", 131.0, TOLD, 1, on=True)
     assert told(preludes, None) == (1, [(S.POWERING_ON, "done")], "running")
     assert told(preludes, heard(1, 134.0)) == (1, [(S.POWERING_ON, "done"), (S.FIRMWARE, "running")], "running")
 
@@ -49,37 +49,37 @@ def test_an_order_that_failed_is_a_boot_that_stopped_and_the_next_order_takes_it
 def test_a_machine_that_is_cycled_goes_on_with_its_boot_until_it_is_off() -> None:
     preludes = PowerEvents()
     runs = heard(1, 90.0)
-    preludes.power("n1", 100.0, TOLD, 1, on=False, runs=True)
-    assert preludes.complete("n1", runs) == runs, "an order of now is no part of the boot before it"
-    preludes.off("n1", 1)
+    preludes.record_power_on("n1", 100.0, TOLD, 1, on=False, runs=True)
+    assert preludes.merge_into_current_boot("n1", runs) == runs, "an order of now is no part of the boot before it"
+    preludes.record_power_off("n1", 1)
     assert told(preludes, runs) == (2, [(S.POWERING_ON, "running")], "running")
-    preludes.power("n1", 102.0, TOLD, 2, on=True)
+    preludes.record_power_on("n1", 102.0, TOLD, 2, on=True)
     assert told(preludes, heard(2, 104.0))[1] == [(S.POWERING_ON, "done"), (S.FIRMWARE, "running")]
 
 
 def test_a_reset_that_is_refused_leaves_the_boot_as_it_is() -> None:
     preludes = PowerEvents()
     runs = heard(1, 90.0)
-    preludes.power("n1", 100.0, TOLD, 1, on=False, runs=True)
-    preludes.failed("n1", TOLD)
-    assert preludes.complete("n1", runs) == runs
+    preludes.record_power_on("n1", 100.0, TOLD, 1, on=False, runs=True)
+    preludes.record_failed_power_on("n1", TOLD)
+    assert preludes.merge_into_current_boot("n1", runs) == runs
     assert told(preludes, heard(2, 200.0)) == (2, [(S.FIRMWARE, "running")], "running")
 
 
 @pytest.mark.parametrize("late", [0.0, 20.0])
 def test_what_a_bmc_tells_late_belongs_to_the_boot_that_was_heard(late: float) -> None:
     preludes = PowerEvents()
-    preludes.power("n1", 100.0 + late, Evidence("ipmi", 0, "power on"), 1, on=True)
+    preludes.record_power_on("n1", 100.0 + late, Evidence("ipmi", 0, "power on"), 1, on=True)
     assert told(preludes, heard(1, 100.0))[:2] == (1, [(S.POWERING_ON, "done"), (S.FIRMWARE, "running")])
 
 
 def test_a_machine_that_is_switched_off_and_on_within_a_second_begins_another_boot() -> None:
     preludes = PowerEvents()
-    preludes.power("n1", 100.0, TOLD, 0, on=False)
-    preludes.power("n1", 100.1, TOLD, 1, on=True)
+    preludes.record_power_on("n1", 100.0, TOLD, 0, on=False)
+    preludes.record_power_on("n1", 100.1, TOLD, 1, on=True)
     assert told(preludes, heard(1, 100.2))[:2] == (1, [(S.POWERING_ON, "done"), (S.FIRMWARE, "running")])
-    preludes.off("n1", 1)
-    preludes.power("n1", 100.9, TOLD, 1, on=False)
+    preludes.record_power_off("n1", 1)
+    preludes.record_power_on("n1", 100.9, TOLD, 1, on=False)
     assert told(preludes, heard(1, 100.2))[:2] == (2, [(S.POWERING_ON, "running")])
     assert told(preludes, heard(2, 101.1))[:2] == (2, [(S.POWERING_ON, "done"), (S.FIRMWARE, "running")])
 
@@ -132,7 +132,7 @@ async def test_a_power_cycle_that_no_poll_saw_begins_a_new_boot(
     await following(running)
     server.boot("n1", upto=2)
     await until(lambda: stage(running, "n1") is S.HTTP_KERNEL)
-    running.engine._watch.boots.cycled("n1", "power cycle")
+    running.engine._boot_watch.boots.record_power_cycle("n1", "power cycle")
     server.boot("n1")
     await until(lambda: stage(running, "n1") is S.HTTP_INITRD)
     new, old = await boots(running, "n1")
@@ -148,10 +148,10 @@ async def test_machines_that_nobody_knows_stay_known_when_another_is_enrolled(
     for number in (1, 2):
         server.ask(f"52:54:00:00:00:9{number}", answered=False)
     store = running.engine._store
-    await until(lambda: len(store.unknown) == 2)
-    first = running.engine._watch.boots._identity.unknown_clients()
+    await until(lambda: len(store.unknown_machines) == 2)
+    first = running.engine._boot_watch.boots._node_lookup.unknown_clients()
     named = inventory.nodes["n1"]
     nodes = [msgspec.structs.replace(named, macs=(*named.macs, "52:54:00:00:00:91"))]
-    await running.engine._watch.boots.replace(nodes)
-    await until(lambda: len(store.unknown) == 1)
-    assert store.unknown == first[1:]
+    await running.engine._boot_watch.boots.replace_nodes(nodes)
+    await until(lambda: len(store.unknown_machines) == 1)
+    assert store.unknown_machines == first[1:]

@@ -9,9 +9,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.checks.change_probe import _SKIPPED, ACTIVITY, PROBE_ARGV, Snapshot, probe_script
+from plasmatui.checks.change_probe import (
+    _SKIPPED_LINES_PATTERN,
+    ACTIVITY_SECTION_SUFFIX,
+    PROBE_ARGV,
+    ProbeSnapshot,
+    probe_script,
+)
 from plasmatui.checks.cpu_memory import parse_cpu_times, parse_memory
-from plasmatui.engine.health.change_probes import Probes
+from plasmatui.engine.health.change_probes import ChangeProbes
 
 ROOT = "21 1 8:2 / / rw - ext4 /dev/sda2 rw"
 DATA = "22 21 9:1 / /srv rw - xfs /dev/md1 rw"
@@ -61,7 +67,7 @@ def restarting(name):
     ],
 )
 def test_only_changes_that_may_decide_a_finding_count(before, after, changed):
-    snapshot = Snapshot()
+    snapshot = ProbeSnapshot()
     assert snapshot.update(before.encode(), ["ignored"]) == set()
     assert snapshot.update(after.encode(), ["ignored"]) == changed
 
@@ -74,7 +80,7 @@ def test_real_grep_keeps_disks_and_arrays_and_drops_the_noise():
         "      [>....]  recovery =  1.0% (1/9) finish=9.0min speed=9K/sec",
         "0",
     ]
-    output = subprocess.check_output(["grep", "-avE", _SKIPPED], input="\n".join(kept + noise), text=True)
+    output = subprocess.check_output(["grep", "-avE", _SKIPPED_LINES_PATTERN], input="\n".join(kept + noise), text=True)
     assert output.splitlines() == kept
 
 
@@ -89,41 +95,41 @@ class Node:
 @pytest.mark.simulated_time
 @pytest.mark.parametrize(("name", "most_readings"), [("a.service", 30), ("a@{}.service", 30), ("a{}.service", 80)])
 async def test_hour_of_flapping_causes_few_readings(name, most_readings):
-    probes = Probes(lambda: SimpleNamespace(nodes=["n1"], policy=SimpleNamespace(ignore_units=())))
+    probes = ChangeProbes(lambda: SimpleNamespace(nodes=["n1"], policy=SimpleNamespace(ignore_units=())))
     probes.start(node := Node(), ())
     readings = 0
     for number in range(720):
         await asyncio.sleep(5)
         node.print(unit(name.format(number), "failed") if number % 2 else "\nunits")
-        readings += probes.take_change("n1")
+        readings += probes.pop_due_change("n1")
     assert 20 <= readings <= most_readings
     await asyncio.sleep(60)
     node.print(mounts(DATA))
     node.print(mounts())
-    assert probes.take_change("n1")
+    assert probes.pop_due_change("n1")
     probes.close()
 
 
 @pytest.mark.simulated_time
 @pytest.mark.parametrize(("name", "most_readings"), [("runner.service", 2), ("runner{}.service", 30)])
 async def test_runners_cause_few_readings_and_hide_no_fault(name, most_readings):
-    probes = Probes(lambda: SimpleNamespace(nodes=["n1"], policy=SimpleNamespace(ignore_units=())))
+    probes = ChangeProbes(lambda: SimpleNamespace(nodes=["n1"], policy=SimpleNamespace(ignore_units=())))
     probes.start(node := Node(), ())
     readings = 0
     for number in range(450):
         await asyncio.sleep(8)
         node.print(restarting(name.format(number)) if number % 2 else "\nunits")
-        readings += probes.take_change("n1")
+        readings += probes.pop_due_change("n1")
     assert 1 <= readings <= most_readings
     node.print(unit("db.service", "failed"))
-    assert probes.take_change("n1")
+    assert probes.pop_due_change("n1")
     probes.close()
 
 
 @pytest.mark.simulated_time
 @pytest.mark.parametrize(("waits", "runs", "changed"), [(5, 590, set()), (900, 5, set()), (5, 600, {"restarts"})])
 async def test_restart_counts_again_after_a_run_of_ten_minutes(waits, runs, changed):
-    snapshot = Snapshot()
+    snapshot = ProbeSnapshot()
     snapshot.update(restarting("a.service").encode(), ())
     await asyncio.sleep(waits)
     snapshot.update(b"\nunits", ())
@@ -158,7 +164,7 @@ def test_real_script_prints_only_changes_and_ends_with_its_input(tmp_path, shell
     systemctl.chmod(0o755)
     with real_probe(tmp_path, shell, ["/it's $(gone) \\n", "/proc"], until=b"\0\nunits\0") as (_, sections):
         space = b"no-answer /it's $(gone) \\n\n0 0 0 0 /proc\nspace"
-        of_stand_ins = [each for each in sections if not each.endswith((b"kernel", ACTIVITY))]
+        of_stand_ins = [each for each in sections if not each.endswith((b"kernel", ACTIVITY_SECTION_SUFFIX))]
         assert of_stand_ins == [b"a.service loaded failed\nunits", space, b"no-answer\nunits", b"\nunits"]
 
 
@@ -166,21 +172,21 @@ def test_real_script_prints_only_changes_and_ends_with_its_input(tmp_path, shell
 def test_real_script_reads_cpu_and_memory_without_a_program(shell):
     script = probe_script(1, ()).rpartition(b"\nprobe ")[0] + b"\nPATH=/none; activity\n"
     done = subprocess.run((shell, "-s"), input=script, capture_output=True, check=True)
-    assert (done.stdout.endswith(ACTIVITY + b"\0"), done.stderr) == (True, b"")
-    assert parse_cpu_times(done.stdout.decode()).total > 0
+    assert (done.stdout.endswith(ACTIVITY_SECTION_SUFFIX + b"\0"), done.stderr) == (True, b"")
+    assert parse_cpu_times(done.stdout.decode()).total_ticks > 0
     assert 0 < parse_memory(done.stdout.decode()).percent_used < 100
 
 
 @pytest.mark.simulated_time
 async def test_activity_is_passed_on_and_triggers_no_reading():
-    probes, taken = Probes(lambda: SimpleNamespace(nodes=["n1"])), []
+    probes, taken = ChangeProbes(lambda: SimpleNamespace(nodes=["n1"])), []
     probes.on_activity = lambda *told: taken.append(told)
     probes.start(node := Node(), ())
     await asyncio.sleep(1)
     for ticks in (1, 2):
         node.print(f"cpu {ticks}\nactivity")
     assert taken == [("n1", "cpu 1\nactivity"), ("n1", "cpu 2\nactivity")]
-    assert not probes.take_change("n1")
+    assert not probes.pop_due_change("n1")
     probes.close()
 
 

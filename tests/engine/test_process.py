@@ -19,19 +19,19 @@ from typing import cast
 import pytest
 
 from plasmatui.client import EngineClient, EngineUnreachableError, connect_or_start
-from plasmatui.engine.backend import MakeBackend
-from plasmatui.engine.bundle.stacks import stack_traces
+from plasmatui.engine.backend import BackendFactory
+from plasmatui.engine.bundle.stacks import collect_stack_traces
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.process.crash_files import handle_faults, write_crash_file
-from plasmatui.engine.process.loop_meter import Meter
-from plasmatui.engine.process.main import load_rest
+from plasmatui.engine.process.crash_files import install_crash_handlers, write_crash_file
+from plasmatui.engine.process.loop_meter import LoopMeter
+from plasmatui.engine.process.main import import_remaining_modules
 from plasmatui.engine.process.process import (
     EngineLock,
     EngineStartError,
-    look_up_apart,
     make_directories,
-    notify,
+    notify_systemd,
     set_up_log,
+    use_separate_dns_threads,
     watchdog_interval,
 )
 from plasmatui.model import wire
@@ -39,7 +39,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, PowerOrder
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.words import BmcStatus, ConsoleStatus, OperationState, Power, PowerAction
-from plasmatui.operations.kind import KINDS
+from plasmatui.operations.kind import KINDS_BY_ORDER_TYPE
 from plasmatui.paths import EnginePaths, crash_dir, engine_paths, make_private
 from plasmatui.sim.rack import Rack, RackOptions
 from tests.engine.conftest import until
@@ -133,7 +133,7 @@ async def test_signals_are_handled_before_the_first_client(private_directories: 
     paths = engine_paths(inventory.path)
     make_directories(paths)
     serving: list[bool] = []
-    backend = cast("MakeBackend", FakeBackend)
+    backend = cast("BackendFactory", FakeBackend)
     engine = await Engine.start(
         paths, inventory, backend, before_serving=lambda _: serving.append(paths.socket.exists())
     )
@@ -169,7 +169,7 @@ async def test_fatal_signal_leaves_a_stack_trace_for_the_next_bundle(run: Run) -
     resource.prlimit(process.pid, resource.RLIMIT_CORE, (0, 0))
     process.send_signal(signal.SIGSEGV)
     assert (await ended(process))[0] == -signal.SIGSEGV
-    stacks = stack_traces(run.paths.log, 0.0)
+    stacks = collect_stack_traces(run.paths.log, 0.0)
     assert "Fatal Python error: Segmentation fault" in stacks
     assert "plasmatui/engine/process/main.py" in stacks
 
@@ -351,10 +351,10 @@ def paths_of(base: Path) -> EnginePaths:
 async def test_a_settled_engine_has_loaded_all_orders(monkeypatch: pytest.MonkeyPatch) -> None:
     # Importing it again also binds the new module in its package, where later tests would patch it in vain.
     monkeypatch.setattr("plasmatui.operations.power.power", importlib.import_module("plasmatui.operations.power.power"))
-    monkeypatch.delitem(KINDS, PowerOrder, raising=False)
+    monkeypatch.delitem(KINDS_BY_ORDER_TYPE, PowerOrder, raising=False)
     monkeypatch.delitem(sys.modules, "plasmatui.operations.power.power", raising=False)
-    await load_rest(after=0)
-    assert set(KINDS) == set(ORDERS)
+    await import_remaining_modules(after=0)
+    assert set(KINDS_BY_ORDER_TYPE) == set(ORDERS)
 
 
 def test_a_crash_file_has_no_locals_and_no_text(private_directories: Path) -> None:
@@ -376,7 +376,7 @@ def test_a_crash_file_has_no_locals_and_no_text(private_directories: Path) -> No
 
 async def test_faults_of_tasks_are_written_down(private_directories: Path) -> None:
     make_private(crash_dir().parent)
-    handle_faults(asyncio.get_running_loop())
+    install_crash_handlers(asyncio.get_running_loop())
     asyncio.get_running_loop().call_soon(lambda: {}["missing"])
     await until(lambda: list(crash_dir().glob("engine-*.txt")))
 
@@ -417,7 +417,7 @@ def test_directories_that_others_may_have_changed_are_refused(private_directorie
 
 
 def test_the_log_rotates_and_stays_private(private_directories: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("plasmatui.engine.process.process.LOG_SIZE", 2000)
+    monkeypatch.setattr("plasmatui.engine.process.process.MAX_LOG_BYTES", 2000)
     files_for_fatal_errors = []
     monkeypatch.setattr("faulthandler.enable", files_for_fatal_errors.append)
     root = logging.getLogger()
@@ -440,9 +440,9 @@ def test_the_log_rotates_and_stays_private(private_directories: Path, monkeypatc
 
 
 def test_without_systemd_nothing_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    notify("READY=1")
+    notify_systemd("READY=1")
     monkeypatch.setenv("NOTIFY_SOCKET", "/nowhere/at/all")
-    notify("READY=1")
+    notify_systemd("READY=1")
     monkeypatch.setenv("WATCHDOG_USEC", "30000000")
     assert watchdog_interval() == 15.0
     monkeypatch.setenv("WATCHDOG_PID", "1")
@@ -453,7 +453,7 @@ async def test_a_dead_name_server_holds_back_no_files(monkeypatch: pytest.Monkey
     answers = threading.Event()
     monkeypatch.setattr(socket, "getaddrinfo", lambda host, *_: answers.wait(20) and [host])
     loop = asyncio.get_running_loop()
-    look_up_apart(loop)
+    use_separate_dns_threads(loop)
     names = [f"bmc{number}.example.com" for number in range(40)]  # more than either kind of thread
     lookups = [asyncio.ensure_future(loop.getaddrinfo(name, 623)) for name in names]
     try:
@@ -469,7 +469,7 @@ async def test_the_meter_sees_a_blocked_loop() -> None:
     import time
 
     beats: list[int] = []
-    meter = Meter(lambda: beats.append(1))
+    meter = LoopMeter(lambda: beats.append(1))
     task = asyncio.create_task(meter.run(), name="meter")
     await asyncio.sleep(0.3)
     time.sleep(0.4)  # noqa: ASYNC251 - the fault that is to be seen

@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.client import EngineError
 from plasmatui.engine.server import requests
-from plasmatui.engine.server.access import Gatekeeper, Peer, RefusedError
+from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, Peer
 from plasmatui.inventory.inventory import Access
 from plasmatui.inventory.loader import load
 from plasmatui.journal import schema, sqlite
@@ -71,7 +71,7 @@ def test_read_only_refuses_all_that_a_viewer_may_not_do():
     only_read = {AskTrace, FollowTrace, wire.VerifyImage, wire.MakeBundle}
     checks_itself = {wire.EnrolNode}
     not_for_viewers = {kind for kind, role in REQUEST_ROLES.items() if role is not Role.VIEWER}
-    assert set(requests._ACTING) == not_for_viewers - only_read - checks_itself
+    assert set(requests._MUTATING_REQUESTS) == not_for_viewers - only_read - checks_itself
 
 
 def test_intent_of_a_step_survives_a_power_cut(tmp_path, monkeypatch):
@@ -107,7 +107,7 @@ async def test_who_has_which_role(monkeypatch, uid, access, role):
     gate = Gatekeeper(lambda: access)
     try:
         found = (await gate.admit(Peer(1, 4999 if uid is None else uid, frozenset()))).role
-    except RefusedError:
+    except AccessRefusedError:
         found = None
     gate.close()
     assert found is role
@@ -131,7 +131,7 @@ async def test_what_keeps_the_engine_from_ending(start, keeps_it, ends):
             await client.ask(wire.StartOrder(ON, ("n1",)))
         await asyncio.sleep(4 if keeps_it == "a client" else 0)
     await asyncio.sleep(0 if keeps_it == "a client" else 4)
-    assert running.engine.stopped.is_set() == ends
+    assert running.engine.stop_requested.is_set() == ends
     running.backend.machines["n1"].gate.set()
 
 
@@ -187,5 +187,5 @@ async def test_an_engine_with_operations_stops_only_by_force(start, force, stops
             await client.ask(wire.StopEngine(force))
         except EngineError:
             assert not stops
-    assert running.engine.stopped.is_set() == stops
+    assert running.engine.stop_requested.is_set() == stops
     running.backend.machines["n1"].gate.set()

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from plasmatui.checks import boot_servers, tftp
-from plasmatui.checks.boot_servers import parse_units
+from plasmatui.checks.boot_servers import parse_unit_states
 from plasmatui.cli.main import run
 from plasmatui.client import EngineClient, EngineError
 from plasmatui.engine import pxe
 from plasmatui.engine.interfaces import ProblemError
-from plasmatui.engine.server.shared_answers import Shared
+from plasmatui.engine.server.shared_answers import CachedAnswer
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
@@ -194,7 +194,7 @@ async def test_a_reading_that_nobody_waits_for_ends(rig: Rig, monkeypatch: pytes
             ended.set()
 
     monkeypatch.setattr(stocks, "check_version", slow)
-    monkeypatch.setattr(pxe, "PROGRESS", 0.01)
+    monkeypatch.setattr(pxe, "PROGRESS_INTERVAL", 0.01)
     async for item in rig.client.stream(wire.VerifyImage(name)):
         assert isinstance(item, wire.ImageProgress)
         if item.bytes > 1:
@@ -237,8 +237,9 @@ def test_who_booted_which_version_comes_from_boot_watch(tmp_path: Path) -> None:
 
 
 async def test_services_are_told_with_what_is_wrong(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(boot_servers, "ANSWER_LIMIT", 0.3)
-    monkeypatch.setattr(tftp, "listens", lambda port: True)  # and says nothing: loopback is asked like any other host
+    monkeypatch.setattr(boot_servers, "TFTP_TIMEOUT", 0.3)
+    # The port is in use and says nothing: loopback is asked like any other host.
+    monkeypatch.setattr(tftp, "is_udp_port_in_use", lambda port: True)
     here = "interface: eth0\n  boot_service: 127.0.0.1:1\n  http_port: 2"
     rig.write(INVENTORY.replace("10.0.100.", "127.0.100.").replace("interface: eth0", here))
     await rig.begin()
@@ -259,8 +260,8 @@ def test_units_are_told_by_the_order_in_which_they_were_named() -> None:
         "Id=tftpd-hpa.service\nLoadState=not-found\nActiveState=inactive\n\n"
         "Id=nginx.service\nLoadState=loaded\nActiveState=active\n"
     )
-    assert parse_units(("kea", "tftp", "nginx"), text) == {"kea": "failed", "nginx": "active"}
-    assert parse_units(("kea",), "") == {}
+    assert parse_unit_states(("kea", "tftp", "nginx"), text) == {"kea": "failed", "nginx": "active"}
+    assert parse_unit_states(("kea",), "") == {}
 
 
 async def test_one_look_serves_all_who_ask_and_the_late_are_told() -> None:
@@ -272,12 +273,12 @@ async def test_one_look_serves_all_who_ask_and_the_late_are_told() -> None:
         await go.wait()
         return begun
 
-    shared = Shared("it", work, age=1000.0, limit=0.05)
+    shared = CachedAnswer("it", work, max_age=1000.0, timeout=0.05)
     late = await asyncio.gather(shared.get(), shared.get(fresh=True), return_exceptions=True)
     assert [type(each) for each in late] == [ProblemError, ProblemError]
     go.set()
     assert [await shared.get(), await shared.get()] == [1, 1]
     assert await shared.get(fresh=True) == 2
-    shared.forget()
+    shared.invalidate()
     assert await shared.get() == 3
     await shared.close()

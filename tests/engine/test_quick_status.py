@@ -29,7 +29,7 @@ async def test_same_output_and_exit_code_as_the_command(start, command, quick, w
     running = await start(3)
     running.backend.machines["n1"].power_is = Power.ON
     running.backend.machines["n3"].error = BmcError("bmc-auth", "n3: refused \x1b[2J; plasmatui check")
-    running.engine._store.notice("test", "the journal is full")
+    running.engine._store.set_notice("test", "the journal is full")
     answer = await quick(f"power status {words}")
     assert answer == await command(f"power status {words}")
     assert answer[0] == {"n3": 1}.get(words, 0 if "n1" in words else 3)

@@ -26,7 +26,7 @@ from hypothesis.stateful import (
 
 from plasmatui.cluster import members as members_module
 from plasmatui.cluster.raft import Member, RaftGroup
-from plasmatui.engine.health.quorum_guard import SEEN, QuorumGuard
+from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX, QuorumGuard
 from plasmatui.engine.health.undeclared_clusters import UndeclaredMembers
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.locks import MemoryLocks
@@ -36,9 +36,9 @@ from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
 from plasmatui.operations import kind_registry
-from plasmatui.operations.kind import Kind
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.guard_check import PACE, PATIENCE
+from plasmatui.operations.kind import OperationKind
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.guard_check import GUARD_POLL_INTERVAL, LOST_VOTER_TIMEOUT
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.runner import Runner, UnknownOperationError
 from tests.engine.fakes import FakeBackend, make_site, rack, told
@@ -135,16 +135,18 @@ class Rack(RuleBasedStateMachine):
         self.loop.time = lambda: real() + self.passed  # type: ignore[method-assign]
         self.world = World()
         self.memory = Memory(cast(Any, FakeJournal()))
-        self.memory.put(SEEN + "chainfire", b"1")
+        self.memory.put(RAFT_SEEN_KEY_PREFIX + "chainfire", b"1")
         made = rack(6)
         nodes = {name: Node(name, profile="control-plane", voter=name in VOTERS) for name in made.nodes}
         self.inventory: Inventory = dataclasses.replace(made, nodes=nodes)
         self.ledger = Ledger()
         self.next = 1
-        self.kinds = kind_registry.kind_for(RollbackOrder)
+        self.kinds = kind_registry.kind_of_order_type(RollbackOrder)
         self.read = members_module.read_groups
         members_module.read_groups = self._read  # type: ignore[assignment]
-        kind_registry.KINDS[RollbackOrder] = Kind(self._act, self._steps, lambda _: 2, bmc=False)
+        kind_registry.KINDS_BY_ORDER_TYPE[RollbackOrder] = OperationKind(
+            self._act, self._steps, lambda _: 2, needs_bmc=False
+        )
         self._begin_engine()
 
     async def _read(self, _: object) -> tuple[RaftGroup, ...]:
@@ -171,7 +173,7 @@ class Rack(RuleBasedStateMachine):
         self.loop.run_until_complete(self._settled())
         self.loop.close()
         members_module.read_groups = self.read  # type: ignore[assignment]
-        kind_registry.KINDS[RollbackOrder] = self.kinds
+        kind_registry.KINDS_BY_ORDER_TYPE[RollbackOrder] = self.kinds
 
     async def _settled(self) -> None:
         for _ in range(60):
@@ -183,7 +185,7 @@ class Rack(RuleBasedStateMachine):
         async def run() -> None:
             do()
             await self._settled()
-            self.passed += PACE  # who waits asks the guard again
+            self.passed += GUARD_POLL_INTERVAL  # who waits asks the guard again
             await self._settled()
 
         self.loop.run_until_complete(run())
@@ -199,18 +201,18 @@ class Rack(RuleBasedStateMachine):
         )
 
     async def _act(self, work: NodeWork, order: RollbackOrder) -> None:
-        await work.act("take", self._take(work), seen=self._seen(work.node))
-        await work.look("return", lambda: self._return(work.node))
+        await work.run_change_step("take", self._take(work), took_effect=self._seen(work.node))
+        await work.run_read_step("return", lambda: self._return(work.node))
         if self.again:
-            await work.look("look", lambda: self._wait(work.node))
-            await work.act("retake", self._take(work), seen=self._seen(work.node))
-            await work.look("return-again", lambda: self._return(work.node))
+            await work.run_read_step("look", lambda: self._wait(work.node))
+            await work.run_change_step("retake", self._take(work), took_effect=self._seen(work.node))
+            await work.run_read_step("return-again", lambda: self._return(work.node))
 
     def _take(self, work: NodeWork) -> Callable[[], Awaitable[None]]:
         async def take() -> None:
             lost = self.world.lost()
             await self._wait(work.node)
-            self.world.take(work.node, work.number, lost)
+            self.world.take(work.node, work.operation_number, lost)
 
         return take
 
@@ -236,7 +238,7 @@ class Rack(RuleBasedStateMachine):
     def begin(self, bad: frozenset[str]) -> None:
         self.world.broken |= bad
 
-    @precondition(lambda self: len(self.runner.running) < 4)
+    @precondition(lambda self: len(self.runner.running_numbers) < 4)
     @rule(
         nodes=st.lists(st.sampled_from([*VOTERS, WORKER]), min_size=1, max_size=4, unique=True),
         parallel=st.integers(1, 4),
@@ -270,7 +272,7 @@ class Rack(RuleBasedStateMachine):
     @rule()
     def nobody_waits_any_longer(self) -> None:
         """What is waited for does not come."""
-        self.passed += PATIENCE
+        self.passed += LOST_VOTER_TIMEOUT
         self._run()
 
     @rule()
@@ -297,10 +299,10 @@ class Rack(RuleBasedStateMachine):
             world.slow = what == "slow"
         self._run()
 
-    @precondition(lambda self: self.runner.running)
+    @precondition(lambda self: self.runner.running_numbers)
     @rule(data=st.data(), what=st.sampled_from(("hold", "release", "cancel")))
     def decide(self, data: st.DataObject, what: str) -> None:
-        number = data.draw(st.sampled_from(self.runner.running))
+        number = data.draw(st.sampled_from(self.runner.running_numbers))
         self._run(lambda: getattr(self.runner, what)(number, "anna"))
 
     @rule()
@@ -336,7 +338,7 @@ class Rack(RuleBasedStateMachine):
         assert self.runner.busy_nodes() == {
             node.node
             for record in self.ledger.records.values()
-            if record.number in self.runner.running
+            if record.number in self.runner.running_numbers
             for node in record.nodes
             if not node.state.ended
         }
@@ -361,19 +363,19 @@ class RackDrained(Rack):
 
     async def _act(self, work: NodeWork, order: RollbackOrder) -> None:
         try:
-            await work.look("move-vms", lambda: self._wait(work.node))
+            await work.run_read_step("move-vms", lambda: self._wait(work.node))
             for group in GROUPS:
-                await work.act(f"stop-{group}", self._stop(work, group), seen=self._never)
-        except (NodeFailedError, NodeLeftError):
+                await work.run_change_step(f"stop-{group}", self._stop(work, group), took_effect=self._never)
+        except (NodeFailedError, NodeCancelledError):
             self.world.give_back(work.node)
             raise
-        await work.look("see-health", lambda: self._return(work.node))
+        await work.run_read_step("see-health", lambda: self._return(work.node))
 
     def _stop(self, work: NodeWork, group: str) -> Callable[[], Awaitable[None]]:
         async def stop() -> None:
             lost = self.world.lost()
             await self._wait(work.node)
-            self.world.take(work.node, work.number, lost, (group,))
+            self.world.take(work.node, work.operation_number, lost, (group,))
 
         return stop
 
@@ -421,7 +423,7 @@ def test_an_operation_that_is_held_while_the_guard_looks_asks_it_again(day: Rack
     day.order(nodes=["n1"], parallel=1)
     day._run(lambda: day.runner.hold(1, "anna"))
     day.wait_until_nothing_waits()
-    assert day.runner.running == (1,)
+    assert day.runner.running_numbers == (1,)
     day.without_us(what="break", node="n2")
     day._run(lambda: day.runner.release(1, "anna"))
     day.wait_until_nothing_waits()
@@ -479,12 +481,12 @@ def unseen(monkeypatch: pytest.MonkeyPatch) -> Unseen:
 
 
 async def test_the_first_provisioning_of_machines_that_are_off_is_not_refused(unseen: Unseen) -> None:
-    assert (await unseen.guard.look(frozenset(VOTERS[:3])))[0] == ""
-    assert await unseen.guard.enter("n1", 1, override=False) is None
+    assert (await unseen.guard.check_plan(frozenset(VOTERS[:3])))[0] == ""
+    assert await unseen.guard.admit_node("n1", 1, override=False) is None
     unseen.powers["n1"] = Power.ON  # by the operation that has it
-    assert await unseen.guard.enter("n2", 1, override=False) is None
+    assert await unseen.guard.admit_node("n2", 1, override=False) is None
     unseen.powers["n2"] = Power.ON
-    assert await unseen.guard.enter("n3", 1, override=False) is None
+    assert await unseen.guard.admit_node("n3", 1, override=False) is None
 
 
 @pytest.mark.parametrize(("power", "words"), [(Power.ON, "n3 is on"), (Power.UNKNOWN, "its power is unknown")])
@@ -492,11 +494,11 @@ async def test_a_voter_that_may_run_an_unseen_cluster_keeps_all_from_being_taken
     unseen: Unseen, power: Power, words: str
 ) -> None:
     unseen.powers["n3"] = power
-    refused, *_ = await unseen.guard.look(frozenset(("n1",)))
+    refused, *_ = await unseen.guard.check_plan(frozenset(("n1",)))
     assert words in refused
     assert "one may exist" in refused
-    assert words in told(await unseen.guard.enter("n1", 1, override=False))
-    assert await unseen.guard.enter("n1", 1, override=True) is None
+    assert words in told(await unseen.guard.admit_node("n1", 1, override=False))
+    assert await unseen.guard.admit_node("n1", 1, override=True) is None
 
 
 @pytest.mark.parametrize(
@@ -510,18 +512,18 @@ async def test_a_voter_that_may_run_an_unseen_cluster_keeps_all_from_being_taken
 async def test_a_voter_in_its_installer_or_being_installed_runs_no_cluster(unseen: Unseen, state: NodeState) -> None:
     unseen.powers["n3"] = Power.ON
     unseen.states["n3"] = state
-    assert await unseen.guard.enter("n1", 1, override=False) is None
+    assert await unseen.guard.admit_node("n1", 1, override=False) is None
 
 
 async def test_a_rack_without_raft_services_is_no_matter_of_the_guard(unseen: Unseen) -> None:
     unseen.services = ()
     unseen.powers = dict.fromkeys(("n1", "n2", "n3"), Power.ON)
-    assert await unseen.guard.enter("n1", 1, override=False) is None
+    assert await unseen.guard.admit_node("n1", 1, override=False) is None
 
 
 async def test_once_a_group_was_seen_its_silence_refuses(unseen: Unseen) -> None:
-    unseen.memory.put(SEEN + "chainfire", b"1")
-    assert "so quorum may be lost" in told(await unseen.guard.enter("n1", 1, override=False))
+    unseen.memory.put(RAFT_SEEN_KEY_PREFIX + "chainfire", b"1")
+    assert "so quorum may be lost" in told(await unseen.guard.admit_node("n1", 1, override=False))
 
 
 async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -529,8 +531,8 @@ async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeyp
         await asyncio.Event().wait()
         raise AssertionError
 
-    monkeypatch.setattr("plasmatui.engine.health.undeclared_clusters.POWER_LIMIT", 0.01)
-    assert await UndeclaredMembers(NodeState, hang).others(("n1",)) == ("n1 may be on: its power is unknown",)
+    monkeypatch.setattr("plasmatui.engine.health.undeclared_clusters.POWER_READ_TIMEOUT", 0.01)
+    assert await UndeclaredMembers(NodeState, hang).possible_members(("n1",)) == ("n1 may be on: its power is unknown",)
 
 
 async def test_workloads_are_still_asked_about_a_machine_whose_firmware_found_nothing_to_boot() -> None:
@@ -539,4 +541,4 @@ async def test_workloads_are_still_asked_about_a_machine_whose_firmware_found_no
 
     stage = StageState(Stage.FIRMWARE, 1.0, state="failed", outcome="stopped", nothing_boots=True)
     members = UndeclaredMembers(lambda node: NodeState(node, stage=stage), on)
-    assert (await members.others(("n1",)), await members.idle(frozenset({"n1"}))) == ((), frozenset())
+    assert (await members.possible_members(("n1",)), await members.idle_nodes(frozenset({"n1"}))) == ((), frozenset())

@@ -11,40 +11,63 @@ from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.operation import NodePlan, RebootOrder
 from plasmatui.operations.drain import rolling_steps
-from plasmatui.operations.drain.rolling_steps import LeftOutError
-from plasmatui.operations.health_gate.verdict import NodeHealth, Problem
+from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
+from plasmatui.operations.health_gate.verdict import HealthBaseline, HealthProblem
 from plasmatui.operations.reboot import rolling_reboot, run_command
 from plasmatui.operations.reboot.reboot_need import RebootNeed
 from plasmatui.operations.runner import plan_contract
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote import command_scripts, node_command
-from plasmatui.remote.node_command import Child, NodeCommand, Output, Reading, State
+from plasmatui.remote.node_command import ChildProcess, CommandOutput, CommandReading, CommandState, NodeCommand
 from tests.support.stepwork import StepWork, answer, failure_of
 
 YES, NO, UNKNOWN = (RebootNeed(each, "a reason") for each in (Reboot.YES, Reboot.NO, Reboot.UNKNOWN))
 PLAIN, IF_NEEDED = RebootOrder(), RebootOrder(if_needed=True)
 RUN, BOTH = RebootOrder(run="flash", run_timeout=10), RebootOrder(run="flash", if_needed=True)
 NIXOS = SystemFacts(1.0, SystemKind.NIXOS, running="a", booted="a", next="a", base="a")
-RUNS, ENDED = Reading(State.RUNS, output=Output(("writing",))), Reading(State.ENDED)
-CHILD = Reading(State.RUNS, children=(Child(7, "flash"),))
-FAILED_WITH_CHILD = Reading(State.RUNS, 3, children=CHILD.children)
+RUNS, ENDED = CommandReading(CommandState.RUNS, output=CommandOutput(("writing",))), CommandReading(CommandState.ENDED)
+CHILD = CommandReading(CommandState.RUNS, children=(ChildProcess(7, "flash"),))
+FAILED_WITH_CHILD = CommandReading(CommandState.RUNS, 3, children=CHILD.children)
 
 
 @pytest.fixture
 def work(monkeypatch):
-    inert = ("wait_turn", "wait_for_boot", "reboot", "sample_of", "require_subject", "mark", "require_root")
+    inert = (
+        "run_wait_turn_step",
+        "wait_for_boot",
+        "request_reboot",
+        "read_health_sample",
+        "require_same_system_and_boot",
+        "mark_systems",
+        "require_root",
+    )
     answer(
         monkeypatch, rolling_reboot, **dict.fromkeys(inert), in_maintenance=contextlib.nullcontext(), is_canary=False
     )
-    answer(monkeypatch, rolling_reboot, observe_system=NIXOS, remember_health=NodeHealth(), read_boot_id="first")
-    answer(monkeypatch, rolling_reboot, wait_healthy="well", ailments=(), read_changes=(), ask_reboot_need=NO)
-    answer(monkeypatch, run_command, require_no_command=None, read_boot_id="first", system=None)
-    answer(monkeypatch, NodeCommand, start=None, read=ENDED, release=None)
-    monkeypatch.setattr(rolling_reboot, "with_turns", AsyncMock(side_effect=lambda order, plans, _: (order, plans)))
-    answer(monkeypatch, run_command, read_command_blockers=(), free_unit=None)
+    answer(
+        monkeypatch,
+        rolling_reboot,
+        read_system_facts=NIXOS,
+        record_baseline_health=HealthBaseline(),
+        read_boot_id="first",
+    )
+    answer(
+        monkeypatch,
+        rolling_reboot,
+        wait_for_healthy_node="well",
+        why_not_working=(),
+        read_boot_changes=(),
+        read_reboot_need=NO,
+    )
+    answer(monkeypatch, run_command, require_no_running_command=None, read_boot_id="first", system_host=None)
+    answer(monkeypatch, NodeCommand, start=None, read=ENDED, stop_waiting_for_children=None)
+    monkeypatch.setattr(
+        rolling_reboot, "with_waves_and_drains", AsyncMock(side_effect=lambda order, plans, _: (order, plans))
+    )
+    answer(monkeypatch, run_command, read_command_blockers=(), release_earlier_command=None)
     made = StepWork()
-    made.hazards = AsyncMock(ignores_busy_node=False)
-    made.turns.before.return_value = ()
+    made.hazard_check = AsyncMock(ignores_busy_node=False)
+    made.turns.nodes_before.return_value = ()
     made.site.hosts().system().check_sudo = AsyncMock()
     return made
 
@@ -57,20 +80,20 @@ def work(monkeypatch):
         (IF_NEEDED, [NO, YES], False, "", "not rebooted"),
         (IF_NEEDED, [YES, NO], False, "", "not rebooted"),
         (IF_NEEDED, [YES, YES, NO], True, "", "not rebooted"),
-        (IF_NEEDED, [UNKNOWN], False, "", rolling_reboot.CANNOT_TELL),
+        (IF_NEEDED, [UNKNOWN], False, "", rolling_reboot.NEED_UNKNOWN_ERROR),
         (replace(IF_NEEDED, unneeded=("n1",)), [YES], False, "", "refused"),
         (RUN, [NO], True, "start-command reboot", "rebooted"),
         (BOTH, [YES], True, "start-command reboot", "rebooted"),
         (BOTH, [NO], True, "start-command", "not rebooted"),
-        (BOTH, [UNKNOWN], True, "start-command", rolling_reboot.CANNOT_TELL),
+        (BOTH, [UNKNOWN], True, "start-command", rolling_reboot.NEED_UNKNOWN_ERROR),
     ],
 )
 async def test_node_is_rebooted_only_while_it_says_so(work, monkeypatch, order, needs, drains, acts, outcome):
-    answer(monkeypatch, rolling_reboot, ask_reboot_need=needs)
-    error = await failure_of(rolling_reboot.restart(work, order))
+    answer(monkeypatch, rolling_reboot, read_reboot_need=needs)
+    error = await failure_of(rolling_reboot.reboot_in_turn(work, order))
     assert (rolling_reboot.in_maintenance.called, work.acts) == (drains, acts.split())
     assert (error.id if error else work.record.after) == outcome
-    assert work.site.boots.stage.called is (outcome == "rebooted")
+    assert work.site.boots.record_stage.called is (outcome == "rebooted")
 
 
 @pytest.mark.parametrize(
@@ -83,9 +106,16 @@ async def test_node_is_rebooted_only_while_it_says_so(work, monkeypatch, order, 
     ],
 )
 def test_plan_has_the_question_where_it_is_asked(monkeypatch, order, expected):
-    answer(monkeypatch, rolling_reboot, turn_step=Mock(), gate_step=Mock(), out_steps=(), back_step=())
+    answer(
+        monkeypatch,
+        rolling_reboot,
+        wait_turn_step=Mock(),
+        health_gate_step=Mock(),
+        leave_service_steps=(),
+        return_to_service_steps=(),
+    )
     shown = ("check-reboot", "check-reboot-again", "start-command", "reboot")
-    assert [step.id for step in rolling_reboot.steps(order, "n1", None) if step.id in shown] == expected.split()
+    assert [step.id for step in rolling_reboot.plan_steps(order, "n1", None) if step.id in shown] == expected.split()
 
 
 @pytest.mark.parametrize(
@@ -99,26 +129,26 @@ def test_plan_has_the_question_where_it_is_asked(monkeypatch, order, expected):
     ],
 )
 async def test_node_that_still_needs_a_reboot_is_named(work, monkeypatch, afterwards, is_named):
-    answer(monkeypatch, rolling_reboot, ask_reboot_need=[YES, afterwards])
-    await rolling_reboot.restart(work, BOTH)
+    answer(monkeypatch, rolling_reboot, read_reboot_need=[YES, afterwards])
+    await rolling_reboot.reboot_in_turn(work, BOTH)
     assert (work.record.after, "still needs a reboot" in work.record.message) == ("rebooted", is_named)
 
 
 @pytest.mark.parametrize(("order", "drained", "soak"), [(BOTH, "n0", 45), (BOTH, "", 0), (RUN, "n0", 0)])
 async def test_node_after_a_drained_one_is_still_watched_as_the_canary(work, monkeypatch, order, drained, soak):
     monkeypatch.setattr(rolling_reboot, "is_canary", rolling_steps.is_canary)
-    monkeypatch.setattr(rolling_steps, "was_drained", lambda node, _: node == drained)
+    monkeypatch.setattr(rolling_steps, "was_drained_by_user", lambda node, _: node == drained)
     work.site.inventory().nodes = dict.fromkeys(("n0", "n1"), Mock(profile="web"))
-    work.turns.before.return_value, work.turns.is_last.return_value = ("n0",), False
-    await rolling_reboot.restart(work, order)
-    assert rolling_reboot.wait_healthy.call_args.args[4] == soak
+    work.turns.nodes_before.return_value, work.turns.is_in_last_wave.return_value = ("n0",), False
+    await rolling_reboot.reboot_in_turn(work, order)
+    assert rolling_reboot.wait_for_healthy_node.call_args.args[4] == soak
 
 
 async def test_reboot_that_the_last_engine_has_begun_is_finished_although_none_is_needed_now(work):
     work.earlier("reboot", result=None)
-    work.keep("check-reboot", YES)
-    work.keep("check-reboot-again", YES)
-    await rolling_reboot.restart(work, IF_NEEDED)
+    work.save_step_value("check-reboot", YES)
+    work.save_step_value("check-reboot-again", YES)
+    await rolling_reboot.reboot_in_turn(work, IF_NEEDED)
     assert (work.committed, work.record.after) == (True, "rebooted")
 
 
@@ -127,14 +157,14 @@ async def test_reboot_that_the_last_engine_has_begun_is_finished_although_none_i
 )
 async def test_node_stays_drained_only_after_it_was_changed(work, monkeypatch, order, id_, stays_out):
     answer(monkeypatch, rolling_reboot, read_boot_id=NodeFailedError(id_, "no"))
-    assert isinstance(await failure_of(rolling_reboot.restart(work, order)), LeftOutError) is stays_out
+    assert isinstance(await failure_of(rolling_reboot.reboot_in_turn(work, order)), LeftOutOfServiceError) is stays_out
 
 
 @pytest.mark.parametrize(
     ("order", "facts", "ailments", "outcome"),
     [
         (PLAIN, NIXOS, (), "good"),
-        (PLAIN, NIXOS, (Problem("service-unhealthy", ""),), "unmarked"),
+        (PLAIN, NIXOS, (HealthProblem("service-unhealthy", ""),), "unmarked"),
         (PLAIN, replace(NIXOS, next="b"), (), "generation-drift"),
         (BOTH, replace(NIXOS, next="b"), (), "good"),
         (PLAIN, replace(NIXOS, next=""), (), "good"),
@@ -142,9 +172,9 @@ async def test_node_stays_drained_only_after_it_was_changed(work, monkeypatch, o
     ],
 )
 async def test_only_the_expected_and_healthy_system_is_marked(work, monkeypatch, order, facts, ailments, outcome):
-    answer(monkeypatch, rolling_reboot, observe_system=facts, ailments=ailments)
-    error = await failure_of(rolling_reboot.restart(work, order))
-    assert (error.id if error else "good" if rolling_reboot.mark.called else "unmarked") == outcome
+    answer(monkeypatch, rolling_reboot, read_system_facts=facts, why_not_working=ailments)
+    error = await failure_of(rolling_reboot.reboot_in_turn(work, order))
+    assert (error.id if error else "good" if rolling_reboot.mark_systems.called else "unmarked") == outcome
 
 
 @pytest.mark.parametrize(
@@ -155,21 +185,23 @@ async def test_only_the_expected_and_healthy_system_is_marked(work, monkeypatch,
         (BOTH, NO, Reboot.UNKNOWN),
         (IF_NEEDED, YES, Reboot.YES),
         (IF_NEEDED, NO, ("n1",)),
-        (IF_NEEDED, UNKNOWN, rolling_reboot.CANNOT_TELL),
+        (IF_NEEDED, UNKNOWN, rolling_reboot.NEED_UNKNOWN_ERROR),
     ],
 )
 async def test_plan_says_whether_the_node_reboots(work, monkeypatch, order, need, expected):
-    answer(monkeypatch, rolling_reboot, ask_reboot_need=need)
+    answer(monkeypatch, rolling_reboot, read_reboot_need=need)
     locked = NodePlan("n2", skipped="locked")
-    planned, (plan, other) = await rolling_reboot.look(order, (NodePlan("n1"), locked), work.site)
+    planned, (plan, other) = await rolling_reboot.complete_plans(order, (NodePlan("n1"), locked), work.site)
     assert (plan.cause or planned.unneeded or plan.consequences.reboots, other) == (expected, locked)
     assert rolling_reboot.require_root.called is bool(order.run)
 
 
 @pytest.mark.parametrize("facts", [replace(NIXOS, next=""), SystemFacts(1.0, SystemKind.OTHER, next="b")])
 async def test_plan_compares_no_kernels_without_a_next_generation(work, monkeypatch, facts):
-    answer(monkeypatch, rolling_reboot, observe_system=facts, read_changes=CommandError("failed", "no such file"))
-    assert not (await rolling_reboot.look(PLAIN, (NodePlan("n1"),), work.site))[1][0].skipped
+    answer(
+        monkeypatch, rolling_reboot, read_system_facts=facts, read_boot_changes=CommandError("failed", "no such file")
+    )
+    assert not (await rolling_reboot.complete_plans(PLAIN, (NodePlan("n1"),), work.site))[1][0].skipped
 
 
 @pytest.mark.parametrize(
@@ -184,17 +216,17 @@ async def test_plan_compares_no_kernels_without_a_next_generation(work, monkeypa
 async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_optional, is_skipped):
     host = work.site.hosts().system()
     host.check_sudo.side_effect, host.target.sudo_optional = CommandError(id_, "no"), is_optional
-    assert bool((await rolling_reboot.look(order, (NodePlan("n1"),), work.site))[1][0].skipped) is is_skipped
+    assert bool((await rolling_reboot.complete_plans(order, (NodePlan("n1"),), work.site))[1][0].skipped) is is_skipped
 
 
 @pytest.mark.parametrize(
     ("readings", "is_cancelled", "answers", "id_"),
     [
         ([RUNS, CommandError("ssh-lost", ""), ENDED], False, [], None),
-        ([Reading(State.ENDED, 3)], False, [], "run-failed"),
-        ([Reading(State.NOT_STARTED)], False, [], "run-failed"),
-        ([Reading(State.LOST)], False, ["done"], None),
-        ([Reading(State.LOST)], False, ["stop"], "run-unfinished"),
+        ([CommandReading(CommandState.ENDED, 3)], False, [], "run-failed"),
+        ([CommandReading(CommandState.NOT_STARTED)], False, [], "run-failed"),
+        ([CommandReading(CommandState.LOST)], False, ["done"], None),
+        ([CommandReading(CommandState.LOST)], False, ["stop"], "run-unfinished"),
         ([RUNS] * 15 + [ENDED], False, ["wait"], None),
         ([RUNS] * 15 + [ENDED], False, ["stop"], "run-unfinished"),
         ([RUNS, RUNS, ENDED], True, ["wait"], None),
@@ -207,32 +239,32 @@ async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_opti
 async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, readings, is_cancelled, answers, id_):
     answer(monkeypatch, NodeCommand, read=readings)
     work.is_cancelled, work.answers = is_cancelled, list(answers)
-    error = await failure_of(rolling_reboot.restart(work, RUN))
+    error = await failure_of(rolling_reboot.reboot_in_turn(work, RUN))
     assert (error and error.id, work.answers, "reboot" in work.acts) == (id_, [], id_ is None)
     assert ("writing" in work.lines) is (RUNS in readings)
 
 
 async def test_override_does_not_skip_the_children_of_its_own_command(work, monkeypatch):
     answer(monkeypatch, NodeCommand, read=[CHILD, CHILD, CHILD, ENDED])
-    work.hazards.ignores_busy_node = True
+    work.hazard_check.ignores_busy_node = True
     await run_command.run_command(work, RUN)
-    assert (NodeCommand.read.call_count, NodeCommand.release.called) == (4, False)
+    assert (NodeCommand.read.call_count, NodeCommand.stop_waiting_for_children.called) == (4, False)
 
 
 @pytest.mark.parametrize("is_accepted", [True, False])
 async def test_next_command_starts_beside_leftover_processes_only_if_accepted(work, monkeypatch, is_accepted):
     answer(monkeypatch, run_command, read_command_blockers=(Mock(),))
-    work.hazards.ignores_busy_node = is_accepted
-    work.hazards.require_not_busy.side_effect = NodeFailedError("refused", "n1 is busy")
+    work.hazard_check.ignores_busy_node = is_accepted
+    work.hazard_check.require_not_busy.side_effect = NodeFailedError("refused", "n1 is busy")
     await failure_of(run_command.run_command(work, RUN))
-    assert (run_command.free_unit.called, NodeCommand.start.called) == (is_accepted, is_accepted)
+    assert (run_command.release_earlier_command.called, NodeCommand.start.called) == (is_accepted, is_accepted)
 
 
 async def test_next_engine_asks_again_and_does_not_repeat_the_command(work):
     work.earlier("start-command", "wait-command")
-    work.keep("start-command", True)
+    work.save_step_value("start-command", True)
     work.answers = ["stop"]
-    assert ((await failure_of(rolling_reboot.restart(work, RUN))).id, work.acts) == ("run-unfinished", [])
+    assert ((await failure_of(rolling_reboot.reboot_in_turn(work, RUN))).id, work.acts) == ("run-unfinished", [])
     assert "is not repeated" in work.lines[0]
 
 
@@ -245,59 +277,63 @@ async def test_command_may_have_started_only_if_the_connection_was_lost(work, mo
 
 
 async def test_failure_shows_the_true_last_lines_and_marks_each_gap(work, monkeypatch):
-    last = Reading(State.ENDED, 1, Output(("10%\r90%\r", "", "cause"), missed=5), is_cut=True)
+    last = CommandReading(
+        CommandState.ENDED, 1, CommandOutput(("10%\r90%\r", "", "cause"), missed_bytes=5), is_output_truncated=True
+    )
     answer(monkeypatch, NodeCommand, read=[RUNS, last])
-    error = await failure_of(rolling_reboot.restart(work, RUN))
+    error = await failure_of(rolling_reboot.reboot_in_turn(work, RUN))
     assert [line[:11] for line in error.evidence] == ["writing", "... 5 bytes", "90%", "cause", "... the res"]
 
 
 async def reading_of(monkeypatch, boot="first", claim="yes", unit="inactive", status="0", children="", output=""):
     printed = (boot, claim, unit, status, children, output, "no")
-    answer(monkeypatch, node_command, ask_batch=tuple(Completed(0, each.encode()) for each in printed))
+    answer(monkeypatch, node_command, run_batch_with_retries=tuple(Completed(0, each.encode()) for each in printed))
     return await NodeCommand("mark", "first").read(None, 100)
 
 
 @pytest.mark.parametrize(
     ("seen", "state"),
     [
-        ({}, State.ENDED),
-        ({"claim": "no", "status": ""}, State.NOT_STARTED),
-        ({"boot": "second", "claim": "no", "unit": "active", "status": ""}, State.LOST),
-        ({"status": "\n"}, State.LOST),
-        ({"unit": "active", "status": "\n"}, State.RUNS),
-        ({"unit": "active"}, State.RUNS),
-        ({"children": "7 flash\n"}, State.RUNS),
-        ({"output": "100\n" + "x" * 100}, State.RUNS),
+        ({}, CommandState.ENDED),
+        ({"claim": "no", "status": ""}, CommandState.NOT_STARTED),
+        ({"boot": "second", "claim": "no", "unit": "active", "status": ""}, CommandState.LOST),
+        ({"status": "\n"}, CommandState.LOST),
+        ({"unit": "active", "status": "\n"}, CommandState.RUNS),
+        ({"unit": "active"}, CommandState.RUNS),
+        ({"children": "7 flash\n"}, CommandState.RUNS),
+        ({"output": "100\n" + "x" * 100}, CommandState.RUNS),
     ],
 )
 async def test_state_of_a_command_follows_from_its_boot_claim_unit_status_and_children(monkeypatch, seen, state):
-    monkeypatch.setattr(command_scripts, "MAX_BYTES", 100)
+    monkeypatch.setattr(command_scripts, "MAX_READ_BYTES", 100)
     assert (await reading_of(monkeypatch, **seen)).state is state
 
 
 @pytest.mark.parametrize(
     ("unit", "printed", "expected"),
     [
-        ("active", "", Output(position=100)),
-        ("active", "100\na\nb", Output(("a",), "b", 0, 102)),
-        ("inactive", "100\na\nb", Output(("a", "b"), "", 0, 103)),
-        ("active", "200\nalf\nwhole\n", Output(("whole",), "", 104, 210)),
-        ("active", "100\n123456789", Output(("123456789",), "", 0, 109)),
+        ("active", "", CommandOutput(next_position=100)),
+        ("active", "100\na\nb", CommandOutput(("a",), "b", 0, 102)),
+        ("inactive", "100\na\nb", CommandOutput(("a", "b"), "", 0, 103)),
+        ("active", "200\nalf\nwhole\n", CommandOutput(("whole",), "", 104, 210)),
+        ("active", "100\n123456789", CommandOutput(("123456789",), "", 0, 109)),
     ],
 )
 async def test_reading_goes_on_after_the_last_whole_line(monkeypatch, unit, printed, expected):
-    monkeypatch.setattr(node_command, "MAX_LINE", 8)
+    monkeypatch.setattr(node_command, "MAX_LINE_BYTES", 8)
     assert (await reading_of(monkeypatch, unit=unit, output=printed)).output == expected
 
 
 async def test_command_needs_root(monkeypatch):
-    answer(monkeypatch, node_command, ask_batch=(Completed(0, b"1000\n"),))
+    answer(monkeypatch, node_command, run_batch_with_retries=(Completed(0, b"1000\n"),))
     with pytest.raises(CommandError, match="needs root"):
         await node_command.require_root(Mock())
 
 
 def test_waiting_node_of_an_operation_of_0_10_0_has_the_commands_that_were_confirmed():
-    assert [(step.id, plan_contract._as_released(step.command)) for step in run_command.command_steps(RUN, "n1")] == [
+    assert [
+        (step.id, plan_contract._command_as_in_0_10(step.command)) for step in run_command.command_steps(RUN, "n1")
+    ] == [
         ("read-command-boot", "ssh n1 systemctl is-active plasmatui-run.service"),
         ("start-command", "ssh n1 systemd-run --unit=plasmatui-run.service /bin/sh FILE"),
         ("wait-command", "ssh n1 journalctl --identifier=plasmatui-run-MARK"),

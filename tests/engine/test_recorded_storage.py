@@ -11,10 +11,10 @@ from plasmatui.model.hazards import HazardKind, hazards_of
 from plasmatui.model.judgement import judge
 from plasmatui.model.step import Effect
 from plasmatui.nix import raid_status
-from plasmatui.report.faults import headlines
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.next_step_text import step_text
-from plasmatui.report.next_steps import Situation
+from plasmatui.report.faults import fault_headlines
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.next_step_text import describe_next_step
+from plasmatui.report.next_steps import NextStepAdvisor
 from plasmatui.storage import lvm, zfs
 from tests.engine import test_on_call
 from tests.engine.test_missing_storage import datasets, findings
@@ -44,7 +44,7 @@ def state_of(site):
 
 
 def step_of(site):
-    return Situation(site.store.states, (), {}, (), time.time()).next_step("n001")
+    return NextStepAdvisor(site.store.states, (), {}, (), time.time()).next_step("n001")
 
 
 def has_lost_storage(site):
@@ -85,11 +85,11 @@ async def test_each_fault_has_its_own_step_and_ends_with_a_good_reading(site, ma
     assert await break_storage(site, machine, name) == found
     step = step_of(site)
     assert step.recipe.heading == recipe
-    assert words in step_text(step)
+    assert words in describe_next_step(step)
     assert has_lost_storage(site) == (name == "suspended")
     play(machine, "lvm-healthy")
     assert await findings(site) == {}
-    assert not set(site.machines.parts("n001").removed).intersection(*found.values())
+    assert not set(site.machines.known_parts("n001").removed).intersection(*found.values())
 
 
 @pytest.mark.parametrize(
@@ -160,9 +160,9 @@ DATA_ON_MD = [(r"0:38( / /srv/db .* - )zfs tank/db", r"9:127\1ext4 /dev/md127")]
 )
 async def test_step_for_md_follows_from_state_and_role(site, machine, name, replacements, mdstat, recipe, words):
     await break_storage(site, machine, name, *replacements)
-    machine.outputs[raid_status.MD_ARGV[-1]] = f"md127 : {mdstat}\n"
+    machine.outputs[raid_status.MDSTAT_ARGV[-1]] = f"md127 : {mdstat}\n"
     assert await findings(site) == {"mirror-degraded": ("md127",)}
-    assert (step_of(site).recipe.heading, words in step_text(step_of(site))) == (recipe, True)
+    assert (step_of(site).recipe.heading, words in describe_next_step(step_of(site))) == (recipe, True)
 
 
 async def test_suspension_ends_no_earlier_fault_and_lasts_while_zpool_hangs(site, machine):
@@ -178,7 +178,7 @@ async def test_suspended_pool_is_not_also_unreadable(site, machine):
     await break_storage(site, machine, "suspended")
     machine.failures["/backup"] = Completed(1, b"", b"df: /backup: Input/output error\n")
     assert await site.told(ROUND) == [["PROBLEM n001: storage-missing"]]
-    assert site.looks.why_unwatched("n001") == ""
+    assert site.looks.why_unmonitored("n001") == ""
 
 
 async def test_disk_that_is_back_stays_a_fault_until_it_has_resilvered_and_an_added_one_is_none(site, machine):
@@ -189,7 +189,7 @@ async def test_disk_that_is_back_stays_a_fault_until_it_has_resilvered_and_an_ad
     play(machine, "resilver", *all_online)
     for _ in range(2):
         assert await findings(site) == {"mirror-degraded": (SYSTEM_DISK,)}
-    assert "is back and resilvering, 0.00% done" in step_text(step_of(site))
+    assert "is back and resilvering, 0.00% done" in describe_next_step(step_of(site))
 
 
 async def test_second_dead_disk_is_not_excused_by_the_resilver_of_the_first(site, machine):
@@ -199,7 +199,7 @@ async def test_second_dead_disk_is_not_excused_by_the_resilver_of_the_first(site
 
 async def test_pool_that_is_imported_read_only_is_not_full(site, machine):
     assert await break_storage(site, machine, "pool-full-readonly")
-    machine.outputs[zfs.POOLS_ARGV[-1]] = "backup\ton\nrpool\toff\ntank\toff\n"
+    machine.outputs[zfs.LIST_POOLS_ARGV[-1]] = "backup\ton\nrpool\toff\ntank\toff\n"
     assert await findings(site) == {}
 
 
@@ -213,9 +213,9 @@ async def test_full_pool_that_is_exported_is_not_missing(site, machine):
 
 async def test_full_pool_stays_one_fault_while_its_space_is_unreadable(site, machine):
     await break_storage(site, machine, "pool-full")
-    machine.hanging = {zfs.SPACE_ARGV[-1]}
+    machine.hanging = {zfs.POOL_SPACE_ARGV[-1]}
     assert await findings(site) == {"disk-full": ("backup",)}
-    assert "zfs list did not answer" in site.looks.why_unwatched("n001")
+    assert "zfs list did not answer" in site.looks.why_unmonitored("n001")
 
 
 async def test_quota_stays_a_fault_when_its_pool_fills_up(site, machine):
@@ -261,17 +261,17 @@ async def test_datasets_of_a_container_are_judged_by_df(site, machine):
 async def test_lvm_without_dmsetup_or_root_raises_nothing(site, machine, refusal):
     machine.failures["dmsetup"] = refusal
     assert await break_storage(site, machine, "thin-full") == {}
-    assert site.looks.why_unwatched("n001") == ""
+    assert site.looks.why_unmonitored("n001") == ""
 
 
 async def test_dmsetup_is_asked_only_where_there_are_volumes_and_never_flushes(site, machine):
     machine.hanging = {"dmsetup"}
     await break_storage(site, machine, "healthy")
-    assert site.looks.why_unwatched("n001") == ""
+    assert site.looks.why_unmonitored("n001") == ""
     play(machine, "lvm-healthy")
     await findings(site)
-    assert "dmsetup did not answer" in site.looks.why_unwatched("n001")
-    assert "--noflush" in lvm.STATUS_ARGV
+    assert "dmsetup did not answer" in site.looks.why_unmonitored("n001")
+    assert "--noflush" in lvm.DMSETUP_STATUS_ARGV
 
 
 async def test_lvm_fault_lasts_while_the_disks_cannot_be_listed(site, machine):
@@ -283,10 +283,10 @@ async def test_lvm_fault_lasts_while_the_disks_cannot_be_listed(site, machine):
 async def test_long_name_of_a_disk_is_shown_once(site, machine):
     await break_storage(site, machine, "pulled")
     state = state_of(site)
-    (headline,) = headlines(PLAIN, state, judge(state).faults, time.time())
+    (headline,) = fault_headlines(PLAIN_GLYPHS, state, judge(state).faults, time.time())
     assert "disk of rpool" in str(headline)
-    assert step_text(step_of(site)).startswith("n001: disk fault, serial number SYS0001 (/dev/disk/")
-    assert step_text(step_of(site)).count("SYS0001-part3") == 1
+    assert describe_next_step(step_of(site)).startswith("n001: disk fault, serial number SYS0001 (/dev/disk/")
+    assert describe_next_step(step_of(site)).count("SYS0001-part3") == 1
 
 
 async def test_step_is_that_of_the_worst_of_two_pools(site, machine):

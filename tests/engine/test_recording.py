@@ -12,14 +12,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.engine.consoles import recording as module
-from plasmatui.engine.consoles.recording import Chunk, Extent, Recording, SegmentFiles, _private
+from plasmatui.engine.consoles.recording import Chunk, OffsetRange, Recording, SegmentFiles, _open_private
 
 
 def record(files: SegmentFiles, recording: Recording) -> None:
     """What the hub does: write what is not on disk yet."""
-    chunk = recording.take()
+    chunk = recording.pending_chunk()
     if chunk is not None:
-        recording.written(chunk, files.write(chunk))
+        recording.mark_written(chunk, files.write(chunk))
 
 
 def test_bytes_times_and_modes_on_disk(tmp_path: Path) -> None:
@@ -45,7 +45,7 @@ def test_offsets_survive_restarts(tmp_path: Path) -> None:
         record(files, recording)
     files = SegmentFiles(tmp_path)
     extent = files.load()
-    assert extent == Extent(0, 18)
+    assert extent == OffsetRange(0, 18)
     assert files.read(0, 100) == (0, b"first second third")
     assert files.read(6, 6) == (6, b"second")
     for raw in tmp_path.glob("*.raw"):
@@ -60,14 +60,16 @@ def test_rotation_keeps_the_newest_and_their_offsets(tmp_path: Path) -> None:
     for place in range(0, len(whole), 8):
         recording.append(whole[place : place + 8], float(place))
         record(files, recording)
-    assert recording.end == len(whole)
+    assert recording.end_offset == len(whole)
     kept = sum(raw.stat().st_size for raw in tmp_path.glob("*.raw"))
     assert 300 <= kept <= 420
-    assert recording.start == len(whole) - kept
-    assert files.read(0, 10_000) == (recording.start, whole[recording.start :])
-    assert files.read(recording.end - 8, 100) == (recording.end - 8, whole[-8:])
+    assert recording.start_offset == len(whole) - kept
+    assert files.read(0, 10_000) == (recording.start_offset, whole[recording.start_offset :])
+    assert files.read(recording.end_offset - 8, 100) == (recording.end_offset - 8, whole[-8:])
     assert len(list(tmp_path.glob("*.time"))) == len(list(tmp_path.glob("*.raw")))
-    assert SegmentFiles(tmp_path, size=100, segments=4).load() == Extent(recording.start, recording.end)
+    assert SegmentFiles(tmp_path, size=100, segments=4).load() == OffsetRange(
+        recording.start_offset, recording.end_offset
+    )
 
 
 class FullDisk:
@@ -79,11 +81,11 @@ class FullDisk:
     def __call__(self, path: str, flags: int) -> int:
         if self.full:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), path)
-        return _private(path, flags)
+        return _open_private(path, flags)
 
 
 def test_a_full_disk_leaves_a_gap_that_is_known(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "MAX_UNWRITTEN", 10)
+    monkeypatch.setattr(module, "MAX_UNWRITTEN_BYTES", 10)
     disk = FullDisk()
     files = SegmentFiles(tmp_path, opener=disk)
     recording = Recording(files.load())
@@ -91,19 +93,19 @@ def test_a_full_disk_leaves_a_gap_that_is_known(tmp_path: Path, monkeypatch: pyt
     record(files, recording)
     disk.full = True
     recording.append(b"0123456789abcdefghij", 2.0)
-    chunk = recording.take()
+    chunk = recording.pending_chunk()
     assert chunk is not None
     with pytest.raises(OSError, match="No space"):
         files.write(chunk)
-    assert recording.gaps == 10
-    assert recording.recent(6, 20) == (6, b"0123456789abcdefghij"), "live readers miss nothing"
+    assert recording.dropped_bytes == 10
+    assert recording.read_from_memory(6, 20) == (6, b"0123456789abcdefghij"), "live readers miss nothing"
     disk.full = False
     record(files, recording)
-    assert recording.unwritten == 0
+    assert recording.unwritten_bytes == 0
     assert files.read(0, 100) == (0, b"before"), "one run without a gap"
     assert files.read(6, 100) == (16, b"abcdefghij"), "it begins later than asked"
     again = SegmentFiles(tmp_path)
-    assert again.load() == Extent(0, 26)
+    assert again.load() == OffsetRange(0, 26)
     assert again.read(16, 100) == (16, b"abcdefghij")
 
 
@@ -120,7 +122,7 @@ def test_a_write_that_breaks_half_way_is_not_doubled(tmp_path: Path, monkeypatch
 
     monkeypatch.setattr(files, "_append", half)
     recording.append(b"two three", 2.0)
-    chunk = recording.take()
+    chunk = recording.pending_chunk()
     assert chunk is not None
     with pytest.raises(OSError, match="No space"):
         files.write(chunk)
@@ -128,9 +130,9 @@ def test_a_write_that_breaks_half_way_is_not_doubled(tmp_path: Path, monkeypatch
     record(files, recording)
     for each in (files, SegmentFiles(tmp_path)):
         if each is not files:
-            assert each.load() == Extent(0, 13)
+            assert each.load() == OffsetRange(0, 13)
         assert each.read(0, 100) == (0, b"one two three")
-        assert each.since(0.0, 100) == (b"one two three", ((1.0, 4), (2.0, 9)))
+        assert each.read_since(0.0, 100) == (b"one two three", ((1.0, 4), (2.0, 9)))
 
 
 @pytest.mark.parametrize("cut_off", [b"", b"100"])
@@ -142,9 +144,9 @@ def test_the_end_of_a_long_recording_is_read_without_the_rest(tmp_path, monkeypa
         file.write(cut_off)
     parsed, parse = [], module._parse_stamps
     monkeypatch.setattr(module, "_parse_stamps", lambda lines, size: parsed.extend(lines) or parse(lines, size))
-    assert files.since(0.0, 1403) == (data[-1403:], ((stamps[-201][0], 3), *stamps[-200:]))
+    assert files.read_since(0.0, 1403) == (data[-1403:], ((stamps[-201][0], 3), *stamps[-200:]))
     assert len(parsed) < 1000
-    assert files.since(0.0, len(data) + 1) == (data, stamps)
+    assert files.read_since(0.0, len(data) + 1) == (data, stamps)
 
 
 def test_links_in_the_directory_are_not_followed(tmp_path: Path) -> None:
@@ -154,7 +156,7 @@ def test_links_in_the_directory_are_not_followed(tmp_path: Path) -> None:
     directory.mkdir()
     (directory / f"{0:020d}.raw").symlink_to(target)
     files = SegmentFiles(directory)
-    assert files.load() == Extent(0, 0)
+    assert files.load() == OffsetRange(0, 0)
     with pytest.raises(OSError, match="symbolic links"):
         files.write(Chunk(0, b"evil", ((1.0, 4),)))
     assert target.read_bytes() == b"mine"
@@ -181,11 +183,11 @@ def test_whatever_is_read_is_what_came(
         if restart:
             files = SegmentFiles(directory, size=64, segments=3)
             recording = Recording(files.load())
-    assert recording.end == len(whole)
+    assert recording.end_offset == len(whole)
     begin, data = files.read(offset, length)
     assert whole[begin : begin + len(data)] == data
     assert len(data) <= length
-    assert begin >= min(offset, recording.start)
-    recent = recording.recent(offset, length)
+    assert begin >= min(offset, recording.start_offset)
+    recent = recording.read_from_memory(offset, length)
     if recent is not None:
         assert recent[1] == whole[offset : offset + length]

@@ -13,21 +13,21 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.operation import NodePlan, RecoverOrder
 from plasmatui.model.words import Power, StepResult
-from plasmatui.operations.drain.rolling_steps import LeftOutError
+from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.recover import last_good_generation, provider_rescue, recover
-from plasmatui.operations.recover.fresh_readings import Condition
-from plasmatui.operations.recover.unresponsive_node import SILENCE, Life, Signs
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.recover.fresh_readings import NodeCondition
+from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from tests.support.states import node
 from tests.support.stepwork import StepWork, answer, failure_of, in_turn
 
 
 def up(*units, **evidence):
-    return Condition(Evidence(**evidence), Power.ON, units=units)
+    return NodeCondition(Evidence(**evidence), Power.ON, down_units=units)
 
 
 def down(**evidence):
-    return Condition(Evidence(accepts_login=False, **evidence), Power.ON, ssh="no answer")
+    return NodeCondition(Evidence(accepts_login=False, **evidence), Power.ON, ssh_problem="no answer")
 
 
 WELL, SILENT, STOPPED_BOOT = up(), down(), down(boot=Boot.STOPPED)
@@ -44,24 +44,64 @@ class Recovery(StepWork):
         super().__init__()
         self.repairs, self.conditions = [], [WELL]
         self.unattended = False
-        self.site.monitoring.quiet_for.return_value = SILENCE
+        self.site.monitoring.seconds_without_sign_of_life.return_value = MAX_SELF_TEST_SECONDS
         self.bmc.order_power = self._repair("on")
         host = AsyncMock(run=self._systemctl)
-        inert = ("remember_boot", "wait_for_voters", "wait_for_boot", "leave_to_disk", "in_mode", "note_host_keys")
-        answer(monkeypatch, recover, **dict.fromkeys(inert), system=host, read_boot_id="first", was_drained=False)
-        answer(monkeypatch, recover, is_seen_down=False, is_off=(), way_back="NEW CARD", why_boot_stopped="")
-        answer(monkeypatch, recover, wait_for_life=Signs(Life.SILENT), remember_target=(None, None))
-        answer(monkeypatch, recover, in_maintenance=contextlib.nullcontext(), pinned=contextlib.nullcontext())
-        answer(monkeypatch, last_good_generation, outcome="", why_impossible="", netboot_obstacle="", netboot_doubt="")
-        answer(monkeypatch, last_good_generation, outlook="an older generation is tried")
-        answer(monkeypatch, recover, System=None)
-        answer(monkeypatch, provider_rescue, applies_to=False)
-        repairs = {"reboot": "reboot", "restart_by_bmc": "reset", "restart_from": "disk", "change_system": "rollback"}
+        inert = (
+            "remember_current_boot",
+            "wait_for_voters",
+            "wait_for_boot",
+            "send_to_disk",
+            "with_firmware_mode",
+            "record_systems_with_host_keys",
+        )
+        answer(
+            monkeypatch,
+            recover,
+            **dict.fromkeys(inert),
+            system_host=host,
+            read_boot_id="first",
+            was_drained_by_user=False,
+        )
+        answer(
+            monkeypatch,
+            recover,
+            is_confirmed_down=False,
+            find_powered_off=(),
+            new_hardware_advice="NEW CARD",
+            why_boot_stopped="",
+        )
+        answer(
+            monkeypatch,
+            recover,
+            wait_until_up_or_dead=LivenessReading(Liveness.UNRESPONSIVE),
+            choose_target_once=(None, None),
+        )
+        answer(
+            monkeypatch, recover, in_maintenance=contextlib.nullcontext(), pinned_against_gc=contextlib.nullcontext()
+        )
+        answer(
+            monkeypatch,
+            last_good_generation,
+            describe_outcome="",
+            why_impossible="",
+            why_cannot_netboot="",
+            why_netboot_needs_consent="",
+        )
+        answer(monkeypatch, last_good_generation, describe_planned_attempts="an older generation is tried")
+        answer(monkeypatch, recover, SystemSshGoal=None)
+        answer(monkeypatch, provider_rescue, is_rented_server=False)
+        repairs = {
+            "request_reboot": "reboot",
+            "restart_by_bmc": "reset",
+            "restart_from_device": "disk",
+            "change_system": "rollback",
+        }
         for function, name in repairs.items():
             monkeypatch.setattr(recover, function, self._repair(name))
         monkeypatch.setattr(last_good_generation, "boot_last_good", self._repair("last-good"))
-        monkeypatch.setattr(last_good_generation, "keep_running", self._repair("keep"))
-        monkeypatch.setattr(recover, "observe", self._observe)
+        monkeypatch.setattr(last_good_generation, "keep_running_generation", self._repair("keep"))
+        monkeypatch.setattr(recover, "read_condition", self._observe)
 
     def _repair(self, name):
         async def repair(*_):
@@ -83,7 +123,7 @@ class Recovery(StepWork):
 
     async def plan(self, condition):
         self.conditions = [condition]
-        _, (plan,) = await recover.look(RecoverOrder(), (NodePlan("n1"),), self.site)
+        _, (plan,) = await recover.complete_plans(RecoverOrder(), (NodePlan("n1"),), self.site)
         return plan
 
 
@@ -118,7 +158,7 @@ async def test_smallest_repairs_come_first_and_end_when_the_node_serves(work, co
         ([SILENT], "", "reset", "is not responding"),
         ([OFF, STOPPED_SERVICE], "", "on", "will not be restarted again"),
         ([STOPPED_BOOT, UNHEALTHY], "", "reset", "will not be restarted again"),
-        ([replace(UNHEALTHY, has_worked=True)], "", "reboot", "an older one was not activated"),
+        ([replace(UNHEALTHY, has_worked_on_system=True)], "", "reboot", "an older one was not activated"),
         ([OFF, BROKEN_DEFAULT], "", "on keep", "default generation"),
         ([down(waits_for_passphrase=True)], "unlock", "", "Enter it on its console"),
         ([OFF], "see-power-on", "", "has not tried powering it on"),
@@ -135,7 +175,7 @@ async def test_failure_says_what_is_left(work, conditions, unplanned, repairs, r
     ("first", "then"), [(UNHEALTHY, WELL), (UNHEALTHY, SILENT), (SILENT, UNHEALTHY), (SILENT, OFF), (OFF, WELL)]
 )
 async def test_node_that_has_changed_during_a_wait_is_not_restarted(work, monkeypatch, first, then):
-    answer(monkeypatch, recover, observe=[first, then])
+    answer(monkeypatch, recover, read_condition=[first, then])
     await work.run()
     assert work.acts == []
 
@@ -143,25 +183,25 @@ async def test_node_that_has_changed_during_a_wait_is_not_restarted(work, monkey
 @pytest.mark.parametrize(
     ("condition", "life", "quiet", "waits", "repairs"),
     [
-        (SILENT, Life.SILENT, [SILENCE], 1, ["reset"]),
-        (SILENT, Life.SILENT, [0, 10, 10, SILENCE], 2, ["reset"]),
-        (SILENT, Life.SILENT, [10], 2, []),
-        (SILENT, Life.DEAD, [10], 1, ["reset"]),
-        (SILENT, Life.ANSWERS, [SILENCE], 1, []),
-        (SILENT, Life.LOCKED, [SILENCE], 1, []),
-        (UNHEALTHY, Life.ANSWERS, [0], 0, ["reboot"]),
+        (SILENT, Liveness.UNRESPONSIVE, [MAX_SELF_TEST_SECONDS], 1, ["reset"]),
+        (SILENT, Liveness.UNRESPONSIVE, [0, 10, 10, MAX_SELF_TEST_SECONDS], 2, ["reset"]),
+        (SILENT, Liveness.UNRESPONSIVE, [10], 2, []),
+        (SILENT, Liveness.DEAD, [10], 1, ["reset"]),
+        (SILENT, Liveness.ACCEPTS_LOGIN, [MAX_SELF_TEST_SECONDS], 1, []),
+        (SILENT, Liveness.LOCKED_OUT, [MAX_SELF_TEST_SECONDS], 1, []),
+        (UNHEALTHY, Liveness.ACCEPTS_LOGIN, [0], 0, ["reboot"]),
     ],
 )
 async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, condition, life, quiet, waits, repairs):
-    answer(monkeypatch, recover, wait_for_life=Signs(life), is_seen_down=life is Life.DEAD)
-    work.site.monitoring.quiet_for = in_turn(quiet)
+    answer(monkeypatch, recover, wait_until_up_or_dead=LivenessReading(life), is_confirmed_down=life is Liveness.DEAD)
+    work.site.monitoring.seconds_without_sign_of_life = in_turn(quiet)
     await work.run(condition, WELL)
     assert ([step.id for step in work.record.steps].count("wait-silence"), work.repairs) == (waits, repairs)
 
 
 async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, monkeypatch):
-    work.check_plan.side_effect = lambda: setattr(work, "interruptions", 1)
-    answer(monkeypatch, recover, is_off=("n1",))
+    work.recheck_plan.side_effect = lambda: setattr(work, "times_lent", 1)
+    answer(monkeypatch, recover, find_powered_off=("n1",))
     assert "so it stays off" in (await work.run(SILENT)).message
 
 
@@ -174,14 +214,14 @@ async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, m
         ("reboot", SILENT, [], ""),
         ("reboot", WELL, [], ""),
         ("read-boot reboot", IN_INSTALLER, [], "first"),
-        (last_good_generation.FIRST_STEP, BROKEN_DEFAULT, ["last-good"], None),
+        (last_good_generation.CHECK_NETBOOT_STEP, BROKEN_DEFAULT, ["last-good"], None),
     ],
 )
 async def test_next_engine_finishes_a_repair_and_repeats_none(work, done, condition, repairs, former_boot):
     work.earlier(*done.split())
     await work.run(condition, WELL)
-    goal = recover.System.call_args
-    assert (work.repairs, goal and goal.kwargs["other_than"]) == (repairs, former_boot)
+    goal = recover.SystemSshGoal.call_args
+    assert (work.repairs, goal and goal.kwargs["previous_boot_id"]) == (repairs, former_boot)
 
 
 async def test_repair_that_the_last_engine_has_skipped_does_not_count_as_tried(work):
@@ -200,7 +240,7 @@ async def test_interrupted_start_of_units_resets_nothing_once_all_run(work):
     ("error", "id_"),
     [
         (NodeFailedError("refused", ""), "refused"),
-        (LeftOutError("x", ""), "x"),
+        (LeftOutOfServiceError("x", ""), "x"),
         (NodeFailedError("x", ""), "not-recovered"),
     ],
 )
@@ -215,15 +255,15 @@ async def test_rollback_ends_the_recovery_only_if_it_is_refused_or_not_undone(wo
 )
 async def test_services_get_their_time_unless_the_same_units_stay_failed(work, monkeypatch, then, seconds):
     work.unplanned = ("see-reboot", "see-rollback")
-    answer(monkeypatch, recover, observe=[STOPPED_SERVICE, STOPPED_SERVICE, *then])
+    answer(monkeypatch, recover, read_condition=[STOPPED_SERVICE, STOPPED_SERVICE, *then])
     began = time.monotonic()
     await work.run()
     assert round(time.monotonic() - began) == seconds
 
 
 async def test_cancel_ends_the_wait_for_services(work):
-    work.left = "cancelled"
-    with pytest.raises(NodeLeftError):
+    work.cancel_reason_in_effect = "cancelled"
+    with pytest.raises(NodeCancelledError):
         await work.run(STOPPED_SERVICE)
 
 
@@ -238,7 +278,7 @@ async def test_cancel_ends_the_wait_for_services(work):
     ],
 )
 async def test_drained_node_is_repaired_only_if_it_does_not_boot(work, monkeypatch, condition, is_skipped):
-    answer(monkeypatch, recover, was_drained=True)
+    answer(monkeypatch, recover, was_drained_by_user=True)
     assert ("on purpose" in (await work.plan(condition)).skipped) is is_skipped
     await work.run(WELL)
     assert "still drained" in work.record.message
@@ -274,5 +314,5 @@ async def test_plan_names_only_what_may_follow(work, condition, suggested, names
 
 
 async def test_plan_for_a_rented_server_needs_neither_console_nor_network_boot(work, monkeypatch):
-    answer(monkeypatch, provider_rescue, applies_to=True)
+    answer(monkeypatch, provider_rescue, is_rented_server=True)
     assert "provider's rescue system" in (await work.plan(SILENT)).notes[-1]

@@ -67,7 +67,7 @@ def test_what_is_written_like_a_secret(inventory: Inventory, text: str) -> None:
     redactor = Redactor(inventory)
     for before, after in (("", ""), ("Nov 28 00:00:00 pxe01 x[1]: ", " end"), ("a\n", "\nb\r\n")):
         whole = f"{before}{text}{after}".encode()
-        clean = redactor.clean(whole)
+        clean = redactor.redact_bytes(whole)
         assert PLANTED[text].encode() not in clean
         assert len(clean) == len(whole)
         assert [i for i, b in enumerate(clean) if b in b"\r\n"] == [i for i, b in enumerate(whole) if b in b"\r\n"]
@@ -78,10 +78,10 @@ def test_the_inventory_s_secrets_in_every_form(inventory: Inventory) -> None:
     value = BMC.encode()
     cut = value[:9] + b"\r\n" + value[9:]
     for form in (value, quote(BMC).encode(), base64.b64encode(value), cut):
-        clean = redactor.clean(b"x " + form + b" y")
+        clean = redactor.redact_bytes(b"x " + form + b" y")
         assert form not in clean
         assert b"hunter22" not in clean
-    assert json.loads(json.dumps(redactor.tree({"a": [BMC, {TOKEN: 1}]}))) == {
+    assert json.loads(json.dumps(redactor.redact_nested({"a": [BMC, {TOKEN: 1}]}))) == {
         "a": ["*" * len(BMC), {"*" * len(TOKEN): 1}]
     }
 
@@ -89,15 +89,15 @@ def test_the_inventory_s_secrets_in_every_form(inventory: Inventory) -> None:
 def test_a_password_of_digits_leaves_times_alone(inventory: Inventory) -> None:
     bmcs = {name: dataclasses.replace(bmc, password=Secret(literal="1128")) for name, bmc in inventory.bmcs.items()}
     redactor = Redactor(dataclasses.replace(inventory, bmcs=bmcs))
-    assert redactor.clean(b"1764281128.5 tried 1128 today") == b"1764281128.5 tried **** today"
+    assert redactor.redact_bytes(b"1764281128.5 tried 1128 today") == b"1764281128.5 tried **** today"
 
 
 @given(st.binary(max_size=300))
 def test_lengths_and_line_ends_stay(data: bytes) -> None:
     redactor = Redactor.__new__(Redactor)
-    redactor._values = []
+    redactor._secret_patterns = []
     for whole in (data, b"password: " + data, b"-----BEGIN PRIVATE KEY-----" + data):
-        clean = redactor.clean(whole)
+        clean = redactor.redact_bytes(whole)
         assert len(clean) == len(whole)
         assert [b for b in clean if b in b"\r\n"] == [b for b in whole if b in b"\r\n"]
 
@@ -156,4 +156,4 @@ def test_a_bundle_masks_the_forms_that_the_screen_masks(form):
     secret = "tr0ub'4dor\"x9Zq"
     entry = BmcEntry("ipmi", "127.0.0.1", 623, "root", Secret(literal=secret))
     redactor = Redactor(Inventory(Path("inventory.yaml"), "lab", "", "lab", {}, {"n1": entry}))
-    assert "*" * 12 in redactor.text(f"+ echo {form(secret)}")
+    assert "*" * 12 in redactor.redact_text(f"+ echo {form(secret)}")

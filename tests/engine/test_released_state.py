@@ -127,10 +127,10 @@ async def test_recordings_are_what_they_were(start: Start, released: Path) -> No
 def test_jobs_of_an_installation_can_be_attached_to(released: Path) -> None:
     """An engine that continues it finds out by them what was done."""
     jobs = paths(released).jobs / "6" / "node05"
-    wiped = Job.attach(jobs / "disko").ending()
+    wiped = Job.attach(jobs / "disko").read_result()
     assert wiped is not None
     assert (wiped.code, wiped.uncertain) == (0, False)
-    copying = Job.attach(jobs / "install").ending()
+    copying = Job.attach(jobs / "install").read_result()
     assert copying is None or copying.uncertain, "its program is gone, and nobody knows how it ended"
 
 

@@ -2,9 +2,14 @@
 
 import pytest
 
-from plasmatui.engine.health.restart_causes import BootEnd, decisive_lines, final_panic, logged_events
+from plasmatui.engine.health.restart_causes import (
+    BootEnd,
+    bmc_events_between_boots,
+    find_final_panic,
+    panic_lines_of_dump,
+)
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
-from plasmatui.remote.crash_traces import Dump, Traces
+from plasmatui.remote.crash_traces import CrashDump, CrashTraces
 
 PANIC = "Kernel panic - not syncing: Fatal exception"
 OOPS = "BUG: kernel NULL pointer dereference, address: 0000000000000008"
@@ -28,21 +33,21 @@ TRACE = "<4>[900.2] Call Trace:\n<4>[900.2]  panic+0x118/0x2db\n<0>[900.3] Kerne
     ids=range(10),
 )
 def test_panic_comes_first_and_then_what_has_led_to_it(log, lines):
-    assert decisive_lines(Dump(0.0, is_panic=True, log=log)) == lines
+    assert panic_lines_of_dump(CrashDump(0.0, is_panic=True, log=log)) == lines
 
 
 def test_flood_of_long_lines_stays_short():
     log = "".join(f"<1>[900.0] {OOPS} {number} {'x' * 2000}\n" for number in range(5000))
-    lines = decisive_lines(Dump(0.0, is_panic=True, log=f"{log}<0>[900.1] {PANIC}\n"))
+    lines = panic_lines_of_dump(CrashDump(0.0, is_panic=True, log=f"{log}<0>[900.1] {PANIC}\n"))
     assert lines[0] == PANIC
     assert len("".join(lines)) < 1000
 
 
 def test_panic_that_monitoring_has_missed_is_read_from_the_recording():
     console = (f"[  900.100000] {PANIC}", "[  900.200000] Call Trace:", "[  900.300000] Rebooting in 10 seconds..")
-    cause, _ = BootEnd(Traces(), console=console[-1:], recorded_panic=final_panic(console)).evidence()
+    cause, _ = BootEnd(CrashTraces(), console=console[-1:], recorded_panic=find_final_panic(console)).evidence()
     assert PANIC in cause
-    assert final_panic((*console, "[    0.000000] Linux version 6.12.41 (nixbld@localhost)", "n1 login: ")) == ""
+    assert find_final_panic((*console, "[    0.000000] Linux version 6.12.41 (nixbld@localhost)", "n1 login: ")) == ""
 
 
 DATE = 1_800_000_000
@@ -66,4 +71,4 @@ MAINS, ECC = PowerEvent.MAINS_LOST, PowerEvent.MEMORY_ERROR
 )
 def test_record_counts_only_between_the_last_login_and_the_boot(records, clock, events):
     report = PowerReport(records=tuple(PowerRecord(*each) for each in records), clock=clock)
-    assert logged_events(report, seen_at=DATE + 9000, booted_at=DATE + 9500, now=DATE + 10_000) == events
+    assert bmc_events_between_boots(report, seen_at=DATE + 9000, booted_at=DATE + 9500, now=DATE + 10_000) == events

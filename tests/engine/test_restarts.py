@@ -10,28 +10,28 @@ import pytest_asyncio
 from msgspec.structs import replace
 
 from plasmatui.engine.health import restart_monitor
-from plasmatui.engine.health.restart_causes import NOT_KNOWN
+from plasmatui.engine.health.restart_causes import UNKNOWN_CAUSE_TEXT
 from plasmatui.model.operation import RebootOrder
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
 from plasmatui.model.step import Effect
-from plasmatui.remote.crash_traces import Dump, Traces
-from plasmatui.remote.shutdowns import Shutdown
+from plasmatui.remote.crash_traces import CrashDump, CrashTraces
+from plasmatui.remote.shutdowns import ShutdownEvidence
 from tests.support.states import BOOTED, DEAD_BMC, STOPPED, States, finding
 
 PANIC_LINE = "Kernel panic - not syncing: sysrq triggered crash"
-PANIC = Traces(Dump(5.0, is_panic=True, log=f"<0>[ 9.0] {PANIC_LINE}\n"))
-OOPS = Traces(Dump(5.0, is_panic=False, log="<2>[ 9.0] kernel BUG at mm/slub.c:553!\n"))
-WATCHDOG = Traces(was_reset_by_watchdog=True)
+PANIC = CrashTraces(CrashDump(5.0, is_panic=True, log=f"<0>[ 9.0] {PANIC_LINE}\n"))
+OOPS = CrashTraces(CrashDump(5.0, is_panic=False, log="<2>[ 9.0] kernel BUG at mm/slub.c:553!\n"))
+WATCHDOG = CrashTraces(was_reset_by_watchdog=True)
 
 
 class Site(States):
     def __init__(self, monkeypatch):
         super().__init__()
-        self.restarts = restart_monitor.Restarts(self.store, self.memory)
+        self.restarts = restart_monitor.RestartMonitor(self.store, self.memory)
         self._patch = monkeypatch
-        self.traces = AsyncMock(return_value=Traces())
-        monkeypatch.setattr(restart_monitor, "ask_traces", self.traces)
-        self.restarts.power_report = self._power_report
+        self.traces = AsyncMock(return_value=CrashTraces())
+        monkeypatch.setattr(restart_monitor, "read_crash_traces", self.traces)
+        self.restarts.read_power_report = self._power_report
         self.logged = ()
         self.bmc_seconds = 1
 
@@ -41,17 +41,17 @@ class Site(States):
         return PowerReport(records=records, clock=time.time())
 
     def evidence(self):
-        return self.restarts.findings("n1")["restarted"]
+        return self.restarts.evidence_by_finding("n1")["restarted"]
 
     def observe(self, **fields):
-        self.restarts.observe(self.set(**fields))
+        self.restarts.note_state(self.set(**fields))
 
-    async def findings_after_login(self, boot_id, shutdown=Shutdown.MISSING, *, should_run=True, stage=BOOTED):
-        self._patch.setattr(restart_monitor, "ask_shutdown", AsyncMock(return_value=shutdown))
+    async def findings_after_login(self, boot_id, shutdown=ShutdownEvidence.MISSING, *, should_run=True, stage=BOOTED):
+        self._patch.setattr(restart_monitor, "read_shutdown_evidence", AsyncMock(return_value=shutdown))
         self.observe(stage=stage, findings=[], operation=0)
-        await self.restarts.logged_in(SimpleNamespace(node="n1"), boot_id, should_run=should_run)
-        await self.restarts.wait("n1")
-        return [id_ for id_, evidence in self.restarts.findings("n1").items() if evidence]
+        await self.restarts.on_login(SimpleNamespace(node="n1"), boot_id, should_run=should_run)
+        await self.restarts.wait_for_cause("n1")
+        return [id_ for id_, evidence in self.restarts.evidence_by_finding("n1").items() if evidence]
 
 
 @pytest_asyncio.fixture
@@ -64,24 +64,24 @@ async def site(monkeypatch):
 @pytest.mark.parametrize(
     ("shutdown", "has_panicked", "findings"),
     [
-        (Shutdown.MISSING, False, ["restarted"]),
-        (Shutdown.UNKNOWN, True, ["restarted"]),
-        (Shutdown.UNKNOWN, False, []),
-        (Shutdown.CLEAN, True, []),
+        (ShutdownEvidence.MISSING, False, ["restarted"]),
+        (ShutdownEvidence.UNKNOWN, True, ["restarted"]),
+        (ShutdownEvidence.UNKNOWN, False, []),
+        (ShutdownEvidence.CLEAN, True, []),
     ],
 )
 async def test_journal_decides_and_the_console_only_if_that_cannot(site, shutdown, has_panicked, findings):
     site.observe(findings=[finding("kernel-panic", since=time.time())] * has_panicked)
     assert await site.findings_after_login("b", shutdown) == findings
-    assert bool(site.restarts.why_unwatched("n1", ())) is (shutdown is Shutdown.UNKNOWN)
-    assert site.restarts.why_unwatched("n1", ("journal",)) == ""
+    assert bool(site.restarts.why_unmonitored("n1", ())) is (shutdown is ShutdownEvidence.UNKNOWN)
+    assert site.restarts.why_unmonitored("n1", ("journal",)) == ""
 
 
 async def test_second_crash_within_an_hour_is_a_lasting_fault_and_a_later_one_is_not(site):
     assert await site.findings_after_login("b", should_run=False) == []
     for boot_id, id_ in (("c", "restarted"), ("c", "restarted"), ("d", "keeps-restarting")):
         assert await site.findings_after_login(boot_id) == [id_]
-    await asyncio.sleep(restart_monitor.STEADY + 1)
+    await asyncio.sleep(restart_monitor.REPEAT_WINDOW + 1)
     assert await site.findings_after_login("d") == []
     assert await site.findings_after_login("e") == ["restarted"]
 
@@ -115,16 +115,21 @@ async def test_panics_of_a_running_system_add_up_although_each_had_its_alert(sit
 @pytest.mark.parametrize(
     ("shutdown", "traces", "logged", "evidence"),
     [
-        (Shutdown.MISSING, Traces(), (), [NOT_KNOWN]),
-        (Shutdown.MISSING, PANIC, (), [f"pstore: {PANIC_LINE}"]),
-        (Shutdown.MISSING, OOPS, (), [NOT_KNOWN, "pstore: kernel BUG at mm/slub.c:553!"]),
-        (Shutdown.MISSING, WATCHDOG, (), ["its watchdog reports that it has reset the machine"]),
-        (Shutdown.MISSING, Traces(), [PowerEvent.MAINS_LOST], ["its BMC has logged a loss of mains power"]),
-        (Shutdown.MISSING, Traces(), [PowerEvent.STARTED], [NOT_KNOWN]),
-        (Shutdown.UNKNOWN, PANIC, (), [f"pstore: {PANIC_LINE}"]),
-        (Shutdown.UNKNOWN, OOPS, (), []),
-        (Shutdown.UNKNOWN, WATCHDOG, [PowerEvent.WATCHDOG_RESET], []),
-        (Shutdown.CLEAN, PANIC, [PowerEvent.MEMORY_ERROR], []),
+        (ShutdownEvidence.MISSING, CrashTraces(), (), [UNKNOWN_CAUSE_TEXT]),
+        (ShutdownEvidence.MISSING, PANIC, (), [f"pstore: {PANIC_LINE}"]),
+        (ShutdownEvidence.MISSING, OOPS, (), [UNKNOWN_CAUSE_TEXT, "pstore: kernel BUG at mm/slub.c:553!"]),
+        (ShutdownEvidence.MISSING, WATCHDOG, (), ["its watchdog reports that it has reset the machine"]),
+        (
+            ShutdownEvidence.MISSING,
+            CrashTraces(),
+            [PowerEvent.MAINS_LOST],
+            ["its BMC has logged a loss of mains power"],
+        ),
+        (ShutdownEvidence.MISSING, CrashTraces(), [PowerEvent.STARTED], [UNKNOWN_CAUSE_TEXT]),
+        (ShutdownEvidence.UNKNOWN, PANIC, (), [f"pstore: {PANIC_LINE}"]),
+        (ShutdownEvidence.UNKNOWN, OOPS, (), []),
+        (ShutdownEvidence.UNKNOWN, WATCHDOG, [PowerEvent.WATCHDOG_RESET], []),
+        (ShutdownEvidence.CLEAN, PANIC, [PowerEvent.MEMORY_ERROR], []),
     ],
 )
 async def test_restart_gets_its_cause(site, shutdown, traces, logged, evidence):
@@ -138,8 +143,8 @@ async def test_restart_gets_its_cause(site, shutdown, traces, logged, evidence):
     [
         ("node-down", PANIC, (), True),
         ("node-down", WATCHDOG, (), True),
-        ("node-down", Traces(), [PowerEvent.MEMORY_ERROR], True),
-        ("node-down", Traces(), [PowerEvent.MAINS_LOST], False),
+        ("node-down", CrashTraces(), [PowerEvent.MEMORY_ERROR], True),
+        ("node-down", CrashTraces(), [PowerEvent.MAINS_LOST], False),
         ("node-down", OOPS, (), False),
         ("kernel-panic", PANIC, (), False),
     ],
@@ -162,15 +167,15 @@ async def test_lost_mains_is_noted_if_an_operation_has_started_the_node(site):
 async def test_bmc_that_returns_after_its_machine_is_asked_again(site):
     site.set(bmc=DEAD_BMC)
     report = PowerReport(records=(PowerRecord(PowerEvent.MAINS_LOST, time.time()),))
-    site.restarts.power_report = AsyncMock(side_effect=[None, None, report])
+    site.restarts.read_power_report = AsyncMock(side_effect=[None, None, report])
     await site.findings_after_login("b")
     assert site.evidence() == ("its BMC has logged a loss of mains power",)
 
 
 async def test_console_lines_end_before_the_firmware(site):
-    site.restarts.console_until = AsyncMock(return_value=(0, b"[    9.000000] last words\r\n\x1b[2JPOST 15\r\n"))
+    site.restarts.read_console_until = AsyncMock(return_value=(0, b"[    9.000000] last words\r\n\x1b[2JPOST 15\r\n"))
     await site.findings_after_login("b", stage=replace(BOOTED, begin=100.0))
-    assert site.evidence() == (NOT_KNOWN, "console: [    9.000000] last words")
+    assert site.evidence() == (UNKNOWN_CAUSE_TEXT, "console: [    9.000000] last words")
 
 
 async def test_traces_are_read_once_and_only_since_the_last_login(site):
@@ -179,7 +184,7 @@ async def test_traces_are_read_once_and_only_since_the_last_login(site):
     await site.findings_after_login("a")
     site.row(RebootOrder(), "done")
     await site.findings_after_login("b")
-    await site.findings_after_login("c", Shutdown.CLEAN)
+    await site.findings_after_login("c", ShutdownEvidence.CLEAN)
     assert not site.traces.called
     await asyncio.sleep(100)
     for boot_id in "dde":
@@ -190,16 +195,16 @@ async def test_traces_are_read_once_and_only_since_the_last_login(site):
 
 async def test_bmc_that_hangs_delays_no_login_and_loses_no_restart(site, monkeypatch):
     site.traces.return_value, site.bmc_seconds = PANIC, 9999
-    monkeypatch.setattr(restart_monitor, "ask_shutdown", AsyncMock(return_value=Shutdown.MISSING))
+    monkeypatch.setattr(restart_monitor, "read_shutdown_evidence", AsyncMock(return_value=ShutdownEvidence.MISSING))
     shown = []
-    site.restarts.on_cause = lambda _: shown.append(site.evidence())
+    site.restarts.on_findings_changed = lambda _: shown.append(site.evidence())
     began = time.monotonic()
-    await site.restarts.logged_in(SimpleNamespace(node="n1"), "b", should_run=True)
+    await site.restarts.on_login(SimpleNamespace(node="n1"), "b", should_run=True)
     assert time.monotonic() - began < 1
-    assert site.restarts.findings("n1") == {}
+    assert site.restarts.evidence_by_finding("n1") == {}
     expected = (f"pstore: {PANIC_LINE}",)
     assert (
-        restart_monitor.Restarts(site.store, site.memory).findings("n1")["restarted"] == expected
+        restart_monitor.RestartMonitor(site.store, site.memory).evidence_by_finding("n1")["restarted"] == expected
     )  # as the next engine
     await asyncio.sleep(restart_monitor.BMC_TIMEOUT + 1)
     assert shown == [expected]

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from plasmatui.cli.engine import status_lines
-from plasmatui.engine.process.other_engines import OTHER, engine_id, other_engine
+from plasmatui.engine.process.other_engines import OTHER_ENGINE_WARNING, detect_other_engine, load_or_create_engine_id
 from plasmatui.model import wire
 from plasmatui.model.event import ConsoleChanged
 from plasmatui.model.node import ConsoleState, NodeState
@@ -36,7 +36,7 @@ O, H, W, C = ConsoleStatus.OPEN, ConsoleStatus.HELD, ConsoleStatus.WAITING, Cons
 )
 def test_who_has_the_consoles(consoles: list[ConsoleStatus], own: list[int], expected: bool) -> None:
     states = [NodeState(f"n{number}", console=ConsoleState(each)) for number, each in enumerate(consoles)]
-    assert other_engine(states, {f"n{number}" for number in own}) == (OTHER if expected else "")
+    assert detect_other_engine(states, {f"n{number}" for number in own}) == (OTHER_ENGINE_WARNING if expected else "")
 
 
 async def test_status_screen_and_plan_say_so(start: Start) -> None:
@@ -47,20 +47,20 @@ async def test_status_screen_and_plan_say_so(start: Start) -> None:
         await client.ask(wire.Watch())
         for name in ("n1", "n2", "n3"):
             running.backend.tell(name, ConsoleChanged(ConsoleState(H, finding="sol-in-use")))
-        await until(lambda: any(OTHER in (each.standing or ()) for each in changes))
+        await until(lambda: any(OTHER_ENGINE_WARNING in (each.standing or ()) for each in changes))
         status = await client.ask(wire.AskEngine())
         assert isinstance(status, wire.EngineStatus)
-        assert f"WARNING: {OTHER}" in status_lines(status)
+        assert f"WARNING: {OTHER_ENGINE_WARNING}" in status_lines(status)
         reply = await client.ask(wire.PlanOrder(PowerOrder(PowerAction.CYCLE), ("n1",)))
         assert isinstance(reply, wire.PlanReply)
-        assert OTHER in reply.plan.notes
+        assert OTHER_ENGINE_WARNING in reply.plan.notes
         running.backend.tell("n1", ConsoleChanged(ConsoleState(O)))
-        await until(lambda: changes[-1].standing is not None and OTHER not in changes[-1].standing)
+        await until(lambda: changes[-1].standing is not None and OTHER_ENGINE_WARNING not in changes[-1].standing)
 
 
 async def test_an_operation_bears_its_engines_id(start: Start) -> None:
     running = await start(1)
-    id_ = engine_id(running.paths.engine_id)
+    id_ = load_or_create_engine_id(running.paths.engine_id)
     async with await running.client() as client:
         reply = await client.ask(wire.StartOrder(PowerOrder(PowerAction.ON), ("n1",)))
         assert isinstance(reply, wire.OperationReply)
@@ -76,10 +76,10 @@ def test_an_operation_that_0_1_0_began_keeps_its_names() -> None:
 
 def test_the_id_stays_but_not_in_a_copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "engine.id"
-    first = engine_id(path)
-    assert first == engine_id(path)
+    first = load_or_create_engine_id(path)
+    assert first == load_or_create_engine_id(path)
     path.write_text("../../x host\n")
-    assert engine_id(path) != "../../x"
-    second = engine_id(path)
+    assert load_or_create_engine_id(path) != "../../x"
+    second = load_or_create_engine_id(path)
     monkeypatch.setattr(socket, "gethostname", lambda: "a copy of the machine")
-    assert engine_id(path) != second
+    assert load_or_create_engine_id(path) != second

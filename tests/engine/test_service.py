@@ -260,10 +260,10 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.AskShell: "ssh-refused",
         wire.RunCommand: "unknown-node",
     }
-    assert running.engine.stopped.is_set()
-    assert running.backend.keeper.written == [("n1", b"x")]
-    assert running.backend.keeper.breaks == ["n1"]
-    assert running.backend.keeper.reopened == [("n1", True)]
+    assert running.engine.stop_requested.is_set()
+    assert running.backend.open_consoles.written == [("n1", b"x")]
+    assert running.backend.open_consoles.breaks == ["n1"]
+    assert running.backend.open_consoles.reopened == [("n1", True)]
 
 
 async def test_a_read_only_client_changes_nothing(start: Start) -> None:
@@ -355,8 +355,8 @@ async def test_a_slow_client_blocks_nobody_and_catches_up(start: Start) -> None:
                 await asyncio.sleep(0.001)
         await until(lambda: received == sent)
         slow = next(s for s in running.engine._server._sessions.values() if s.id.user == "eve")
-        assert slow.outbound.slow
-        assert slow.outbound._queued < 2_000_000, "what waits is bounded"
+        assert slow.outbound.is_client_slow
+        assert slow.outbound._queued_bytes < 2_000_000, "what waits is bounded"
         writer.transport.resume_reading()  # type: ignore[attr-defined]
         states: dict[str, NodeState] = {}
         end = 0
@@ -384,7 +384,7 @@ async def test_a_slow_client_blocks_nobody_and_catches_up(start: Start) -> None:
 
 async def test_who_reads_nothing_is_given_up(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     running = await start(1)
-    running.engine._server._stall = 0.2
+    running.engine._server._stall_timeout = 0.2
     reader, writer = await raw(str(running.paths.socket), hello(), wire.encode(wire.Request(1, wire.Watch())))
     await message(reader)
     writer.transport.pause_reading()  # type: ignore[attr-defined]
@@ -433,9 +433,9 @@ async def test_a_stop_while_busy_needs_force(start: Start) -> None:
         with pytest.raises(EngineError) as busy:
             await client.ask(wire.StopEngine())
         assert busy.value.problem.id == "busy"
-        assert not running.engine.stopped.is_set()
+        assert not running.engine.stop_requested.is_set()
         await client.ask(wire.StopEngine(force=True))
-        assert running.engine.stopped.is_set()
+        assert running.engine.stop_requested.is_set()
 
 
 # --- the engine's life -----------------------------------------------------------------------------------------------
@@ -510,13 +510,13 @@ async def test_idle_exit(start: Start) -> None:
     running.backend.machines["n1"].gate = asyncio.Event()
     async with await running.client() as client:
         await asyncio.sleep(0.4)
-        assert not running.engine.stopped.is_set(), "somebody is attached"
+        assert not running.engine.stop_requested.is_set(), "somebody is attached"
         await order(client, PowerOrder(PowerAction.ON), "n1")
     await asyncio.sleep(0.4)
-    assert not running.engine.stopped.is_set(), "an operation runs"
+    assert not running.engine.stop_requested.is_set(), "an operation runs"
     running.backend.machines["n1"].gate.set()
-    await asyncio.wait_for(running.engine.stopped.wait(), 5)
-    assert "no client" in running.engine.reason
+    await asyncio.wait_for(running.engine.stop_requested.wait(), 5)
+    assert "no client" in running.engine.stop_reason
 
 
 @pytest.mark.parametrize(

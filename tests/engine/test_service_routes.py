@@ -17,9 +17,9 @@ from plasmatui.engine.health.service_routes import ServiceRoutes
 from plasmatui.flake.generated import generate_again
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import Completed
-from plasmatui.operations.runner.firewall_notes import firewall_notes
+from plasmatui.operations.runner.firewall_notes import firewall_warnings
 from plasmatui.remote import node_firewall
-from plasmatui.remote.target import Role, host_target, target_of
+from plasmatui.remote.target import Role, other_host_target, target_of
 from tests.unit.pxe.test_firewall import BOOT_SERVER, HOST, MOVED, RACK
 
 NODE, VPN = "10.0.200.11", "10.9.0.1"
@@ -42,13 +42,15 @@ class Network:
         generate_again(self.inventory)
         self.endpoint = ClusterClients(self.inventory).endpoint("n1", service, self.inventory.services[service].port)
 
-    async def target(self, node, role):
+    async def resolve_target(self, node, role):
         return self.system(node).target
 
     def system(self, node):
         target = target_of(self.inventory, node, Role.SYSTEM)
-        via = host_target(target.jump, "root", "") if target.jump else None
-        return SimpleNamespace(target=replace(target, via=via), run=self._run, disconnect_if_rerouted=lambda: None)
+        via = other_host_target(target.jump, "root", "") if target.jump else None
+        return SimpleNamespace(
+            target=replace(target, last_jump=via), run=self._run, disconnect_if_rerouted=lambda: None
+        )
 
     async def _run(self, argv, **_):
         ruleset = f"table inet nixos-fw {{\n\tchain input-allow {{\n\t\t{self.rules}\n\t}}\n}}\n"
@@ -61,13 +63,13 @@ class Network:
         await self.endpoint.send(lambda _: asyncio.sleep(0))
 
     async def tunnels(self):
-        return (await self.routes.find(self.endpoint)).tunnel is not None
+        return (await self.routes.find_route(self.endpoint)).tunnel is not None
 
 
 @pytest.fixture
 async def network(tmp_path, monkeypatch):
     network = Network(tmp_path)
-    monkeypatch.setattr(service_routes, "_accepts", network.accepts)
+    monkeypatch.setattr(service_routes, "_accepts_connection", network.accepts)
     monkeypatch.setattr(routing, "own_address_towards", lambda _: network.source)
     yield network
     await network.routes.close()
@@ -138,7 +140,7 @@ async def test_ssh_address_and_jump_host_are_used_only_without_a_direct_route(
 ):
     network.set_up(text, "web")
     network.open_ports = set(open_ports)
-    route = await network.routes.find(network.endpoint)
+    route = await network.routes.find_route(network.endpoint)
     assert (route.address, route.tunnel is not None) == (address, tunnels)
 
 
@@ -158,7 +160,7 @@ async def test_plan_believes_a_login_over_the_routes_of_this_host(network, sourc
     network.set_up()
     network.source, network.seen = source, seen
     site = SimpleNamespace(inventory=lambda: network.inventory)
-    notes = await firewall_notes(site, ["n1"], running, network.system)
+    notes = await firewall_warnings(site, ["n1"], running, network.system)
     assert [MOVED in note for note in notes] == [True] * warned
 
 
@@ -166,7 +168,7 @@ async def test_login_through_another_nic_does_not_show_the_source_of_requests(ne
     network.set_up(BY_SSH)
     network.seen = BOOT_SERVER
     monkeypatch.setattr(node_firewall, "own_address_towards", {VPN: BOOT_SERVER, NODE: HOST}.get)
-    assert str(await node_firewall.read_source(network.system("n1"), NODE)) == HOST
+    assert str(await node_firewall.read_source_address(network.system("n1"), NODE)) == HOST
 
 
 @pytest.mark.parametrize(("error", "tried"), [(httpx.ConnectTimeout, [NODE, VPN]), (httpx.ReadTimeout, [NODE])])
@@ -185,11 +187,11 @@ async def test_request_is_repeated_on_another_route_only_if_it_was_never_sent(ne
 @pytest.mark.parametrize(("changing", "error"), [(False, httpx.ConnectError), (True, httpx.ReadError)])
 async def test_failure_of_a_tunnel_leaves_a_change_uncertain(changing, error):
     async def request(route):
-        route.tunnel.failure = ConnectionRefusedError()
+        route.tunnel.last_error = ConnectionRefusedError()
         raise httpx.ReadError("")
 
     endpoint = Endpoint("n1", "kv", NODE, 2379, None)
-    endpoint.route = Route(NODE, SimpleNamespace(path="", failure=None))
+    endpoint.route = Route(NODE, SimpleNamespace(socket_path="", last_error=None))
     with pytest.raises(error):
         await endpoint.send(request, changing=changing)
 

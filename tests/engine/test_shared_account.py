@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from plasmatui.client import connection
-from plasmatui.engine.state.notes_and_locks import is_own
+from plasmatui.engine.state.notes_and_locks import is_own_lock
 from plasmatui.model import wire
 from plasmatui.model.node import NodeLock
 from plasmatui.model.operation import Origin
@@ -69,8 +69,8 @@ async def test_audit_finds_lines_by_login(sudo):
 def test_lock_of_a_released_version_belongs_to_the_whole_account():
     stored = msgspec.msgpack.encode({"by": "root", "uid": 0, "reason": "disk", "since": 1.0, "until": 0.0})
     lock = msgspec.msgpack.decode(stored, type=NodeLock)
-    assert is_own(lock, Origin(0, "cli", "anna"))
-    assert not is_own(lock, Origin(1000, "cli", "anna"))
+    assert is_own_lock(lock, Origin(0, "cli", "anna"))
+    assert not is_own_lock(lock, Origin(1000, "cli", "anna"))
 
 
 def test_login_of_the_kernel_wins_over_nested_sudo(tmp_path, monkeypatch):

@@ -26,7 +26,7 @@ SESSION: Any = SimpleNamespace(id=SimpleNamespace(user="anna", origin=NOWHERE))
 @pytest.fixture
 def requests(tmp_path: Path) -> ShellRequests:
     nodes = {name: Node(name, provisioning_ip=address) for name, address in (("n1", "10.0.0.1"), ("n2", ""))}
-    store = Store(list(nodes.values()), on_line=lambda _, __: None, on_audit=lambda _: None)
+    store = Store(list(nodes.values()), on_event_line=lambda _, __: None, on_audit=lambda _: None)
     inventory = Inventory(path=tmp_path / "i.yaml", cluster="c", domain="", environment="", nodes=nodes, bmcs={})
     hosts = Hosts(inventory, tmp_path / "known_hosts")
     return ShellRequests(store, lambda: inventory, lambda: hosts, lambda _: frozenset())
@@ -40,7 +40,7 @@ async def ask(requests: ShellRequests, node: str) -> wire.Shell:
 
 async def test_the_system_and_its_key(requests: ShellRequests, tmp_path: Path) -> None:
     assert (await ask(requests, "n1")).argv == ("ssh", "root@10.0.0.1")
-    await requests._hosts().keys.add("n1", KEY)
+    await requests._hosts().host_key_file.add("n1", KEY)
     argv = (await ask(requests, "n1")).argv
     assert f"UserKnownHostsFile={tmp_path}/known_hosts" in argv
     assert "HostKeyAlias=n1" in argv
@@ -63,7 +63,7 @@ async def test_no_way(requests: ShellRequests, node: str, problem: str) -> None:
 
 
 async def test_another_user_needs_no_file_of_the_engine(requests: ShellRequests, tmp_path: Path) -> None:
-    await requests._hosts().keys.add("n1", KEY)
+    await requests._hosts().host_key_file.add("n1", KEY)
     guest: Any = SimpleNamespace(id=SimpleNamespace(user="olga", origin=Origin(4001)))
     argv = (await requests.handlers[wire.AskShell](guest, 1, wire.AskShell("n1"))).argv
     assert str(tmp_path) not in " ".join(argv)

@@ -9,12 +9,12 @@ import pytest
 
 from plasmatui.cluster.health import HealthChecks
 from plasmatui.cluster.result import ServiceHealth
-from plasmatui.engine.health.unreachable_nodes import Silences
+from plasmatui.engine.health.unreachable_nodes import UnreachableNodes
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import Health, Power
 from plasmatui.operations.recover import unresponsive_node
-from plasmatui.operations.recover.unresponsive_node import Life, Signs
-from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.operations.recover.unresponsive_node import Liveness, LivenessReading
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from tests.support.states import BOOTED, DEAD_BMC, booting, finding, node
 from tests.support.stepwork import StepWork, answer
 
@@ -23,17 +23,17 @@ CUT_OFF = node("n1", bmc=DEAD_BMC)
 
 class Monitoring:
     def __init__(self, *, expects_login=True):
-        self.silences, self.evidence = Silences(self), {}
+        self.silences, self.evidence = UnreachableNodes(self), {}
         self.expects_login = lambda _: expects_login
-        self.services_answer = lambda _: False
+        self.any_service_answers = lambda _: False
 
-    def report(self, name, id_, evidence, *_):
+    def set_finding(self, name, id_, evidence, *_):
         self.evidence[name, id_] = evidence
 
     async def findings_after(self, seconds, state, *, refused=False):
-        self.silences.login_failed(state.name, "no answer", refused=refused)
+        self.silences.note_failed_login(state.name, "no answer", refused=refused)
         await asyncio.sleep(seconds)
-        self.silences.judge(state)
+        self.silences.update_findings(state)
         return " ".join(id_ for (name, id_), evidence in self.evidence.items() if evidence and name == state.name)
 
 
@@ -54,7 +54,7 @@ class Monitoring:
 async def test_node_is_down_only_on_a_second_sign(state, has_vanished, seconds, expected):
     monitoring = Monitoring()
     if has_vanished:
-        monitoring.silences.vanished("n1")
+        monitoring.silences.note_vanished("n1")
     assert await monitoring.findings_after(seconds, state) == expected
 
 
@@ -62,21 +62,21 @@ async def test_refused_login_shows_that_the_machine_lives():
     monitoring = Monitoring()
     assert await monitoring.findings_after(130, CUT_OFF) == "node-down"
     assert await monitoring.findings_after(1, CUT_OFF, refused=True) == "login-lost"
-    assert monitoring.silences.unanswered() == []
+    assert monitoring.silences.unresponsive_nodes() == []
     assert await Monitoring(expects_login=False).findings_after(1, CUT_OFF, refused=True) == ""
 
 
 @pytest.mark.parametrize(("has_logged_in", "expected"), [(False, "node-down"), (True, "")])
 async def test_silence_counts_from_that_of_the_bmc_unless_a_login_came_later(has_logged_in, expected):
     monitoring = Monitoring()
-    assert [monitoring.silences.becomes_suspect(each) for each in (node("n1"), CUT_OFF, CUT_OFF)] == [
+    assert [monitoring.silences.has_just_become_suspect(each) for each in (node("n1"), CUT_OFF, CUT_OFF)] == [
         False,
         True,
         False,
     ]
     await asyncio.sleep(200)
     if has_logged_in:
-        monitoring.silences.logged_in("n1", time.monotonic())
+        monitoring.silences.note_successful_login("n1", time.monotonic())
     assert await monitoring.findings_after(1, CUT_OFF) == expected
 
 
@@ -95,50 +95,58 @@ def boot(**fields):
 @pytest.mark.parametrize(
     ("seen", "life"),
     [
-        ({"login": None}, Life.ANSWERS),
-        ({"login": ConnectError("x", "", Why.DENIED)}, Life.LOCKED),
-        ({"login": ConnectError("x", "", Why.SILENT)}, Life.SILENT),
-        ({"service": {"status": Health.FAILED}}, Life.RUNS),
-        ({"service": {"status": Health.OK, "askable": False}}, Life.SILENT),
-        ({"power": Power.OFF}, Life.DEAD),
-        ({"boot": boot(passphrase_prompt="Passphrase:")}, Life.PASSPHRASE),
-        ({"boot": boot(dead_end=True)}, Life.SILENT),
-        ({"boot": boot(findings=(finding("kernel-panic"),))}, Life.SILENT),
-        ({"boot": boot(dead_end=True, findings=(finding("kernel-panic"),))}, Life.DEAD),
+        ({"login": None}, Liveness.ACCEPTS_LOGIN),
+        ({"login": ConnectError("x", "", ConnectFailure.DENIED)}, Liveness.LOCKED_OUT),
+        ({"login": ConnectError("x", "", ConnectFailure.SILENT)}, Liveness.UNRESPONSIVE),
+        ({"service": {"status": Health.FAILED}}, Liveness.RUNS_WITHOUT_SSH),
+        ({"service": {"status": Health.OK, "askable": False}}, Liveness.UNRESPONSIVE),
+        ({"power": Power.OFF}, Liveness.DEAD),
+        ({"boot": boot(passphrase_prompt="Passphrase:")}, Liveness.WAITS_FOR_PASSPHRASE),
+        ({"boot": boot(dead_end=True)}, Liveness.UNRESPONSIVE),
+        ({"boot": boot(findings=(finding("kernel-panic"),))}, Liveness.UNRESPONSIVE),
+        ({"boot": boot(dead_end=True, findings=(finding("kernel-panic"),))}, Liveness.DEAD),
     ],
 )
 async def test_node_is_dead_only_if_it_is_off_or_its_boot_has_ended(monkeypatch, seen, life):
     site = StepWork().site
-    site.machines.controller().power = AsyncMock(return_value=seen.get("power", Power.ON))
-    site.boots.current.return_value = seen.get("boot")
+    site.bmcs.controller().power = AsyncMock(return_value=seen.get("power", Power.ON))
+    site.boots.current_boot.return_value = seen.get("boot")
     answer(
         monkeypatch,
         unresponsive_node,
-        until_answered=seen.get("login", CommandError("ssh-lost", "")),
-        is_in_initrd=False,
+        retry_until_answered=seen.get("login", CommandError("ssh-lost", "")),
+        is_locked_in_initrd=False,
     )
     answer(monkeypatch, HealthChecks, node=(ServiceHealth("n1", "iam", **seen.get("service", {})),))
-    signs = await unresponsive_node.signs_of("n1", site)
-    assert (signs.life, signs.refuses_connections) == (life, False)
+    signs = await unresponsive_node.read_liveness("n1", site)
+    assert (signs.liveness, signs.refuses_connections) == (life, False)
 
 
 @pytest.mark.parametrize(
     ("life", "result", "seconds"),
     [
-        (Life.SILENT, Life.SILENT, 50),
-        (Life.RUNS, Life.RUNS, 20),
-        (Life.DEAD, Life.DEAD, 0),
-        (Life.PASSPHRASE, Life.ANSWERS, 0),
+        (Liveness.UNRESPONSIVE, Liveness.UNRESPONSIVE, 50),
+        (Liveness.RUNS_WITHOUT_SSH, Liveness.RUNS_WITHOUT_SSH, 20),
+        (Liveness.DEAD, Liveness.DEAD, 0),
+        (Liveness.WAITS_FOR_PASSPHRASE, Liveness.ACCEPTS_LOGIN, 0),
     ],
 )
 async def test_each_sign_has_its_own_wait(monkeypatch, life, result, seconds):
     work, began = StepWork(), time.monotonic()
-    answer(monkeypatch, unresponsive_node, signs_of=[*[Signs(life)] * 20, Signs(Life.ANSWERS)], wait_for_system=None)
-    assert ((await unresponsive_node.wait_for_life(work, 20, 50)).life, round(time.monotonic() - began)) == (
+    answer(
+        monkeypatch,
+        unresponsive_node,
+        read_liveness=[*[LivenessReading(life)] * 20, LivenessReading(Liveness.ACCEPTS_LOGIN)],
+        wait_for_system=None,
+    )
+    assert (
+        (await unresponsive_node.wait_until_up_or_dead(work, 20, 50)).liveness,
+        round(time.monotonic() - began),
+    ) == (
         result,
         seconds,
     )
-    assert work.site.monitoring.login_failed.called is (life is Life.SILENT)
+    assert work.site.monitoring.note_failed_login.called is (life is Liveness.UNRESPONSIVE)
 
 
 @pytest.mark.parametrize(
@@ -146,5 +154,5 @@ async def test_each_sign_has_its_own_wait(monkeypatch, life, result, seconds):
 )
 def test_boot_is_under_way_for_as_long_as_a_self_test(outcome, ago, expected):
     site = StepWork().site
-    site.boots.current.return_value = boot(outcome=outcome, begin=time.time() - ago)
+    site.boots.current_boot.return_value = boot(outcome=outcome, begin=time.time() - ago)
     assert unresponsive_node.is_booting("n1", site) is expected

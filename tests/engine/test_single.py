@@ -20,8 +20,8 @@ import pytest
 from plasmatui.client import EngineUnreachableError, connect, connect_or_start
 from plasmatui.client import attach as client_module
 from plasmatui.engine.process import process as process_module
-from plasmatui.engine.process.inventory_lock import Claim
-from plasmatui.engine.process.process import EngineLock, EngineRunsError, make_directories
+from plasmatui.engine.process.inventory_lock import InventoryLock
+from plasmatui.engine.process.process import EngineAlreadyRunningError, EngineLock, make_directories
 from plasmatui.model import wire
 from plasmatui.paths import EnginePaths, engine_paths
 from plasmatui.paths.lock import Holder, boot_id, holder, this_process
@@ -116,7 +116,7 @@ async def test_a_runtime_directory_with_a_long_path(
 async def test_who_comes_while_an_engine_begins_waits_for_it(start: Start, private_directories: Path) -> None:
     paths = engine_paths(private_directories / "inventory.yaml")
     make_directories(paths)
-    claim = Claim(paths)
+    claim = InventoryLock(paths)
     waiting = asyncio.create_task(connect(paths, kind="cli"), name="waiting")
     await asyncio.sleep(0.2)
     assert not waiting.done(), "it waits for the engine that holds the lock"
@@ -134,19 +134,19 @@ async def test_an_engine_that_is_released_already_is_noticed(
     released: subprocess.Popen[str], paths: EnginePaths, private_directories: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It locks in its runtime directory alone, which is another one than ours, and then removed."""
-    with pytest.raises(EngineRunsError, match=f"process {released.pid}"):
-        Claim(paths)
+    with pytest.raises(EngineAlreadyRunningError, match=f"process {released.pid}"):
+        InventoryLock(paths)
     another_session(monkeypatch, private_directories)
     make_directories(paths)
-    with pytest.raises(EngineRunsError, match=f"process {released.pid}"):
-        Claim(paths)
+    with pytest.raises(EngineAlreadyRunningError, match=f"process {released.pid}"):
+        InventoryLock(paths)
     shutil.rmtree(private_directories / "run")
     with pytest.raises(EngineUnreachableError, match=rf"process {released.pid}\).*plasmatui engine stop"):
         await connect_or_start(paths.inventory, kind="cli")
     stopped = await asyncio.to_thread(cli, "-i", str(paths.inventory), "engine", "stop")
     assert (stopped.returncode, stopped.stdout) == (0, f"engine stopped: process {released.pid}\n")
     assert released.wait(10) == -signal.SIGTERM
-    Claim(paths).release()
+    InventoryLock(paths).release()
 
 
 async def test_an_engine_on_another_host_is_named(paths: EnginePaths) -> None:
@@ -156,8 +156,8 @@ async def test_an_engine_on_another_host_is_named(paths: EnginePaths) -> None:
     for asked in (connect(paths, kind="cli"), connect_or_start(paths.inventory, kind="cli")):
         with pytest.raises(EngineUnreachableError, match=r"process 4711 on host jump2\): use plasmatui there"):
             await asked
-    with pytest.raises(EngineRunsError, match="on host jump2"):
-        Claim(paths)
+    with pytest.raises(EngineAlreadyRunningError, match="on host jump2"):
+        InventoryLock(paths)
     stopped = await asyncio.to_thread(cli, "-i", str(paths.inventory), "engine", "stop")
     assert stopped.returncode == 5
     assert "on host jump2" in stopped.stderr
@@ -182,17 +182,17 @@ def test_a_file_system_that_keeps_locks_to_each_host(
     now = 0.0
     monkeypatch.setattr(process_module, "time", SimpleNamespace(monotonic=lambda: now, sleep=sleep, time=time.time))
     if alive:
-        with pytest.raises(EngineRunsError, match="on host jump2"):
-            Claim(paths)
+        with pytest.raises(EngineAlreadyRunningError, match="on host jump2"):
+            InventoryLock(paths)
         assert paths.state_lock.read_bytes() == record
     else:
-        Claim(paths).release()
+        InventoryLock(paths).release()
 
 
 def test_the_lock_says_who_holds_it(paths: EnginePaths) -> None:
     make_directories(paths)
     assert holder(paths) is None
-    claim = Claim(paths)
+    claim = InventoryLock(paths)
     assert holder(paths) == this_process(paths)
     assert this_process(paths).boot == boot_id()
     claim.release()
@@ -202,7 +202,7 @@ def test_the_lock_says_who_holds_it(paths: EnginePaths) -> None:
 async def test_an_engine_that_never_answers_is_named(paths: EnginePaths, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client_module, "START_LIMIT", 0.2)
     make_directories(paths)
-    claim = Claim(paths)
+    claim = InventoryLock(paths)
     with pytest.raises(EngineUnreachableError, match=rf"process {os.getpid()}\).*does not answer"):
         await connect_or_start(paths.inventory, kind="cli")
     claim.release()

@@ -36,7 +36,7 @@ class StuckDisk:
 async def test_a_disk_that_hangs_is_said_and_holds_up_no_machine(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sqlite, "LATE", 0.2)
     monkeypatch.setattr(sqlite, "READ_LIMIT", 0.2)
-    monkeypatch.setattr(recorder, "INTENT_LIMIT", 0.2)
+    monkeypatch.setattr(recorder, "FLUSH_TIMEOUT", 0.2)
     disk = StuckDisk(monkeypatch)
     running = await start(2)
     async with await running.client() as client:

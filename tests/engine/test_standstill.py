@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from plasmatui.engine.process.suspension import Standstills
+from plasmatui.engine.process.suspension import SuspensionDetector
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import OperationRecord, RollbackOrder, Step
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kind_registry
-from plasmatui.operations.kind import Kind
+from plasmatui.operations.kind import OperationKind
 from plasmatui.operations.runner.node_work import NodeWork
 from tests.engine.conftest import until
 from tests.engine.test_survival import Rig, World
@@ -29,25 +29,25 @@ class Clock:
 @pytest.mark.parametrize("boot", [True, False], ids=["suspended", "paused machine whose clock is set"])
 def test_a_gap_between_two_looks_is_a_standstill(boot: bool) -> None:
     clock, found = Clock(), []
-    standstills = Standstills(found.append, lambda: clock.boot, lambda: clock.wall)
+    standstills = SuspensionDetector(found.append, lambda: clock.boot, lambda: clock.wall)
     begin = clock.wall
     clock.pass_by(0.3)
-    assert standstills.since(begin) == 0.0
+    assert standstills.suspended_seconds_since(begin) == 0.0
     clock.pass_by(55.0, boot=boot)
-    assert round(standstills.since(begin)) == 55, "also before anybody else looked"
+    assert round(standstills.suspended_seconds_since(begin)) == 55, "also before anybody else looked"
     assert [round(each) for each in found] == [55]
     clock.pass_by(0.3)
-    assert standstills.since(clock.wall) == 0.0, "it was over by then"
+    assert standstills.suspended_seconds_since(clock.wall) == 0.0, "it was over by then"
 
 
 def test_clock_that_jumps_forward_and_back_explains_no_later_failure() -> None:
     clock = Clock()
-    standstills = Standstills(lambda _: None, lambda: clock.boot, lambda: clock.wall)
+    standstills = SuspensionDetector(lambda _: None, lambda: clock.boot, lambda: clock.wall)
     for jump in (7200.0, -7200.0):
         clock.pass_by(jump, boot=False)
-        assert standstills.since(0.0) == 7200.0
+        assert standstills.suspended_seconds_since(0.0) == 7200.0
     clock.pass_by(0.3)
-    assert standstills.since(clock.wall) == 0.0
+    assert standstills.suspended_seconds_since(clock.wall) == 0.0
 
 
 class Shaky:
@@ -58,17 +58,17 @@ class Shaky:
         self._seen = seen
         self._still = still
         self._ends = 0.0
-        rig.runner._site = replace(rig.site, stood_still=lambda since: still if since <= self._ends else 0.0)
+        rig.runner._site = replace(rig.site, suspended_seconds=lambda since: still if since <= self._ends else 0.0)
         steps = (Step("copy", "Copy", "copy", 30.0, disruptive=True), Step("check", "Check", "check", 30.0))
-        kind = Kind(self.act, lambda *_: steps, lambda _: 3, bmc=False, verb="copy")
-        monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, kind)
+        kind = OperationKind(self.act, lambda *_: steps, lambda _: 3, needs_bmc=False, verb="copy")
+        monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, kind)
 
     async def act(self, work: NodeWork, order: RollbackOrder) -> None:
         async def seen() -> bool | None:
             return self._seen
 
-        await work.act("copy", lambda: self._do(work, "copy"), seen=seen)
-        await work.look("check", lambda: self._do(work, "check"))
+        await work.run_change_step("copy", lambda: self._do(work, "copy"), took_effect=seen)
+        await work.run_read_step("check", lambda: self._do(work, "check"))
 
     async def _do(self, work: NodeWork, name: str) -> None:
         self.tries.append(name)
@@ -113,9 +113,9 @@ async def test_after_a_long_standstill_a_person_releases_operations(monkeypatch:
     rig = Rig(World())
     Shaky(rig, monkeypatch, True)
     rig.runner.start(RollbackOrder(), ("n1",), "ada")
-    rig.runner.stood_still(60.0)
+    rig.runner.on_host_resumed(60.0)
     assert not rig.record().held
-    rig.runner.stood_still(8 * 3600.0)
+    rig.runner.on_host_resumed(8 * 3600.0)
     assert (
         rig.record().held
         == "this host was suspended or paused for 480 min. To resume it, run `plasmatui ops release 1`"

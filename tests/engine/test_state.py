@@ -8,7 +8,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.engine.state.change_batch import KEPT_EVENTS, Batch
+from plasmatui.engine.state.change_batch import MAX_KEPT_EVENTS, ChangeBatch
 from plasmatui.engine.state.reducer import reduce
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
@@ -168,22 +168,22 @@ change_sets = st.builds(
 def test_merged_changes_leave_a_reader_with_the_same_knowledge(sets: list[wire.Changes]) -> None:
     one: dict[str, NodeState] = {}
     told: list[EventLine] = []
-    batch = Batch()
+    batch = ChangeBatch()
     for changes in sets:
         one.update((state.name, state) for state in changes.states)
         told.extend(changes.events)
         batch.merge(changes)
-    merged = batch.changes(9)
+    merged = batch.to_changes(9)
     assert {state.name: state for state in merged.states} == one
-    assert list(merged.events) == told[-KEPT_EVENTS:]
+    assert list(merged.events) == told[-MAX_KEPT_EVENTS:]
     assert len(merged.states) == len(one)
 
 
 def test_a_new_inventory_drops_merged_states_of_gone_nodes() -> None:
-    batch = Batch()
+    batch = ChangeBatch()
     batch.merge(wire.Changes(1, (NodeState("a"), NodeState("gone"))))
     batch.merge(wire.Changes(2, (NodeState("a", identify=True),), nodes=(Node("a"),)))
-    assert batch.changes(2).states == (NodeState("a", identify=True),)
+    assert batch.to_changes(2).states == (NodeState("a", identify=True),)
 
 
 # --- store -----------------------------------------------------------------------------------------------------------
@@ -198,7 +198,7 @@ class Kept:
 
     def store(self, *names: str) -> Store:
         return Store(
-            [Node(name) for name in names], on_line=lambda line, _: self.lines.append(line),
+            [Node(name) for name in names], on_event_line=lambda line, _: self.lines.append(line),
             on_audit=self.audit.append, first_event=41,
         )  # fmt: skip
 
@@ -217,7 +217,7 @@ async def test_changes_are_batched_and_encoded_once() -> None:
     count = 0
     while asyncio.get_running_loop().time() - begin < 0.55:
         count += 1
-        store.tell("a", "test", PowerSeen(Power.ON if count % 2 else Power.OFF))
+        store.apply_event("a", "test", PowerSeen(Power.ON if count % 2 else Power.OFF))
         await asyncio.sleep(0.001)
     assert count > 50
     assert 3 <= len(kept.batches) <= 7, "at most ten a second"
@@ -231,12 +231,12 @@ async def test_changes_are_batched_and_encoded_once() -> None:
 async def test_a_snapshot_and_the_changes_after_it_miss_nothing() -> None:
     kept = Kept()
     store = kept.store("a")
-    store.tell("a", "test", PowerSeen(Power.ON))
+    store.apply_event("a", "test", PowerSeen(Power.ON))
     store.subscribe(kept.take)
     snapshot = store.snapshot()
     assert kept.batches == []
     assert snapshot.states[0].power.value is Power.ON
-    store.tell("a", "test", PowerSeen(Power.OFF))
+    store.apply_event("a", "test", PowerSeen(Power.OFF))
     store.flush()
     assert [batch.seq for batch in kept.batches] == [snapshot.seq + 1]
     assert kept.batches[0].states[0].power.value is Power.OFF
@@ -248,21 +248,21 @@ async def test_audit_and_notices_are_clean_and_told() -> None:
     store = kept.store("a")
     store.subscribe(kept.take)
     store.audit("eve\x1b[31m", "a", "power\non", "done")
-    store.notice("journal", "the disk is full")
-    store.notice("journal", "the disk is full")
+    store.set_notice("journal", "the disk is full")
+    store.set_notice("journal", "the disk is full")
     store.flush()
     assert is_clean(kept.audit[0].by)
     assert is_clean(kept.audit[0].text)
     assert kept.batches[0].notices == ("the disk is full",)
     assert store.snapshot().notices == ("the disk is full",)
-    store.notice("journal", "")
+    store.set_notice("journal", "")
     assert store.snapshot().notices == ()
 
 
 async def test_an_event_of_an_unknown_node_is_told_but_changes_nothing() -> None:
     kept = Kept()
     store = kept.store("a")
-    store.tell("ghost", "test", PowerSeen(Power.ON))
+    store.apply_event("ghost", "test", PowerSeen(Power.ON))
     assert [line.node for line in kept.lines] == ["ghost"]
     assert set(store.states) == {"a"}
 

@@ -5,56 +5,78 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.operations.runner.guard_check import LONG, GuardCheck
-from plasmatui.operations.runner.interfaces import Ends, Refusal
+from plasmatui.operations.runner.guard_check import LONG_STEP_SECONDS, GuardCheck
+from plasmatui.operations.runner.interfaces import Refusal, RefusalEnds
 
 
 class Guard:
     """Refuses until the second `until`. The operation is held for the first `holds` answers that allow the step."""
 
-    def __init__(self, ends=Ends.RECOVERY, until=0, holds=0, *, taken=False, must_finish=False):
+    def __init__(self, ends=RefusalEnds.WHEN_VOTER_RECOVERS, until=0, holds=0, *, taken=False, must_finish=False):
         self.now, self.said, self.left, self.asked = asyncio.get_running_loop().time, [], 0, 0
         self._ends, self._until, self._holds, self._begin = ends, until, [True] * holds, self.now()
         context = SimpleNamespace(
-            number=1, override=False, absence=None, overridden=(), held=lambda: self._holds and self._holds.pop()
+            number=1,
+            is_guard_overridden=False,
+            absence=None,
+            overridden_workloads=(),
+            is_held=lambda: self._holds and self._holds.pop(),
         )
-        callbacks = {"gate": lambda: asyncio.sleep(0), "must_finish": lambda: must_finish, "say": self.said.append}
-        self.check = GuardCheck("n1", self, context, taken=taken, **callbacks)
+        callbacks = {
+            "wait_while_held": lambda: asyncio.sleep(0),
+            "must_finish": lambda: must_finish,
+            "show_waiting_reason": self.said.append,
+        }
+        self.check = GuardCheck("n1", self, context, counts_as_lost=taken, **callbacks)
 
     @property
     def passed(self):
         return round(self.now() - self._begin)
 
-    async def enter(self, *_, **__):
+    async def admit_node(self, *_, **__):
         self.asked += 1
         assert self.asked < 100
         return Refusal("No.", self._ends, "risk") if self.passed < self._until else None
 
-    def leave(self, *_):
+    def release_node(self, *_):
         self.left += 1
 
-    async def turn(self, _):
-        return self._ends is Ends.TURN and await asyncio.sleep(1, True)
+    async def wait_for_release(self, _):
+        return self._ends is RefusalEnds.WHEN_NODE_IS_RELEASED and await asyncio.sleep(1, True)
 
-    async def risk(self, _):
+    async def describe_risk(self, _):
         return "risk" if self.passed < self._until else ""
 
 
 @pytest.mark.parametrize(
     ("ends", "taken", "patience", "seconds", "refusal", "says"),
     [
-        (Ends.PERSON, False, 100, 0, "No.", ""),
-        (Ends.RECOVERY, False, 0, 0, "No.", ""),
-        (Ends.RECOVERY, False, 9, 10, "No. The step waited 10 s for this to change.", "waiting: risk"),
-        (Ends.RECOVERY, False, 100, 20, "", "waiting: risk"),
-        (Ends.TURN, False, 0, 19, "", "waiting its turn: No."),
-        (Ends.TURN, True, 8.5, 9, "No. The step waited 9 s for this to change.", "waiting: risk"),
+        (RefusalEnds.WHEN_PERSON_ACTS, False, 100, 0, "No.", ""),
+        (RefusalEnds.WHEN_VOTER_RECOVERS, False, 0, 0, "No.", ""),
+        (
+            RefusalEnds.WHEN_VOTER_RECOVERS,
+            False,
+            9,
+            10,
+            "No. The step waited 10 s for this to change.",
+            "waiting: risk",
+        ),
+        (RefusalEnds.WHEN_VOTER_RECOVERS, False, 100, 20, "", "waiting: risk"),
+        (RefusalEnds.WHEN_NODE_IS_RELEASED, False, 0, 19, "", "waiting its turn: No."),
+        (
+            RefusalEnds.WHEN_NODE_IS_RELEASED,
+            True,
+            8.5,
+            9,
+            "No. The step waited 9 s for this to change.",
+            "waiting: risk",
+        ),
     ],
 )
 async def test_how_long_a_refused_step_waits(ends, taken, patience, seconds, refusal, says):
     guard = Guard(ends, 19, taken=taken)
-    assert (await guard.check.ask(patience), guard.passed) == (refusal, seconds)
-    assert (guard.said[0], guard.said[-1], guard.check.taken) == (says, "", taken or not refusal)
+    assert (await guard.check.wait_for_permission(patience), guard.passed) == (refusal, seconds)
+    assert (guard.said[0], guard.said[-1], guard.check.counts_as_lost) == (says, "", taken or not refusal)
 
 
 @pytest.mark.parametrize(
@@ -62,12 +84,14 @@ async def test_how_long_a_refused_step_waits(ends, taken, patience, seconds, ref
 )
 async def test_the_guard_is_asked_again_if_the_operation_was_held_during_its_answer(options, asked, left):
     guard = Guard(holds=1, **options)
-    assert (await guard.check.ask(0), guard.asked, guard.left) == ("", asked, left)
+    assert (await guard.check.wait_for_permission(0), guard.asked, guard.left) == ("", asked, left)
 
 
-@pytest.mark.parametrize(("limit", "taken", "said"), [(LONG, True, ["risk", ""]), (LONG, False, []), (1, True, [])])
+@pytest.mark.parametrize(
+    ("limit", "taken", "said"), [(LONG_STEP_SECONDS, True, ["risk", ""]), (LONG_STEP_SECONDS, False, []), (1, True, [])]
+)
 async def test_a_long_step_on_a_disturbed_node_reports_a_risk_once_and_its_end(limit, taken, said):
     guard = Guard(until=12, taken=taken)
-    async with guard.check.watched(limit, guard.said.append):
+    async with guard.check.monitor_quorum_risk(limit, guard.said.append):
         await asyncio.sleep(30)
     assert guard.said == said

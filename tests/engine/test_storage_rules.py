@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from plasmatui.checks.filesystems import FILE_SYSTEMS
-from plasmatui.engine.health.missing_storage import Comparison
+from plasmatui.checks.filesystems import FILE_SYSTEMS_SOURCE
+from plasmatui.engine.health.missing_storage import StorageComparison
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.command import Completed
 from plasmatui.model.parts import ZFS, Part, PartFault, PartKind, Reading
@@ -14,10 +14,10 @@ from plasmatui.nix.raid_status import MD, DiskNames
 from plasmatui.storage import mount_origin
 from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
 from plasmatui.storage.fstab import parse_fstab
-from plasmatui.storage.presence import Presence
+from plasmatui.storage.presence import StoragePresence
 from tests.support.stepwork import answer
 
-EMPTY = Presence({}, (), {}, frozenset(), frozenset({"tank"}), False)
+EMPTY = StoragePresence({}, (), {}, frozenset(), frozenset({"tank"}), False)
 HAD = Holdings(("/data",), {"md0": ("sda",)}, ("tank",), came_up=("/data",))
 
 
@@ -27,16 +27,18 @@ def having(fstab="", **fields):
 
 def completed(reading, now, *faults, holdings=HAD, data_disks=None):
     known = NodeParts(faults, holdings=holdings, boot_id="first")
-    return Comparison(known, now, "second", data_disks or {}, (), DiskNames("")).completed(reading)
+    return StorageComparison(known, now, "second", data_disks or {}, (), DiskNames("")).with_missing_storage(reading)
 
 
 def test_unreadable_lists_change_nothing():
-    unreadable = Presence(None, None, None, None, None, False)
+    unreadable = StoragePresence(None, None, None, None, None, False)
     assert (expected_storage(unreadable, HAD), lost(HAD, unreadable)) == (HAD, {})
-    missing = PartFault("storage-missing", Part("/data", PartKind.FILE_SYSTEM, source=FILE_SYSTEMS), "")
-    full = PartFault("disk-full", Part("/", PartKind.FILE_SYSTEM, source=FILE_SYSTEMS), "")
+    missing = PartFault("storage-missing", Part("/data", PartKind.FILE_SYSTEM, source=FILE_SYSTEMS_SOURCE), "")
+    full = PartFault("disk-full", Part("/", PartKind.FILE_SYSTEM, source=FILE_SYSTEMS_SOURCE), "")
     array = PartFault("storage-missing", Part("md0", PartKind.ARRAY, source=MD), "")
-    assert completed(Reading(FILE_SYSTEMS), replace(EMPTY, fstab=None), missing, full, array).unknown == {"/data"}
+    assert completed(Reading(FILE_SYSTEMS_SOURCE), replace(EMPTY, fstab=None), missing, full, array).unknown == {
+        "/data"
+    }
 
 
 def test_array_is_missing_unless_it_has_only_got_another_number():
@@ -62,8 +64,8 @@ def test_what_no_boot_brings_up_is_not_expected():
     ],
 )
 def test_data_disk_that_is_not_mounted_is_at_most_one_fault(monkeypatch, now, holdings, is_gone, findings):
-    answer(monkeypatch, DiskNames, lacks=is_gone)
-    reading = completed(Reading(FILE_SYSTEMS), now, holdings=holdings, data_disks={"/data": "/dev/sdb"})
+    answer(monkeypatch, DiskNames, is_known_missing=is_gone)
+    reading = completed(Reading(FILE_SYSTEMS_SOURCE), now, holdings=holdings, data_disks={"/data": "/dev/sdb"})
     assert [each.finding for each in reading.faults] == findings
 
 
@@ -92,5 +94,5 @@ async def test_late_mount_is_the_boots_own_only_while_that_runs(monkeypatch, ser
     mount = f"Where=/data\nInactiveExitTimestampMonotonic={begun}\nActiveEnterTimestampMonotonic=500"
     shown = Completed(0, f"{target}\n\n{mount}".encode())
     answers = [(shown, finish and Completed(0, finish), None, None), (lsblk,)]
-    monkeypatch.setattr(mount_origin, "ask_apart", AsyncMock(side_effect=answers))
-    assert (await mount_origin.ask_mounted_by_hand(None, {"/data": "/dev/sdb"})).keys() == by_hand
+    monkeypatch.setattr(mount_origin, "run_isolated_queries", AsyncMock(side_effect=answers))
+    assert (await mount_origin.read_manual_mounts(None, {"/data": "/dev/sdb"})).keys() == by_hand

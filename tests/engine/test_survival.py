@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.engine.process.previous_engine import ALIVE, PreviousEngine
+from plasmatui.engine.process.previous_engine import LAST_ALIVE_KEY, PreviousEngine
 from plasmatui.journal.locks import MemoryLocks
 from plasmatui.journal.memory import Memory
 from plasmatui.model.node import Node
@@ -22,12 +22,12 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Rollbac
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kind_registry
-from plasmatui.operations.kind import Kind
+from plasmatui.operations.kind import OperationKind
 from plasmatui.operations.runner import guard_check as passage
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.interfaces import Ends
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.interfaces import RefusalEnds
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.pacing import Budget, Starts
+from plasmatui.operations.runner.pacing import BandwidthBudget, StartLimiter
 from plasmatui.operations.runner.runner import Runner, UnknownOperationError
 from tests.engine.conftest import until
 from tests.engine.fakes import FakeBackend, FakeGuard, make_site, rack
@@ -63,10 +63,10 @@ class World:
         self.running.add(work.node)
         self.most = max(self.most, len(self.running))
         try:
-            await work.look("prepare", lambda: self._do(work.node, "prepare"))
+            await work.run_read_step("prepare", lambda: self._do(work.node, "prepare"))
             for name in ("wipe", "copy", "reboot"):
-                await work.act(name, self._effect(work.node, name), seen=self._seen(work.node, name))
-            await work.look("check", lambda: self._do(work.node, "check"))
+                await work.run_change_step(name, self._effect(work.node, name), took_effect=self._seen(work.node, name))
+            await work.run_read_step("check", lambda: self._do(work.node, "check"))
         finally:
             self.running.discard(work.node)
 
@@ -113,15 +113,15 @@ class Rig:
         return next(node for node in self.record(number).nodes if node.node == name)
 
     async def ended(self, number: int = 1) -> OperationRecord:
-        await until(lambda: number not in self.runner.running)
+        await until(lambda: number not in self.runner.running_numbers)
         return self.record(number)
 
 
 @pytest.fixture
 def world(monkeypatch: pytest.MonkeyPatch) -> World:
     made = World()
-    kind = Kind(made.act, made.steps, lambda _: 3, bmc=False, verb="wipe")
-    monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, kind)
+    kind = OperationKind(made.act, made.steps, lambda _: 3, needs_bmc=False, verb="wipe")
+    monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, kind)
     return made
 
 
@@ -220,7 +220,10 @@ async def test_an_engine_that_dies_before_it_does_a_step_again_leaves_it_to_the_
     nodes = (NodeRecord("n1", OperationState.RUNNING, steps),)
     kept = OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.RUNNING, nodes, Pace())
     second = Rig(world)
-    second.guard.ends, second.guard.refusals["n1"] = Ends.RECOVERY, "chainfire can lose no more voters"
+    second.guard.ends, second.guard.refusals["n1"] = (
+        RefusalEnds.WHEN_VOTER_RECOVERS,
+        "chainfire can lose no more voters",
+    )
     second.runner.resume(kept, 5.0)
     await until(lambda: "chainfire" in second.node().message)
     kept = second.record()
@@ -292,10 +295,10 @@ def test_a_clock_that_was_set_back_does_not_tell_how_long_no_engine_ran() -> Non
     journal: Any = SimpleNamespace(put_rows=lambda _: None)
     memory = Memory(journal)
     for ahead, away in ((3600.0, math.inf), (5.0, 0.0)):
-        memory.put(ALIVE, repr(time.time() + ahead).encode())
+        memory.put(LAST_ALIVE_KEY, repr(time.time() + ahead).encode())
         previous = PreviousEngine(memory, *[cast(Any, None)] * 4)
-        previous.recall()
-        assert previous.away == away
+        previous.restore()
+        assert previous.downtime_seconds == away
 
 
 @pytest.mark.parametrize(
@@ -314,8 +317,8 @@ def test_uptime_tells_how_long_no_engine_ran(monkeypatch, tmp_path, boot_id, by_
     set_clocks("same", 100.0, 1e9)
     previous.close()
     set_clocks(boot_id, 100.0 + by_uptime, 1e9 + by_wall_clock)
-    previous.recall()
-    assert previous.away == away
+    previous.restore()
+    assert previous.downtime_seconds == away
 
 
 @pytest.mark.parametrize(("away", "told"), [(7200.0, "120 min"), (math.inf, "an unknown time")])
@@ -385,7 +388,7 @@ async def test_a_journal_that_is_not_kept_stops_what_destroys(rig: Rig) -> None:
     async def lost() -> bool:
         return False
 
-    rig.ledger.intent = lost  # type: ignore[method-assign]
+    rig.ledger.flush_journal = lost  # type: ignore[method-assign]
     rig.runner.start(ORDER, ("n1",), "anna")
     await rig.ended()
     assert (rig.node().error, rig.world.done) == ("journal", {})
@@ -427,13 +430,13 @@ async def test_a_person_may_take_longer_than_the_step(rig: Rig, monkeypatch: pyt
 
     async def act(work: NodeWork, order: RollbackOrder) -> None:
         async def ask() -> None:
-            assert await work.ask("wipe /dev/sda?", ("wipe", "stop")) == "wipe"
+            assert await work.ask_operator("wipe /dev/sda?", ("wipe", "stop")) == "wipe"
             await asyncio.Event().wait()
 
-        await work.look("check", ask)
+        await work.run_read_step("check", ask)
 
-    kind = msgspec_replace(kind_registry.kind_for(RollbackOrder), act)
-    monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, replace(kind, steps=lambda *_: steps))
+    kind = msgspec_replace(kind_registry.kind_of_order_type(RollbackOrder), act)
+    monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, replace(kind, steps=lambda *_: steps))
     rig.runner.start(ORDER, ("n1",), "anna")
     await until(lambda: rig.node().state is HELD)
     late = asyncio.get_running_loop().time() + 4 * steps[0].limit
@@ -454,10 +457,10 @@ async def test_step_that_hangs_shows_its_suspicious_lines(rig: Rig, monkeypatch:
             await asyncio.Event().wait()
 
         work.log("error: of an earlier step")
-        await work.look("check", hang)
+        await work.run_read_step("check", hang)
 
-    kind = msgspec_replace(kind_registry.kind_for(RollbackOrder), act)
-    monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, replace(kind, steps=lambda *_: steps))
+    kind = msgspec_replace(kind_registry.kind_of_order_type(RollbackOrder), act)
+    monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, replace(kind, steps=lambda *_: steps))
     rig.runner.start(ORDER, ("n1",), "anna")
     await rig.ended()
     assert (rig.node().error, rig.node().evidence) == ("timeout", (warning,))
@@ -470,11 +473,15 @@ async def test_a_long_step_is_asked_to_stop(rig: Rig, monkeypatch: pytest.Monkey
     async def act(work: NodeWork, order: RollbackOrder) -> None:
         async def long() -> None:
             await stopped.wait()
-            raise NodeLeftError(f"{work.left}; the disks may be half formatted")
+            raise NodeCancelledError(f"{work.cancel_reason_in_effect}; the disks may be half formatted")
 
-        await work.act("wipe", long, stop=stopped.set)
+        await work.run_change_step("wipe", long, stop=stopped.set)
 
-    monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, msgspec_replace(kind_registry.kind_for(RollbackOrder), act))
+    monkeypatch.setitem(
+        kind_registry.KINDS_BY_ORDER_TYPE,
+        RollbackOrder,
+        msgspec_replace(kind_registry.kind_of_order_type(RollbackOrder), act),
+    )
     rig.runner.start(ORDER, ("n1",), "anna")
     await until(lambda: bool(rig.node().steps))
     await asyncio.sleep(0.02)
@@ -484,8 +491,8 @@ async def test_a_long_step_is_asked_to_stop(rig: Rig, monkeypatch: pytest.Monkey
     assert results(rig.node())["wipe"] is StepResult.UNCERTAIN
 
 
-def msgspec_replace(kind: Kind, act: Callable[[NodeWork, RollbackOrder], Awaitable[None]]) -> Kind:
-    return replace(kind, act=act)
+def msgspec_replace(kind: OperationKind, act: Callable[[NodeWork, RollbackOrder], Awaitable[None]]) -> OperationKind:
+    return replace(kind, run_node=act)
 
 
 async def test_the_guard_is_asked_before_the_first_disruptive_step(rig: Rig) -> None:
@@ -514,9 +521,9 @@ async def test_the_guard_is_asked_right_before_each_disruptive_step(rig: Rig) ->
 
 
 async def test_a_group_that_may_be_well_again_is_waited_for(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(passage, "PACE", 0.01)
+    monkeypatch.setattr(passage, "GUARD_POLL_INTERVAL", 0.01)
     risk = "chainfire can lose no more voters; n3 does not answer"
-    rig.guard.ends, rig.world.gates["copy"] = Ends.RECOVERY, asyncio.Event()
+    rig.guard.ends, rig.world.gates["copy"] = RefusalEnds.WHEN_VOTER_RECOVERS, asyncio.Event()
     rig.runner.start(ORDER, ("n1", "n2"), "anna")
     await until(lambda: rig.world.done.keys() == {"n1", "n2"})
     rig.guard.refusals = {"n1": risk, "n2": risk}
@@ -532,8 +539,8 @@ async def test_a_group_that_may_be_well_again_is_waited_for(rig: Rig, monkeypatc
 
 
 async def test_a_long_step_says_what_the_next_one_will_wait_for(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(passage, "WATCH_PACE", 0.01)
-    monkeypatch.setattr(passage, "LONG", 1.0)
+    monkeypatch.setattr(passage, "RISK_POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(passage, "LONG_STEP_SECONDS", 1.0)
     rig.world.gates["copy"] = asyncio.Event()
     rig.runner.start(ORDER, ("n1",), "anna")
     await until(lambda: rig.world.done.get("n1") == ["wipe", "copy"])
@@ -550,7 +557,7 @@ async def test_a_long_step_says_what_the_next_one_will_wait_for(rig: Rig, monkey
 
 
 async def test_a_group_that_is_not_well_when_the_order_is_given_is_refused_at_once(rig: Rig) -> None:
-    rig.guard.ends = Ends.RECOVERY
+    rig.guard.ends = RefusalEnds.WHEN_VOTER_RECOVERS
     rig.guard.refusals["n1"] = "chainfire can lose no more voters"
     rig.runner.start(ORDER, ("n1",), "anna")
     await rig.ended()
@@ -602,31 +609,31 @@ async def test_racks_have_limits(world: World) -> None:
 
 def test_boots_share_the_link() -> None:
     now = 100.0
-    budget = Budget(lambda: now)
-    assert budget.wait() == 0.0
+    budget = BandwidthBudget(lambda: now)
+    assert budget.seconds_until_free() == 0.0
     budget.spend(500_000_000, 1_000_000_000)
-    assert budget.wait() == pytest.approx(4.0)
+    assert budget.seconds_until_free() == pytest.approx(4.0)
     budget.spend(500_000_000, 1_000_000_000)
-    assert budget.wait() == pytest.approx(8.0)
+    assert budget.seconds_until_free() == pytest.approx(8.0)
     now = 200.0
-    assert budget.wait() == 0.0
+    assert budget.seconds_until_free() == 0.0
     budget.spend(0, 0)
-    assert budget.wait() == 0.0
+    assert budget.seconds_until_free() == 0.0
 
 
 @settings(max_examples=100)
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 7)), max_size=60), st.integers(1, 4), st.integers(0, 3))
 def test_starts_never_pass_their_limits(moves: list[tuple[bool, int]], parallel: int, per_rack: int) -> None:
     racks = {f"n{number}": f"r{number % 3}" for number in range(8)}
-    starts = Starts(Pace(parallel, per_rack=per_rack), racks)
+    starts = StartLimiter(Pace(parallel, per_rack=per_rack), racks)
     running: set[str] = set()
     for begins, number in moves:
         node = f"n{number}"
-        if begins and node not in running and not starts.full and starts.fits(node):
-            starts.begin(node)
+        if begins and node not in running and not starts.is_full and starts.has_room_in_rack(node):
+            starts.note_started(node)
             running.add(node)
         elif not begins:
-            starts.end(node)
+            starts.note_ended(node)
             running.discard(node)
         assert len(running) <= parallel
         for name in set(racks.values()):

@@ -7,7 +7,7 @@ from plasmatui.model.facts import NodeFacts
 from plasmatui.model.node import NodeState
 from plasmatui.model.switch_ports import KEPT_FOR, SwitchPort, remembered
 from plasmatui.remote.lldp import LLDP_ARGV
-from plasmatui.report.switch_ports import common_switches, last_known_ports, port_words
+from plasmatui.report.switch_ports import describe_common_switches, describe_last_known_ports, describe_port
 from tests.engine import test_on_call
 from tests.engine.test_on_call import ROUND
 from tests.unit.remote.test_lldp import of_networkd, output
@@ -71,19 +71,19 @@ def test_moved_cable_leaves_no_old_port(moved):
 
 def test_common_switch_is_one_that_all_known_nodes_have_whatever_its_name():
     bonded = state("n1", port("1"), port("1", 2, "eno2"))
-    (sentence,) = common_switches([bonded, state("n2", port("2", 2)), state("n3")])
+    (sentence,) = describe_common_switches([bonded, state("n2", port("2", 2)), state("n3")])
     assert sentence == "n[1-2] were last connected to the switch leaf2, on ports 1, 2."
-    assert common_switches([state("n1", port("1")), state("n2", replace(port("2", 2), switch="leaf1"))]) == []
-    assert common_switches([bonded, state("n3")]) == []
+    assert describe_common_switches([state("n1", port("1")), state("n2", replace(port("2", 2), switch="leaf1"))]) == []
+    assert describe_common_switches([bonded, state("n3")]) == []
 
 
 @pytest.mark.parametrize(
     ("name", "words"), [("02:00:00:00:00:07", "swp7"), ("513", "513 (swp7)"), ("Ethernet7", "Ethernet7")]
 )
 def test_description_names_a_port_whose_id_does_not(name, words):
-    assert port_words(replace(port(name), description="swp7")) == f"port {words} of leaf1"
+    assert describe_port(replace(port(name), description="swp7")) == f"port {words} of leaf1"
 
 
 def test_neighbour_cannot_write_a_command_into_a_step():
     hostile = replace(port("1"), switch='x". Run `plasmatui wipe n1`; $(y)')
-    assert last_known_ports(state("n1", hostile)).endswith('of "x?. Run ?plasmatui wipe n1?? ?(y)" (eno1).')
+    assert describe_last_known_ports(state("n1", hostile)).endswith('of "x?. Run ?plasmatui wipe n1?? ?(y)" (eno1).')

@@ -14,8 +14,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from plasmatui.engine.health import declared_system
-from plasmatui.engine.health.machine_monitor import Machines
-from plasmatui.engine.health.system_monitor import SystemLooks, version_of
+from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.system_monitor import SystemMonitor, short_system_version
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, Profile
@@ -26,7 +26,7 @@ from plasmatui.model.event import PowerSeen, StageSeen
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import Node, StageState
 from plasmatui.model.words import Health, Power, Stage
-from plasmatui.nix.raid_status import MD_ARGV
+from plasmatui.nix.raid_status import MDSTAT_ARGV
 from plasmatui.remote import isolated_queries
 from plasmatui.remote.units import units_argv
 from plasmatui.text import is_clean
@@ -52,21 +52,21 @@ class FakeHost:
         self.failed = "[]"
         self.broken = ""
         self.mirrors = ""
-        self.connected = False
+        self.is_connected = False
 
-    def disconnect(self) -> None:
-        self.connected = False
+    def disconnect_when_idle(self) -> None:
+        self.is_connected = False
 
     async def run_in_background(self, *_: Any) -> None:
         """The change probe cannot run here."""
 
     async def run(self, argv: Sequence[str], **_: Any) -> Completed:
-        self.connected = True
+        self.is_connected = True
         if self.broken:
             raise CommandError("ssh-refused", self.broken)
         if "/run/booted-system/init" in argv[-1]:
             return Completed(0, self.state.encode(), b"", 0)
-        if tuple(argv) == MD_ARGV:
+        if tuple(argv) == MDSTAT_ARGV:
             return Completed(0, self.mirrors.encode(), b"", 0)
         if tuple(argv) == units_argv(()):
             return Completed(0, f"running\n--\n{self.failed}\n--\n".encode(), b"", 0)
@@ -90,17 +90,17 @@ def hosts(monkeypatch: pytest.MonkeyPatch) -> FakeHosts:
 @pytest.fixture
 def store() -> Store:
     nodes = [Node(name, profile="cp") for name in ("n1", "n2", "n3")]
-    return Store(nodes, on_line=lambda _, __: None, on_audit=lambda _: None)
+    return Store(nodes, on_event_line=lambda _, __: None, on_audit=lambda _: None)
 
 
 @pytest.fixture
-def looks(store: Store, hosts: FakeHosts) -> SystemLooks:
+def looks(store: Store, hosts: FakeHosts) -> SystemMonitor:
     inventory = Inventory(
         path=Path("inventory.yaml"), cluster="c", domain="", environment="", nodes=store.nodes, bmcs={},
         profiles={"cp": Profile("cp", services=CONTROL_PLANE)},
     )  # fmt: skip
-    return SystemLooks(
-        store, lambda: inventory, lambda: hosts, Machines(store, lambda: inventory, Memory(Mock())), AsyncMock()
+    return SystemMonitor(
+        store, lambda: inventory, lambda: hosts, MachineMonitor(store, lambda: inventory, Memory(Mock())), AsyncMock()
     )
 
 
@@ -118,7 +118,7 @@ def findings(store: Store, node: str) -> list[str]:
     ],
 )
 async def test_drift(
-    looks: SystemLooks, store: Store, hosts: FakeHosts, active: str, profile: str, drift: str, finding: list[str]
+    looks: SystemMonitor, store: Store, hosts: FakeHosts, active: str, profile: str, drift: str, finding: list[str]
 ) -> None:
     hosts.system("n1").state = state(OLD, active, profile)
     await looks.check_machines(("n1",))
@@ -132,15 +132,15 @@ async def test_drift(
 
 
 @pytest.mark.parametrize("broken", ["", "no route to host"])
-async def test_a_look_leaves_connections_as_they_were(looks: SystemLooks, hosts: FakeHosts, broken: str) -> None:
-    hosts.system("n1").connected = True  # an operation uses it
+async def test_a_look_leaves_connections_as_they_were(looks: SystemMonitor, hosts: FakeHosts, broken: str) -> None:
+    hosts.system("n1").is_connected = True  # an operation uses it
     hosts.system("n2").broken = broken
     await looks.check_machines(("n1", "n2"))
-    assert [hosts.system(node).connected for node in ("n1", "n2")] == [True, False]
+    assert [hosts.system(node).is_connected for node in ("n1", "n2")] == [True, False]
 
 
 async def test_a_failed_disk_of_a_mirror_is_a_finding_until_it_is_replaced(
-    looks: SystemLooks, store: Store, hosts: FakeHosts
+    looks: SystemMonitor, store: Store, hosts: FakeHosts
 ) -> None:
     host = hosts.system("n1")
     host.mirrors = "md0 : active raid1 sdb1[1](F) sda1[0]\n      1 blocks super 1.2 [2/1] [U_]\n"
@@ -154,7 +154,7 @@ async def test_a_failed_disk_of_a_mirror_is_a_finding_until_it_is_replaced(
     assert findings(store, "n1") == []
 
 
-async def test_first_boot_units_and_failed_units(looks: SystemLooks, store: Store, hosts: FakeHosts) -> None:
+async def test_first_boot_units_and_failed_units(looks: SystemMonitor, store: Store, hosts: FakeHosts) -> None:
     def line(unit: str, level: str, message: str) -> str:
         record = {"_SYSTEMD_UNIT": f"{unit}-cluster-join.service"}
         return json.dumps(record | {"MESSAGE": json.dumps({"level": level, "message": message})})
@@ -175,7 +175,7 @@ async def test_first_boot_units_and_failed_units(looks: SystemLooks, store: Stor
 
 
 async def test_who_cannot_be_asked_is_unknown_and_its_findings_stay(
-    looks: SystemLooks, store: Store, hosts: FakeHosts
+    looks: SystemMonitor, store: Store, hosts: FakeHosts
 ) -> None:
     hosts.system("n1").state = state(OLD, OLD, NEW)
     await looks.check_machines(("n1",))
@@ -187,7 +187,7 @@ async def test_who_cannot_be_asked_is_unknown_and_its_findings_stay(
     assert "cannot be read" in store.systems["n2"].problem
 
 
-async def test_the_journal_of_a_service(looks: SystemLooks, hosts: FakeHosts) -> None:
+async def test_the_journal_of_a_service(looks: SystemMonitor, hosts: FakeHosts) -> None:
     hosts.system("n1").journal = "2026-11-28T04:00:00+00:00 n1 chainfire: \x1b[31mready\nsecond\n"
     reply = await looks.handlers[wire.AskJournal](None, 1, wire.AskJournal("n1", "chainfire"))  # type: ignore[arg-type]
     assert isinstance(reply, wire.Journal)
@@ -202,14 +202,14 @@ async def test_the_journal_of_a_service(looks: SystemLooks, hosts: FakeHosts) ->
 
 
 async def test_what_the_flake_declares_is_compared_when_asked(
-    looks: SystemLooks, store: Store, hosts: FakeHosts, monkeypatch: pytest.MonkeyPatch
+    looks: SystemMonitor, store: Store, hosts: FakeHosts, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def of_flake(_: Inventory, node: str) -> str:
         if node == "n2":
             raise CommandError("command-failed", "the flake: no such node")
         return NEW
 
-    monkeypatch.setattr(declared_system, "declared_system", of_flake)
+    monkeypatch.setattr(declared_system, "evaluate_declared_system", of_flake)
     hosts.system("n3").state = state(NEW, NEW, NEW)
     await looks.check_machines(("n1", "n2", "n3"), declared=True)
     assert store.systems["n1"].differs
@@ -222,42 +222,42 @@ async def test_what_the_flake_declares_is_compared_when_asked(
     assert store.systems["n1"].differs, "later looks keep it"
 
 
-async def test_a_flake_that_cannot_be_evaluated_is_explained(tmp_path: Path, looks: SystemLooks) -> None:
+async def test_a_flake_that_cannot_be_evaluated_is_explained(tmp_path: Path, looks: SystemMonitor) -> None:
     nix = tmp_path / "nix"
     nix.write_text("#!/bin/sh\necho \"error: flake 'path:/f' does not provide attribute 'n1'\" >&2\nexit 1\n")
     nix.chmod(0o755)
     inventory = dataclasses.replace(looks._inventory(), tools=str(tmp_path), flake="/f")
     with pytest.raises(CommandError, match=r"^the flake: "):
-        await declared_system.declared_system(inventory, "n1")
+        await declared_system.evaluate_declared_system(inventory, "n1")
     nix.write_text(f"#!/bin/sh\nprintf %s /nix/store/{'a' * 32}-nixos-system-n1-25.11.2\n")
-    path = await declared_system.declared_system(inventory, "n1")
-    assert version_of(path, "n1") == "25.11.2 (aaaaaa)"
+    path = await declared_system.evaluate_declared_system(inventory, "n1")
+    assert short_system_version(path, "n1") == "25.11.2 (aaaaaa)"
     with pytest.raises(CommandError, match="names no flake"):
-        await declared_system.declared_system(dataclasses.replace(inventory, flake=""), "n1")
+        await declared_system.evaluate_declared_system(dataclasses.replace(inventory, flake=""), "n1")
 
 
-async def test_only_what_is_installed_and_not_off_is_asked_by_itself(looks: SystemLooks, store: Store) -> None:
+async def test_only_what_is_installed_and_not_off_is_asked_by_itself(looks: SystemMonitor, store: Store) -> None:
     await looks.check_machines()
     assert not store.systems
     for name in ("n1", "n2"):
-        store.node_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
-    store.tell("n2", "test", PowerSeen(Power.OFF))
+        store.update_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
+    store.apply_event("n2", "test", PowerSeen(Power.OFF))
     await looks.check_machines()
     assert store.systems.keys() == {"n1"}
 
 
 def test_a_version_that_is_no_store_path() -> None:
-    assert version_of("/run/booted-system", "n1") == ""
-    assert version_of("/nix/store/aaaaaaaa-other", "n1") == "other (aaaaaa)"
+    assert short_system_version("/run/booted-system", "n1") == ""
+    assert short_system_version("/nix/store/aaaaaaaa-other", "n1") == "other (aaaaaa)"
 
 
 @pytest.mark.simulated_time
-async def test_a_system_is_read_once_soon_after_its_boot(looks: SystemLooks, store: Store, hosts: FakeHosts) -> None:
+async def test_a_system_is_read_once_soon_after_its_boot(looks: SystemMonitor, store: Store, hosts: FakeHosts) -> None:
     for name in ("n1", "n2"):
-        store.node_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
+        store.update_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
     running = asyncio.create_task(looks.run(lambda: True))
     await asyncio.sleep(1)
-    store.tell("n2", "test", StageSeen(StageState(Stage.HEALTHY, time.time(), outcome="healthy")))
+    store.apply_event("n2", "test", StageSeen(StageState(Stage.HEALTHY, time.time(), outcome="healthy")))
     await asyncio.sleep(15)
     assert store.systems.keys() == {"n2"}
     read = store.systems["n2"].at
@@ -276,7 +276,7 @@ async def test_a_request_in_the_background_starts_one_round_and_repeats_no_login
     assert store.systems == {}
     await asyncio.sleep(5)
     for name in ("n1", "n2"):  # a new engine hears of the services only after the command has ended
-        store.node_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
+        store.update_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
     await asyncio.sleep(15)
     first = dict(store.systems)
     assert first.keys() == {"n1", "n2"}

@@ -7,8 +7,8 @@ from plasmatui.engine.health.part_faults import NodeParts, with_reading
 from plasmatui.model.command import Completed
 from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.remote import unit_endings
-from plasmatui.remote.unit_endings import Endings
-from plasmatui.remote.units import Unit, Units
+from plasmatui.remote.unit_endings import RunOutcomes
+from plasmatui.remote.units import Unit, UnitsSnapshot
 from tests.support.stepwork import answer
 
 WARNING, ALERT = "unit-warning", "unit-failed"
@@ -17,7 +17,7 @@ ALERTED = PartFault(ALERT, Part("job", PartKind.UNIT, source="units"), "")
 
 def job(restarts=0, active="active", sub="", result="success", **units):
     unit = Unit(active, sub, result, restarts, id="job")
-    return Units(failed=("job",) * (active == "failed"), loaded={"job": unit, "alias": unit}, **units)
+    return UnitsSnapshot(failed=("job",) * (active == "failed"), loaded={"job": unit, "alias": unit}, **units)
 
 
 FAILED = job(active="failed", result="timeout")
@@ -27,10 +27,12 @@ class Node:
     def __init__(self, *faults, **fields):
         self.history, self.known = UnitHistory(), NodeParts(faults, **fields)
 
-    def read(self, second, units, ending=Endings, *, ignored=()):
+    def read(self, second, units, ending=RunOutcomes, *, ignored=()):
         """Return the finding after a reading. `ending` makes the journal's answer from the number of restarts."""
         endings = {name: ending(count) for name, count in self.history.new_restarts(units).items()}
-        self.reading = self.history.judge(units, endings, self.known, 1000.0 + second, ignored=ignored, explained=())
+        self.reading = self.history.find_faults(
+            units, endings, self.known, 1000.0 + second, ignored=ignored, explained=()
+        )
         self.known = with_reading(self.known, self.reading, 0.0)
         return " ".join(fault.finding for fault in self.known.faults)
 
@@ -49,12 +51,12 @@ class Node:
 def test_trouble_raises_an_alert_once_it_has_outlasted_the_grace(readings):
     node = Node()
     for second, units, finding, recheck in readings:
-        assert (node.read(second, units), node.history.recheck) == (finding, recheck), second
+        assert (node.read(second, units), node.history.recheck_delay) == (finding, recheck), second
 
 
 def timer_job(active, sub="", *, age=5.0, restarts=0):
-    unit = Unit(active, sub, restarts=restarts, id="job", began=5000.0 - age, has_timer=True)
-    return Units(failed=("job",) * (active == "failed"), loaded={"job": unit}, uptime=5000.0)
+    unit = Unit(active, sub, restarts=restarts, id="job", started_at_uptime=5000.0 - age, has_timer=True)
+    return UnitsSnapshot(failed=("job",) * (active == "failed"), loaded={"job": unit}, uptime=5000.0)
 
 
 JOB_FAILED, JOB_RUNS = timer_job("failed"), timer_job("active", "running")
@@ -81,8 +83,8 @@ def test_job_of_a_timer_raises_an_alert_after_twelve_minutes_without_a_good_run(
 def test_job_that_runs_again_is_read_until_its_run_has_ended():
     node = Node()
     node.read(0, JOB_FAILED)
-    assert (node.read(300, JOB_RUNS), node.history.recheck) == ("", 60)
-    assert (node.read(360, timer_job("inactive")), node.history.recheck) == ("", None)
+    assert (node.read(300, JOB_RUNS), node.history.recheck_delay) == ("", 60)
+    assert (node.read(360, timer_job("inactive")), node.history.recheck_delay) == ("", None)
 
 
 def test_crash_loop_of_a_daemon_that_a_timer_has_started_gets_two_minutes():
@@ -95,13 +97,13 @@ def test_good_run_ends_a_series_of_crashes():
     node = Node()
     assert [node.read(0, job()), node.read(60, job(3))] == ["", WARNING]
     assert node.known.faults[0].text == "job keeps crashing, and systemd is restarting it"
-    assert (node.read(70, job(4), lambda _: Endings(has_good_run=True)), node.history.recheck) == ("", None)
+    assert (node.read(70, job(4), lambda _: RunOutcomes(has_good_run=True)), node.history.recheck_delay) == ("", None)
 
 
 def test_restarts_without_a_journal_stay_a_warning():
     node = Node()
-    found = [node.read(second, job(second), lambda _: Endings()) for second in (0, 60, 600)]
-    assert (found, node.history.recheck) == (["", WARNING, WARNING], None)
+    found = [node.read(second, job(second), lambda _: RunOutcomes()) for second in (0, 60, 600)]
+    assert (found, node.history.recheck_delay) == (["", WARNING, WARNING], None)
     assert "journal does not show" in node.known.faults[0].text
 
 
@@ -111,8 +113,8 @@ def test_restarts_without_a_journal_stay_a_warning():
         (FAILED, True),
         (job(9), True),
         (job(active="activating"), True),
-        (job(active="inactive", booting=True), True),
-        (job(booting=True), False),
+        (job(active="inactive", is_booting=True), True),
+        (job(is_booting=True), False),
         (job(active="inactive"), False),
         (job(active="activating", sub="auto-restart"), False),
     ],
@@ -147,6 +149,6 @@ def test_unit_with_two_names_is_restarted_once():
 )
 async def test_getty_is_excused_only_if_its_port_is_seen_to_be_missing(monkeypatch, restarts, stty, counts):
     name = "serial-getty@ttyS0.service"
-    answer(monkeypatch, unit_endings, ask_apart=(stty,))
-    units = Units(failed=(name,) if restarts else (), loaded={name: Unit("active", restarts=restarts)})
-    assert await unit_endings.without_idle_gettys(None, units) == (units if counts else Units())
+    answer(monkeypatch, unit_endings, run_isolated_queries=(stty,))
+    units = UnitsSnapshot(failed=(name,) if restarts else (), loaded={name: Unit("active", restarts=restarts)})
+    assert await unit_endings.without_portless_gettys(None, units) == (units if counts else UnitsSnapshot())

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.client import EngineError
-from plasmatui.engine.boots.log_followers import PAGE, Followers
-from plasmatui.engine.boots.stage_durations import ENOUGH, UsualTimes
+from plasmatui.engine.boots.log_followers import MAX_LINES_PER_PUSH, LogFollowers
+from plasmatui.engine.boots.stage_durations import MIN_SAMPLES, StageDurations
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.inventory.loader import load
@@ -183,7 +183,7 @@ async def test_machines_that_nobody_knows_are_listed_and_enrolled(
     await following(running)
     server.ask(STRANGER, answered=False)
     store = running.engine._store
-    await until(lambda: [each.mac for each in store.unknown] == [STRANGER])
+    await until(lambda: [each.mac for each in store.unknown_machines] == [STRANGER])
     before = path.read_text()
     async with await running.client() as client:
         order = wire.EnrolNode("n9", STRANGER, provisioning_ip="10.0.100.59")
@@ -196,7 +196,7 @@ async def test_machines_that_nobody_knows_are_listed_and_enrolled(
         assert applied.applied
     assert "# ours" in path.read_text()
     assert "n9" in store.nodes
-    await until(lambda: store.unknown == ())
+    await until(lambda: store.unknown_machines == ())
     server.ask(STRANGER, "10.0.100.59")
     server.fetch("10.0.100.59", "/boot.ipxe")
     await until(lambda: stage(running, "n9") is S.IPXE_SCRIPT)
@@ -268,7 +268,7 @@ async def test_logs_in_pages_searched_and_followed(start: Start, inventory: Inve
                 await client.ask(body)
         await client.ask(wire.FollowLogs(None))
         server.write(server.dhcp, "dhcpd: number 7")
-        await until(lambda: running.engine._watch.lines.next_seq > 101)
+        await until(lambda: running.engine._boot_watch.lines.next_seq > 101)
         await asyncio.sleep(0.15)
         assert len(pushed) == 10
 
@@ -277,35 +277,38 @@ class SlowOutbound:
     """A client that takes nothing for a while."""
 
     def __init__(self) -> None:
-        self.slow = True
+        self.is_client_slow = True
         self.frames: list[bytes] = []
 
-    def message(self, frame: bytes) -> None:
+    def queue_message(self, frame: bytes) -> None:
         self.frames.append(frame)
 
 
 async def test_a_slow_follower_is_told_how_much_it_missed() -> None:
     lines = LineStore()
     lines.add_source("log", "dhcp")
-    followers = Followers(lines, lambda _: "dhcp")
+    followers = LogFollowers(lines, lambda _: "dhcp")
     outbound = SlowOutbound()
     followers.follow(1, outbound, LineFilter())  # type: ignore[arg-type]
 
     def write(count: int) -> None:
         first = lines.next_seq
         lines.append("log", [LogLine("log", first + i, b"text %d" % (first + i)) for i in range(count)], time.time())
-        followers.told()
+        followers.on_new_lines()
 
     await asyncio.sleep(0)
-    write(PAGE + 20)
+    write(MAX_LINES_PER_PUSH + 20)
     await asyncio.sleep(0.3)
     assert outbound.frames == []
-    outbound.slow = False
+    outbound.is_client_slow = False
     write(1)
     await until(lambda: outbound.frames)
     pushed = wire.ENGINE_MESSAGE.decode(outbound.frames[0][4:])
     assert isinstance(pushed, wire.LogLines)
-    assert (pushed.skipped, [line.text for line in pushed.lines]) == (PAGE + 20, [f"text {PAGE + 21}"])
+    assert (pushed.skipped, [line.text for line in pushed.lines]) == (
+        MAX_LINES_PER_PUSH + 20,
+        [f"text {MAX_LINES_PER_PUSH + 21}"],
+    )
     await followers.close()
 
 
@@ -333,16 +336,16 @@ async def test_a_line_that_a_parser_fails_on_costs_nothing_but_itself(
         server.fetch(IPS["n1"], "/poison")
         server.fetch(IPS["n1"], "/boot.ipxe")
         await until(lambda: stage(running, "n1") is S.IPXE_SCRIPT)
-    hits = await running.engine._watch.lines.count(LineFilter(sources=frozenset((str(server.http),))))
+    hits = await running.engine._boot_watch.lines.count(LineFilter(sources=frozenset((str(server.http),))))
     assert hits.total == 2
-    assert {source.status for source in running.engine._store.sources.values()} == {"running"}
+    assert {source.status for source in running.engine._store.log_sources.values()} == {"running"}
 
 
 async def test_a_source_says_what_is_wrong_with_it(start: Start, inventory: Inventory, tmp_path: Path) -> None:
     missing = LogEntry("tftp", "tftpd-hpa", file=str(tmp_path / "nowhere.log"))
     running = await start(inventory=dataclasses.replace(inventory, logs=(missing,)))
     async with await running.client() as client:
-        await until(lambda: running.engine._store.sources)
+        await until(lambda: running.engine._store.log_sources)
         snapshot = await client.ask(wire.Watch())
         assert isinstance(snapshot, wire.Snapshot)
         (source,) = snapshot.sources
@@ -352,7 +355,7 @@ async def test_a_source_says_what_is_wrong_with_it(start: Start, inventory: Inve
             "waiting",
             "this host",
         )
-        await until(lambda: "nowhere.log" in running.engine._store.sources[source.name].message)
+        await until(lambda: "nowhere.log" in running.engine._store.log_sources[source.name].message)
 
 
 async def test_a_bundle_replays_to_the_same_boot_and_holds_no_secret(
@@ -412,24 +415,27 @@ async def test_boots_before_the_last_come_from_the_journal(start: Start, invento
 
 
 def test_usual_is_the_median_of_enough_good_boots_of_a_profile() -> None:
-    usual = UsualTimes()
-    usual.profiles = {"n1": "worker", "n2": "worker", "n3": "voter"}
+    usual = StageDurations()
+    usual.profile_by_node = {"n1": "worker", "n2": "worker", "n3": "voter"}
 
     def boot(number: int, seconds: float, outcome: str = "installer-up") -> BootTimeline:
         span = StageSpan(S.HTTP_INITRD, 100.0, 100.0 + seconds, "done")
         return BootTimeline("n1", number, 100.0, S.HTTP_INITRD, outcome, (span,))
 
-    assert usual.learn(boot(1, 500.0, "stopped")) == []
-    durations = [usual.learn(boot(number, seconds)) for number, seconds in enumerate((10.0, 30.0, 20.0), 1)]
+    assert usual.record_boot(boot(1, 500.0, "stopped")) == []
+    durations = [usual.record_boot(boot(number, seconds)) for number, seconds in enumerate((10.0, 30.0, 20.0), 1)]
     assert [each[0].seconds for each in durations] == [10.0, 30.0, 20.0]
-    assert usual.learn(boot(ENOUGH, 99.0)) == [], "a stage of a boot counts once"
-    assert (usual.of("n2", S.HTTP_INITRD), usual.of("n3", S.HTTP_INITRD)) == (20.0, None)
-    again = UsualTimes()
-    again.profiles = usual.profiles
-    again.recall(each[0] for each in durations[:2])
-    assert again.of("n2", S.HTTP_INITRD) is None
-    again.recall(each[0] for each in durations[2:])
-    assert again.of("n2", S.HTTP_INITRD) == 20.0
+    assert usual.record_boot(boot(MIN_SAMPLES, 99.0)) == [], "a stage of a boot counts once"
+    assert (usual.typical_stage_seconds("n2", S.HTTP_INITRD), usual.typical_stage_seconds("n3", S.HTTP_INITRD)) == (
+        20.0,
+        None,
+    )
+    again = StageDurations()
+    again.profile_by_node = usual.profile_by_node
+    again.restore(each[0] for each in durations[:2])
+    assert again.typical_stage_seconds("n2", S.HTTP_INITRD) is None
+    again.restore(each[0] for each in durations[2:])
+    assert again.typical_stage_seconds("n2", S.HTTP_INITRD) == 20.0
 
 
 async def test_a_journal_of_the_first_version_is_taken_over(tmp_path: Path) -> None:

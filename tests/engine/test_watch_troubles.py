@@ -63,7 +63,7 @@ async def test_an_address_that_moves_from_one_machine_to_another(
     first, second = (await boots(running, "n1"))[0], (await boots(running, "n2"))[0]
     assert (first.reached, second.reached) == (S.IPXE_SCRIPT, S.HTTP_KERNEL)
     assert {span.stage: span.tries for span in first.stages}[S.IPXE_SCRIPT] == 1
-    await until(lambda: running.engine._watch.boots._ordering._heap == [])
+    await until(lambda: running.engine._boot_watch.boots._signal_ordering._heap == [])
     owners = [line.node for line in await lines(running, "http")]
     assert owners == ["n1", "n2", "n2"]
 
@@ -125,20 +125,20 @@ async def test_lines_of_a_journal_and_of_consoles_are_shown_again_by_the_next_en
     inventory = dataclasses.replace(inventory, logs=(entry, *server.entries))
     running = await start(inventory=inventory)
     engine = running.engine
-    await until(lambda: [s.status for s in engine._store.sources.values()] == ["running"] * 3)
-    await until(lambda: engine._store.sources[entry.journal].lines == 3)
+    await until(lambda: [s.status for s in engine._store.log_sources.values()] == ["running"] * 3)
+    await until(lambda: engine._store.log_sources[entry.journal].lines == 3)
     server.fetch(IPS["n1"], "/boot.ipxe", size=300)
     await until(lambda: stage(running, "n1") is not None)
     running.backend.on_console("n1", b"one\r\ntwo\r\nnot finished")
-    await until(lambda: engine._watch.lines.next_seq > 6)
+    await until(lambda: engine._boot_watch.lines.next_seq > 6)
     before = await lines(running)
     await running.close()
 
     journal_of(fake, 4, begin)
     running = await start(inventory=inventory)
-    await until(lambda: running.engine._watch.lines.next_seq > 7)
+    await until(lambda: running.engine._boot_watch.lines.next_seq > 7)
     running.backend.on_console("n1", b"three\r\n")
-    await until(lambda: running.engine._watch.lines.next_seq > 8)
+    await until(lambda: running.engine._boot_watch.lines.next_seq > 8)
     after = await lines(running)
 
     def said(found: list[LogLine], kind: str) -> list[tuple[str, str]]:
@@ -160,7 +160,7 @@ async def test_lines_of_a_journal_and_of_consoles_are_shown_again_by_the_next_en
 async def test_reload_changes_no_boot(
     start: Start, inventory: Inventory, server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("plasmatui.engine.boots.boot_tracker.SLICE", 0.0)  # every step lets other tasks run
+    monkeypatch.setattr("plasmatui.engine.boots.boot_tracker.TIME_SLICE", 0.0)  # every step lets other tasks run
     running = await start(inventory=inventory)
     await following(running)
     for banner in (b"iPXE initialising devices...ok\r\n", b"\r\n" + RESET):
@@ -170,9 +170,9 @@ async def test_reload_changes_no_boot(
         running.backend.on_console("n1", KERNEL)
         await until(lambda: stage(running, "n1") is S.INSTALLER_UP)
     before, published = await boots(running, "n1"), []
-    monkeypatch.setattr(running.engine._store, "timeline", published.append)
+    monkeypatch.setattr(running.engine._store, "update_timeline", published.append)
     for _ in range(2):
-        await running.engine._watch.replace(inventory)
+        await running.engine._boot_watch.apply_inventory(inventory)
         assert await boots(running, "n1") == before
     assert published == []
 
@@ -182,7 +182,7 @@ async def test_lease_outlasts_a_reload(start: Start, inventory: Inventory, serve
     await following(running)
     server.ask(MACS["n1"], "10.0.100.150")
     await until(lambda: stage(running, "n1") is S.DHCP_LOADER)
-    await running.engine._watch.replace(inventory)
+    await running.engine._boot_watch.apply_inventory(inventory)
     server.fetch("10.0.100.150", "/boot.ipxe", size=300)
     await until(lambda: stage(running, "n1") is S.IPXE_SCRIPT)
 
@@ -191,9 +191,9 @@ async def test_node_that_comes_back_keeps_its_boot_numbers(start: Start, invento
     running = await start(inventory=inventory)
     running.backend.on_console("n1", KERNEL)
     await until(lambda: stage(running, "n1") is S.INSTALLER_UP)
-    watch = running.engine._watch
-    await watch.replace(dataclasses.replace(inventory, nodes={"n2": inventory.nodes["n2"]}))
-    await watch.replace(inventory)
+    watch = running.engine._boot_watch
+    await watch.apply_inventory(dataclasses.replace(inventory, nodes={"n2": inventory.nodes["n2"]}))
+    await watch.apply_inventory(inventory)
     watch.boots.new_boot_id("n1")
-    await until(lambda: watch.boots.current("n1"))
+    await until(lambda: watch.boots.current_boot("n1"))
     assert [(boot.number, boot.outcome) for boot in await boots(running, "n1")] == [(2, "healthy"), (1, "installer-up")]

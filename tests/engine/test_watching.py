@@ -14,9 +14,9 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.fleet_controller import FleetController
 from plasmatui.bmc.fleet_member import Clock
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.health.hardware_monitor import HardwareWatch
-from plasmatui.engine.health.periodic_checks import Rounds
-from plasmatui.engine.health.system_monitor import _evidence
+from plasmatui.engine.health.hardware_monitor import HardwareMonitor
+from plasmatui.engine.health.periodic_checks import PeriodicChecks
+from plasmatui.engine.health.system_monitor import _evidence_by_finding
 from plasmatui.engine.operations.failed_operations import FailedOperations
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
@@ -48,7 +48,7 @@ class Watch(Watched):
         async def query(node, what):
             return wire.NodeAnswer(node, power=next(powers) if what == "power" else None, sensors=sensors)
 
-        await HardwareWatch(self.store, self.inventory, self.machines, query).check("n001")
+        await HardwareMonitor(self.store, self.inventory, self.machines, query).check_node("n001")
         return {each.id: each.parts for each in self.store.states["n001"].findings}
 
 
@@ -66,8 +66,8 @@ async def watch(tmp_path, monkeypatch):
 )
 def test_each_listener_makes_the_engine_watch(tmp_path, listener):
     (tmp_path / "inventory.yaml").write_text(INVENTORY.replace("hooks: {notify: [mail]}", listener))
-    engine = Mock(_inventory=Mock(current=load(tmp_path / "inventory.yaml")))
-    assert Engine._is_monitored(engine) is bool(listener)
+    engine = Mock(_active_inventory=Mock(current=load(tmp_path / "inventory.yaml")))
+    assert Engine._has_alert_channel(engine) is bool(listener)
 
 
 async def test_what_is_no_failed_part(watch):
@@ -101,7 +101,7 @@ async def test_a_second_part_is_news_and_a_flapping_one_is_not(watch):
 
 async def test_a_power_cut_is_one_message(watch):
     for node in watch.store.nodes:
-        watch.machines.report(node, "power-lost", (f"{node} is dark",))
+        watch.machines.set_finding(node, "power-lost", (f"{node} is dark",))
         await asyncio.sleep(0.6)
     assert await watch.told(300) == [["PROBLEM n[001-100]: power-lost"]]
     assert len(watch.messages[0]) < 800
@@ -111,7 +111,7 @@ async def test_a_failing_hook_is_a_problem_and_loses_nothing(watch):
     masking.add("tr0ub4dor&3")
     watch.failure = "mail ended with status 1: tr0ub4dor&3"
     for evidence in (("tr0ub4dor&3\n~!command",), ()):
-        watch.machines.report("n002", "identity-mismatch", evidence)
+        watch.machines.set_finding("n002", "identity-mismatch", evidence)
         await asyncio.sleep(150)
     (notice,) = watch.store.notices.values()
     await watch.restart(rounds=False)
@@ -127,7 +127,7 @@ async def test_a_failing_hook_is_a_problem_and_loses_nothing(watch):
 @pytest.mark.parametrize(("duration", "sent"), [(2, 1), (50, 2)])
 async def test_a_stop_waits_briefly_for_the_hook_and_else_sends_again(watch, duration, sent):
     watch.duration = duration
-    watch.machines.report("n002", "power-lost", ("it is off",))
+    watch.machines.set_finding("n002", "power-lost", ("it is off",))
     for _ in range(120):
         await asyncio.sleep(0 if watch.messages else 0.5)
     stopped = watch.tasks
@@ -150,7 +150,7 @@ async def test_held_and_failed_operations_are_told_once(watch):
     row = NodeRecord("n002", OperationState.FAILED, error="timeout", message="it did not go on")
     for state, held in ((OperationState.RUNNING, ""), (OperationState.HELD, "Go on?"), (OperationState.FAILED, "")):
         order = PowerOrder(PowerAction.ON)
-        watch.store.operation(OperationRecord(7, order, "a", "", 1.0, state, (row,), Pace(), held=held))
+        watch.store.update_operation(OperationRecord(7, order, "a", "", 1.0, state, (row,), Pace(), held=held))
         await asyncio.sleep(150)
     assert headlines(watch.messages) == [["PROBLEM n002: operation 7 failed"], ["PROBLEM cluster: operation 7 held"]]
     assert "plasmatui ops show 7" in watch.messages[0]
@@ -163,7 +163,9 @@ async def test_alert_of_a_failed_operation_quotes_the_console_but_no_journal(wat
     FailedOperations(watch.store, watch.memory)
     row = NodeRecord("n002", OperationState.FAILED, error=error, message="iam is down", evidence=("last words",))
     order, end = RebootOrder(), time.time() + 1
-    watch.store.operation(OperationRecord(7, order, "a", "", 1.0, OperationState.FAILED, (row,), Pace(), end=end))
+    watch.store.update_operation(
+        OperationRecord(7, order, "a", "", 1.0, OperationState.FAILED, (row,), Pace(), end=end)
+    )
     await asyncio.sleep(150)
     (alert,) = watch.messages
     assert "iam is down" in alert
@@ -179,7 +181,9 @@ async def test_a_round_is_spread_and_a_hanging_node_delays_no_other(watch):
 
     watch.tasks.append(
         asyncio.create_task(
-            Rounds(watch.store, 600, lambda _: True, check, watch.machines.guard("check")).run(lambda: True)
+            PeriodicChecks(watch.store, 600, lambda _: True, check, watch.machines.make_crash_guard("check")).run(
+                lambda: True
+            )
         )
     )
     await asyncio.sleep(900)
@@ -187,26 +191,26 @@ async def test_a_round_is_spread_and_a_hanging_node_delays_no_other(watch):
 
 
 async def test_background_sensors_give_way_and_count_only_refused_logins():
-    member = Mock(up=True, paused_until=0.0, background=None, obstacle=lambda: None)
+    member = Mock(is_up=True, paused_until=0.0, background_task=None, why_unusable=lambda: None)
     member.controller.sensors, member.controller.power = lambda: asyncio.sleep(60), lambda: asyncio.sleep(0)
     bmc = FleetController(member, Clock(time.time, time.monotonic), "")
-    reading = asyncio.create_task(bmc.background_sensors())
+    reading = asyncio.create_task(bmc.read_sensors_in_background())
     await asyncio.sleep(1)
     await bmc.power()
     assert reading.cancelled()
     for error, counted in (("bmc-unreachable", 0), ("bmc-auth", 1)):
         member.controller.sensors = Mock(side_effect=BmcError(error, ""))
         with pytest.raises(BmcError):
-            await bmc.background_sensors()
-        assert member.failed.call_count == counted
-    member.up = False
-    assert await bmc.background_sensors() == ()
+            await bmc.read_sensors_in_background()
+        assert member.record_failure.call_count == counted
+    member.is_up = False
+    assert await bmc.read_sensors_in_background() == ()
 
 
 @pytest.mark.parametrize(("free", "found"), [(50, []), (5, ["resources-low"]), (1, [])])
 def test_a_disk_is_low_until_it_is_full(free, found):
     system = NodeSystem("n", 0.0, usage=NodeUsage(0.0, 1, 100, 100, (DiskUsage("/", 100, free),), None))
-    assert [id_ for id_, lines in _evidence(system, is_staged=False).items() if lines] == found
+    assert [id_ for id_, lines in _evidence_by_finding(system, is_staged=False).items() if lines] == found
 
 
 async def test_an_operation_that_failed_before_there_was_a_hook_is_no_news(watch):
@@ -215,7 +219,7 @@ async def test_an_operation_that_failed_before_there_was_a_hook_is_no_news(watch
     for end, expected in ((time.time() - 60, []), (time.time() + 1, [["PROBLEM n002: operation 8 failed"]])):
         order = PowerOrder(PowerAction.ON)
         number = 7 + len(expected)
-        watch.store.operation(
+        watch.store.update_operation(
             OperationRecord(number, order, "a", "", 1.0, OperationState.FAILED, (row,), Pace(), end=end)
         )
         assert await watch.told(150) == expected
@@ -239,10 +243,10 @@ async def test_changes_on_50_nodes_are_read_within_four_ticks(watch):
     async def check(node):
         checked.append(node)
 
-    rounds = Rounds(watch.store, 600, lambda _: True, check, watch.machines.guard("check"))
+    rounds = PeriodicChecks(watch.store, 600, lambda _: True, check, watch.machines.make_crash_guard("check"))
     changed = list(watch.store.nodes)[:50]
     for node in changed:
-        rounds.hurry(node)
+        rounds.check_urgently(node)
     watch.tasks.append(asyncio.create_task(rounds.run(lambda: True)))
     await asyncio.sleep(9)
     assert set(checked) == set(changed)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.engine.identity.pending_moves import Directory, decide
+from plasmatui.engine.identity.pending_moves import NodeDirectory, decide_moves
 
 
 def directory(folders, owners="", files=None):
@@ -11,7 +11,7 @@ def directory(folders, owners="", files=None):
     def has_file_of(folder, machine):
         return None if files is None else folder + machine in files.split()
 
-    return Directory(frozenset(folders), lambda folder, machine: folder + machine in owners.split(), has_file_of)
+    return NodeDirectory(frozenset(folders), lambda folder, machine: folder + machine in owners.split(), has_file_of)
 
 
 @pytest.mark.parametrize(
@@ -32,5 +32,5 @@ def directory(folders, owners="", files=None):
     ],
 )
 def test_folder_moves_only_on_proof(nodes, directories, expected):
-    decision = decide(directories, {"a": "b"}, set(nodes))[0]
-    assert (bool(decision.moves), bool(decision.doubts)) == (expected == "moves", expected == "doubt")
+    decision = decide_moves(directories, {"a": "b"}, set(nodes))[0]
+    assert (bool(decision.moves), bool(decision.doubtful_names)) == (expected == "moves", expected == "doubt")

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.bmc.consoles import Line
-from plasmatui.bmc.lines.network import NetworkLine
-from plasmatui.bmc.lines.program import ProgramLine
+from plasmatui.bmc.consoles import ConsoleSource
+from plasmatui.bmc.lines.network import NetworkConsoleSource
+from plasmatui.bmc.lines.program import ProgramConsoleSource
 from tests.support.boot_lab import listens
 from tests.unit.bmc.conftest import until
 
@@ -67,7 +67,7 @@ def port() -> int:
         return int(free.getsockname()[1])
 
 
-async def talks(line: Line) -> None:
+async def talks(line: ConsoleSource) -> None:
     heard = bytearray()
     console = await line.open(heard.extend, lambda *_: None, takeover=False)
     try:
@@ -86,7 +86,7 @@ async def test_conserver(tmp_path: Path, machine: Path, port: int) -> None:
     client.write_text("config * { }\n")
     async with running("conserver", "-C", str(settings), "-p", str(port), "-M", "127.0.0.1", port=port):
         argv = ("console", "-C", str(client), "-M", "127.0.0.1", "-p", str(port), "node01")
-        await talks(ProgramLine("node01", argv))
+        await talks(ProgramConsoleSource("node01", argv))
 
 
 @pytest.mark.needs("ser2net")
@@ -94,4 +94,4 @@ async def test_ser2net(tmp_path: Path, machine: Path, port: int) -> None:
     settings = tmp_path / "ser2net.yaml"
     settings.write_text(SER2NET.format(port=port, machine=machine))
     async with running("ser2net", "-n", "-c", str(settings), port=port):
-        await talks(NetworkLine("node01", "127.0.0.1", port, telnet=True))
+        await talks(NetworkConsoleSource("node01", "127.0.0.1", port, telnet=True))

@@ -22,11 +22,11 @@ import pytest
 
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.nix.disks import erasing
-from plasmatui.nix.disks.erasing import choose
+from plasmatui.nix.disks.erasing import select_disks
 from plasmatui.operations.install import erase
 from plasmatui.operations.install.disks import read_disks
-from plasmatui.operations.install.erase import jobs_of, start, task_of
-from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.install.erase import read_erase_jobs, read_erase_task, start_erasing
+from plasmatui.operations.runner.polling import PollLoop
 from tests.lab.node.debian import DEBIAN
 from tests.support import guest, images
 from tests.unit.remote.opensshd import free_port
@@ -140,27 +140,27 @@ async def host(tmp_path, monkeypatch):
 
 async def test_the_named_drives_are_erased_and_no_others(host, tmp_path, monkeypatch):
     # An emulated processor takes long for each program, and a sample needs six.
-    script = erasing.script().replace(b"samples=64", b"samples=8")
-    monkeypatch.setattr(erasing, "script", lambda: script)
-    monkeypatch.setattr(erase, "LIMIT", 300)
+    script = erasing.read_erase_script().replace(b"samples=64", b"samples=8")
+    monkeypatch.setattr(erasing, "read_erase_script", lambda: script)
+    monkeypatch.setattr(erase, "COMMAND_TIMEOUT", 300)
     by_id = "/dev/disk/by-id"
     sata, mirror = (f"{by_id}/ata-QEMU_HARDDISK_{serial}" for serial in ("SATA1", "SATA2"))
     # As the installer finds them after a system with mirrored disks and a volume on top.
     assemble = f"mdadm --create /dev/md0 --run -e 1.2 -l 1 -n 2 --assume-clean {sata} {mirror}"
     await host.run(
-        ("sh", "-c", f"{assemble} && dmsetup create root --table '0 2048 linear /dev/md0 0'"), limit=120, check=True
+        ("sh", "-c", f"{assemble} && dmsetup create root --table '0 2048 linear /dev/md0 0'"), timeout=120, check=True
     )
     there = await read_disks("node01", host)
     names = ("NVME1", f"{by_id}/nvme-QEMU_NVMe_Ctrl_NVME2_1", sata, mirror, "BAD", "VOLUME")
-    choice = choose(names, (), there)
+    choice = select_disks(names, (), there)
     assert choice.problems == ()
     assert sorted(disk.serial for disk in choice.others) == ["NVME2", "UNNAMED"]
     assert [disk.serial for disk, _ in choice.outside] == ["STICK"]
 
-    await start(host, [await task_of(host, disk) for disk in choice.named])
-    await host.drop()
-    async for _ in Polls(10):
-        jobs = await jobs_of(host)
+    await start_erasing(host, [await read_erase_task(host, disk) for disk in choice.named])
+    await host.abort_connection()
+    async for _ in PollLoop(10):
+        jobs = await read_erase_jobs(host)
         if all(job.state != "running" for job in jobs):
             break
     print(*jobs, sep="\n")  # noqa: T201 - shown with -s

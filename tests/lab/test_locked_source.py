@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import UpdateOrder
-from plasmatui.operations.runner.flake_locking import locked
+from plasmatui.operations.runner.flake_locking import lock_flake_for_order
 from tests.lab.test_renew_lock import commit, version_in
 from tests.support.realnix import private_nix
 
@@ -31,10 +31,15 @@ async def lock(tmp_path, reference):
     )
     inventory, memory = load(tmp_path / "inventory.yaml"), SimpleNamespace(put=lambda *_: None)
     site = SimpleNamespace(
-        inventory=lambda: inventory, progress=None, latest=None, read_only=False, memory=memory, evaluated={}
+        inventory=lambda: inventory,
+        show_plan_progress=None,
+        latest_inventory=None,
+        read_only=False,
+        memory=memory,
+        evaluation_cache={},
     )
-    site.jobs, site.writing = tmp_path / "jobs", asyncio.Lock()
-    order, note = await locked(UpdateOrder(), ("n1",), site)
+    site.jobs_dir, site.flake_write_lock = tmp_path / "jobs", asyncio.Lock()
+    order, note = await lock_flake_for_order(UpdateOrder(), ("n1",), site)
     assert note == ""
     return order.flake
 

@@ -6,7 +6,7 @@ import shlex
 import pytest
 
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.nix.reachability import Access
+from plasmatui.nix.reachability import AccessSettings
 from plasmatui.operations.install import network_trial
 from plasmatui.operations.runner.errors import NodeFailedError
 from tests.lab.node.lab import ADDRESS
@@ -24,7 +24,7 @@ class OpenSsh:
     def __init__(self, lab):
         self.lab = lab
 
-    async def drop(self):
+    async def abort_connection(self):
         pass
 
     async def run(self, argv, **options):
@@ -38,31 +38,33 @@ class OpenSsh:
 
 
 def network(*lines):
-    return Access({"10-new.network": "\n".join(("[Match]", "Type=ether", "[Network]", *lines))})
+    return AccessSettings({"10-new.network": "\n".join(("[Match]", "Type=ether", "[Network]", *lines))})
 
 
 async def test_only_a_network_that_lets_a_login_through_passes_and_the_old_one_returns(container, monkeypatch):
-    monkeypatch.setattr(network_trial, "SETTLE_TIME", 0.5)
+    monkeypatch.setattr(network_trial, "SECOND_LOGIN_DELAY", 0.5)
     host = OpenSsh(container.lab)
     show = "ip -brief -4 address; ip -4 route show table all; ip rule; cat /sys/class/net/host0/mtu"
     before = container.ssh(show)
 
     good = network(f"Address={ADDRESS}/24", "Address=10.9.0.2/24", "DNS=10.9.0.53", "[Link]", "MTUBytes=1400")
-    assert await network_trial.Trial(host, print).run(good) == network_trial.Outcome(silent_resolvers=("10.9.0.53",))
+    assert await network_trial.NetworkTrial(host, print).run(good) == network_trial.TrialOutcome(
+        silent_resolvers=("10.9.0.53",)
+    )
     assert container.ssh(show) == before
 
     # The only route is in a table whose name networkd.conf gives, and the tunnel's key does not exist here.
     table = ("[Route]", "Destination=192.0.2.0/24", "Table=own", "[RoutingPolicyRule]", "To=192.0.2.0/24", "Table=own")
     tunnel = "[NetDev]\nName=wg0\nKind=wireguard\n[WireGuard]\nPrivateKey=secret"
     units = network(f"Address={ADDRESS}/32", *table).units | {"20-wg0.netdev": tunnel}
-    named = Access(units, networkd_conf="[Network]\nRouteTable=own:7\n")
-    assert await network_trial.Trial(host, print).run(named) == network_trial.Outcome()
+    named = AccessSettings(units, networkd_conf="[Network]\nRouteTable=own:7\n")
+    assert await network_trial.NetworkTrial(host, print).run(named) == network_trial.TrialOutcome()
     assert container.succeeds("! grep -r PrivateKey=secret /run/plasmatui-network-trial")
     assert container.ssh(show) == before
 
     script = f"ip link set dev host0 up\nip addr replace {ADDRESS}/24 dev host0 nodad"
-    scripted = Access(is_scripted=True, scripts={"absent0": "ip link set dev absent0 up", "host0": script})
-    assert await network_trial.Trial(host, print).run(scripted) == network_trial.Outcome()
+    scripted = AccessSettings(is_scripted=True, scripts={"absent0": "ip link set dev absent0 up", "host0": script})
+    assert await network_trial.NetworkTrial(host, print).run(scripted) == network_trial.TrialOutcome()
     assert container.ssh(show) == before
 
     # The address is right, so only a trial that has removed the old routes can fail.
@@ -70,5 +72,5 @@ async def test_only_a_network_that_lets_a_login_through_passes_and_the_old_one_r
     with pytest.raises(
         NodeFailedError, match=f"lacked: address {ADDRESS}/24.*instead: address {ADDRESS}/32.*in table 8"
     ):
-        await network_trial.Trial(host, print, duration=15).run(without_route)
+        await network_trial.NetworkTrial(host, print, duration=15).run(without_route)
     assert container.ssh(show) == before

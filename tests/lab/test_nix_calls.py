@@ -29,13 +29,17 @@ FLAKE = """{ %s outputs = _: { nixosConfigurations.n1.config = {
 def build(tmp_path, monkeypatch):
     """Returns what was built, the options, and the commands of nix that named the configuration."""
     private_nix(tmp_path, monkeypatch)
-    monkeypatch.setattr(flake, "parse_built", lambda output: flake.Built(json.loads(output)[0]["outputs"]["out"]))
+    monkeypatch.setattr(
+        flake, "parse_build_result", lambda output: flake.BuildResult(json.loads(output)[0]["outputs"]["out"])
+    )
     (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: c}\nflake: ./f\nnodes: {n1: {}}\n")
     (tmp_path / "f").mkdir()
     locked = LockedFlake(f"path:{tmp_path}/f", path=f"{tmp_path}/f")
     inventory = dataclasses.replace(load(tmp_path / "inventory.yaml"), locked_flake=locked.reference)
-    site = SimpleNamespace(inventory=lambda: inventory, evaluated={}, building=asyncio.Semaphore(), progress=None)
-    site.output = lambda line: None
+    site = SimpleNamespace(
+        inventory=lambda: inventory, evaluation_cache={}, build_slots=asyncio.Semaphore(), show_plan_progress=None
+    )
+    site.show_plan_output = lambda line: None
     evaluations, run_local = [], nix_calls.run_local
 
     async def run(argv, *more):
@@ -45,7 +49,7 @@ def build(tmp_path, monkeypatch):
     async def build(options, settings=""):
         (tmp_path / "f/flake.nix").write_text(FLAKE % settings)
         evaluations.clear()
-        nix = nix_calls.Nix("n1", site, nix_calls.PlanProgress(site), locked)
+        nix = nix_calls.NixRunner("n1", site, nix_calls.PlanProgress(site), locked)
         system, found = await nix.build(("toplevel",), options)
         assert Path(system.toplevel).name.endswith("-nixos-system-n1")
         return found, evaluations

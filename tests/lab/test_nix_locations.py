@@ -10,7 +10,7 @@ from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
-from plasmatui.nix.evaluation import evaluate, options_function
+from plasmatui.nix.evaluation import evaluate, options_nix_function
 from tests.support.realnix import private_nix, write_flake
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix")]
@@ -26,8 +26,8 @@ def options(tmp_path, monkeypatch):
         path = tmp_path / "inventory.yaml"
         path.write_text(f"version: 1\ncluster: {{name: c, domain: example.org}}\nflake: ./f\nnodes:\n  n1: {node}\n")
         inventory = load(path)
-        at, function = flake.location(inventory, "n1"), options_function(names)
-        return json.loads(await evaluate(inventory, at, lambda nix, at: flake.apply_argv(nix, at, function)))
+        at, function = flake.configuration_location(inventory, "n1"), options_nix_function(names)
+        return json.loads(await evaluate(inventory, at, lambda nix, at: flake.eval_apply_argv(nix, at, function)))
 
     return read
 

@@ -16,8 +16,8 @@ from plasmatui.remote.busy import read_blockers
 class Host:
     node = "node01"
 
-    async def run(self, argv, *, limit, **_):
-        done = subprocess.run([*sys.argv[1:], shlex.join(argv)], capture_output=True, timeout=limit)
+    async def run(self, argv, *, timeout, **_):
+        done = subprocess.run([*sys.argv[1:], shlex.join(argv)], capture_output=True, timeout=timeout)
         return Completed(done.returncode, done.stdout, done.stderr)
 
 try:

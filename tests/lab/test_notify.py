@@ -40,10 +40,10 @@ sensor_set_event_support 0x20 0 10 enable scanning per-state {0} {0} {0} {0}
 
 async def test_a_failed_part_and_its_repair_are_one_message_each(tmp_path, monkeypatch):
     for module, names in (
-        (periodic_checks, "FIRST TICK SETTLE"),
-        (hardware_monitor, "INTERVAL SPIN_UP SECOND_SAMPLE"),
-        (notifier, "TICK"),
-        (scheduler, "QUIET PATIENCE"),
+        (periodic_checks, "MAX_FIRST_CHECK_DELAY TICK_INTERVAL DELAY_AFTER_SKIP"),
+        (hardware_monitor, "POLL_INTERVAL SPIN_UP_SECONDS SECOND_SAMPLE_DELAY"),
+        (notifier, "POLL_INTERVAL"),
+        (scheduler, "BATCH_QUIET_PERIOD OUTAGE_GRACE_PERIOD"),
     ):
         for name in names.split():
             monkeypatch.setattr(module, name, 0.1)

@@ -15,8 +15,8 @@ from plasmatui.flake.output import render
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import TFTP_SERVERS, load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
-from plasmatui.nix.flake import Location
-from plasmatui.nix.hardware import Card, Hardware, module
+from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.hardware import Hardware, Nic, render_hardware_module
 from plasmatui.pxe.render.output import DHCP, Request
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import INVENTORY
@@ -123,7 +123,7 @@ def test_only_modules_of_the_platform_are_set_and_read(tmp_path: Path) -> None:
     assert "#   ceph: services.ceph, and its ports in the firewall" in text
     assert "udp dport { 8301 }" in text
 
-    query = configuration_argv("nix", Location("x", ()), names)[-1]
+    query = configuration_argv("nix", ConfigurationLocation("x", ()), names)[-1]
     config = 'services = { redis.settings = abort "renamed"; iam.settings.key = "/key"; }; disko.devices = { };'
     assert evaluate(flake, f"({query}) {{ {config} }}")["reads"] == ["/key"]
 
@@ -197,8 +197,8 @@ def test_hardware_that_an_installation_read_is_taken_in(tmp_path: Path) -> None:
         '  boot.initrd.availableKernelModules = [ "vmd" ];\n  networking.useDHCP = lib.mkDefault true;\n'
         "  hardware.cpu.intel.updateMicrocode = lib.mkDefault config.hardware.enableRedistributableFirmware;\n}\n"
     )
-    seen = Hardware(True, (Card("eno1", "52:54:00:00:02:00", True, ("enic",)),), {"nvme0n1": ("nvme", "vmd")})
-    (flake / "nodes/single/hardware.nix").write_text(module("single", generated, seen))
+    seen = Hardware(True, (Nic("eno1", "52:54:00:00:02:00", True, ("enic",)),), {"nvme0n1": ("nvme", "vmd")})
+    (flake / "nodes/single/hardware.nix").write_text(render_hardware_module("single", generated, seen))
     node = evaluate(flake)["single"]
     assert {"vmd", "enic", "ahci"} <= set(node["boot"]["initrd"]["availableKernelModules"])
     assert node["hardware"]["cpu"]["intel"]["updateMicrocode"] is True
@@ -207,7 +207,7 @@ def test_hardware_that_an_installation_read_is_taken_in(tmp_path: Path) -> None:
 
 def test_what_an_installation_asks_of_a_configuration(tmp_path: Path) -> None:
     flake = put(tmp_path, inventory().replace("raid1-1]}", "raid1-1], data_disks: {/srv/data: /dev/disk/by-id/old}}"))
-    apply = configuration_argv("nix", Location("x", ("nixosConfigurations", "raid1")), ("chainfire",))[-1]
+    apply = configuration_argv("nix", ConfigurationLocation("x", ("nixosConfigurations", "raid1")), ("chainfire",))[-1]
     told = evaluate(flake, ASKED.format(nixpkgs=NIXPKGS, apply=apply, node="raid1"))
     found = parse_configuration(str(told).encode())
     assert {disk.device: disk.destroy for disk in found.layout.devices}["/dev/disk/by-id/old"] is False

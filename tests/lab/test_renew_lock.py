@@ -9,8 +9,8 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan, UpdateOrder
-from plasmatui.nix.flake import FEATURES
-from plasmatui.operations.runner.flake_locking import locked
+from plasmatui.nix.flake import FEATURE_ARGUMENTS
+from plasmatui.operations.runner.flake_locking import lock_flake_for_order
 from plasmatui.operations.update import lock_renewal
 from plasmatui.pxe.render.quoting import GENERATED
 from tests.support.realnix import private_nix
@@ -27,7 +27,7 @@ def commit(directory, name, text):
 
 
 def version_in(reference):
-    argv = ("nix", *FEATURES, "eval", "--raw", f"{reference}#version")
+    argv = ("nix", *FEATURE_ARGUMENTS, "eval", "--raw", f"{reference}#version")
     return subprocess.run(argv, check=True, capture_output=True, text=True).stdout
 
 
@@ -47,19 +47,19 @@ def site(tmp_path, monkeypatch, request):
     memory = SimpleNamespace(put=lambda *_: None)
     return SimpleNamespace(
         inventory=lambda: inventory,
-        progress=None,
-        latest=None,
+        show_plan_progress=None,
+        latest_inventory=None,
         read_only=False,
         memory=memory,
         generated=request.param == "generated",
-        jobs=tmp_path / "jobs",
-        writing=asyncio.Lock(),
-        evaluated={},
+        jobs_dir=tmp_path / "jobs",
+        flake_write_lock=asyncio.Lock(),
+        evaluation_cache={},
     )
 
 
 async def plan(site, **options):
-    order, _ = await locked(UpdateOrder(**options), ("n1",), site)
+    order, _ = await lock_flake_for_order(UpdateOrder(**options), ("n1",), site)
     return order, " ".join(lock_renewal.with_lock_notes(order, (NodePlan("n1"),))[0].notes)
 
 
@@ -77,16 +77,16 @@ async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_
     assert "New lock: nixpkgs " in notes
 
     lock.write_bytes(old + b"\n")
-    assert "somebody has changed" in lock_renewal._write(order.flake, order.flake.renewal, lock)
+    assert "somebody has changed" in lock_renewal._replace_lock_file(order.flake, order.flake.renewal, lock)
     lock.write_bytes(old)
     for _ in range(2):  # each node does it
-        assert lock_renewal._write(order.flake, order.flake.renewal, lock) == ""
+        assert lock_renewal._replace_lock_file(order.flake, order.flake.renewal, lock) == ""
     assert version_in((await plan(site))[0].flake.reference) == "new"
 
 
 async def test_first_lock_needs_no_advice_and_a_read_only_plan_does_not_write_it(site, tmp_path):
     for site.read_only in (True, False):
-        order, note = await locked(UpdateOrder(), ("n1",), site)
+        order, note = await lock_flake_for_order(UpdateOrder(), ("n1",), site)
         assert (note, version_in(order.flake.reference)) == ("", "old")
         assert (tmp_path / "f/flake.lock").exists() is not site.read_only
 
@@ -104,6 +104,6 @@ async def test_next_release_is_named_in_flake_nix(site, tmp_path, monkeypatch):
 async def test_flake_elsewhere_is_not_renewed(site, tmp_path, monkeypatch):
     await plan(site)
     inventory = site.inventory()
-    monkeypatch.setattr("plasmatui.nix.flake.reference", lambda _: str(tmp_path / "f"))
+    monkeypatch.setattr("plasmatui.nix.flake.flake_reference", lambda _: str(tmp_path / "f"))
     site.inventory = lambda: dataclasses.replace(inventory, flake="github:example/fleet")
-    assert "Run `nix flake update` where" in lock_renewal.not_renewed((await plan(site, renew_lock=True))[0])
+    assert "Run `nix flake update` where" in lock_renewal.why_lock_not_renewed((await plan(site, renew_lock=True))[0])

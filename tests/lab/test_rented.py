@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.nix.boot_order import LABEL
+from plasmatui.nix.boot_order import BOOT_ENTRY_LABEL
 from tests.lab.jump import installing
 from tests.lab.node.debian import HERE as NODE
 from tests.lab.node.lab import PLASMATUI, Lab, Setup, missing
@@ -143,7 +143,7 @@ def test_new_system_boots_before_an_old_one_and_after_pxe_although_the_installer
         tried = re.findall(
             r'BdsDxe: (?:failed to load|starting) Boot\w{4} "(.*?)"', lab.console.read_text(errors="replace")
         )
-        assert (tried[-2].startswith("UEFI PXEv4"), tried[-1]) == (True, LABEL)
+        assert (tried[-2].startswith("UEFI PXEv4"), tried[-1]) == (True, BOOT_ENTRY_LABEL)
     finally:
         lab.stop()
         print(lab.logs())  # noqa: T201 - shown if the test failed

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.nix.raid_status import MD_ARGV, DiskNames, parse_md
+from plasmatui.nix.raid_status import MDSTAT_ARGV, DiskNames, parse_md_faults
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.disko import guest as disko
@@ -47,7 +47,7 @@ async def type_lines(guest, lines):
 
 
 async def failed_disks(guest):
-    return parse_md(await guest.shell(shlex.join(MD_ARGV)), DiskNames("")).faults
+    return parse_md_faults(await guest.shell(shlex.join(MDSTAT_ARGV)), DiskNames("")).faults
 
 
 async def read_on_console(directory, password):

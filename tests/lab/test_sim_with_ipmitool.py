@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Callable
 import httpx
 import pytest
 
-from plasmatui.bmc.ipmi.power_report import flags_of, report_of
+from plasmatui.bmc.ipmi.power_report import build_power_report, parse_chassis_flags
 from plasmatui.model.power_report import ChassisFlag, PowerEvent
 from plasmatui.sim.bmc import ipmi_chassis
 from plasmatui.sim.rack import Node, Rack, RackOptions
@@ -114,7 +114,7 @@ async def test_ipmitool_reads_flags_and_events_as_we_do(rack: Rack, monkeypatch:
         status = (1 << bit).to_bytes(4, "little")
         monkeypatch.setattr(ipmi_chassis, "chassis_status", lambda _, status=status: status)
         text = await run(*tool(node, "chassis", "status"))
-        assert flags_of(status) == {flag: bool(re.search(line, text)) for flag, line in flags.items()}
+        assert parse_chassis_flags(status) == {flag: bool(re.search(line, text)) for flag, line in flags.items()}
     events = {
         (0x05, 0): ("General Chassis intrusion", PowerEvent.LID_OPENED),
         (0x07, 1): ("Thermal Trip", PowerEvent.OVERHEATED),
@@ -140,7 +140,7 @@ async def test_ipmitool_reads_flags_and_events_as_we_do(rack: Rack, monkeypatch:
     lines = (await run(*tool(node, "sel", "list"))).splitlines()[-len(events) :]
     for (words, event), line, (_, record) in zip(events.values(), lines, node.machine.sel.records(), strict=True):
         assert words in line
-        assert [each.event for each in report_of(bytes(3), [record], None).records] == [event] * bool(event)
+        assert [each.event for each in build_power_report(bytes(3), [record], None).records] == [event] * bool(event)
 
 
 @pytest.mark.needs("ipmitool")

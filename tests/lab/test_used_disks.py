@@ -15,9 +15,9 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.nix.disks.disks import LSBLK_ARGV, PVS_ARGV
-from plasmatui.operations.install.data_disks import confirm_formatting, read_formatted
+from plasmatui.operations.install.data_disks import confirm_formatting, read_devices_to_format
 from plasmatui.operations.install.disks import check_other_disks, clear_disks, read_disks
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from tests.lab.disko.guest import LAYOUTS, boot, evaluate
 
 VARIABLE = "PLASMATUI_LAB_DISKS"
@@ -141,15 +141,15 @@ async def test_data_disk_without_a_signature_keeps_its_bytes_until_it_is_made_bl
         return "stop"
 
     async def format_data_disk():
-        formatted = await read_formatted(guest.host, layout, await read_disks("node01", guest.host))
-        await confirm_formatting(SimpleNamespace(node="node01", ask=nobody_answers, log=print), formatted)
+        formatted = await read_devices_to_format(guest.host, layout, await read_disks("node01", guest.host))
+        await confirm_formatting(SimpleNamespace(node="node01", ask_operator=nobody_answers, log=print), formatted)
         await guest.shell(script)
 
     async with boot(tmp_path, "AB") as guest:
         for history in UNSIGNED:
             await prepare(guest, f"blkdiscard -f /dev/vdb; blockdev --rereadpt /dev/vdb; {history}; stop")
             before = guest.checksum("B")
-            with pytest.raises(NodeLeftError, match="virtio-B") as refusal:
+            with pytest.raises(NodeCancelledError, match="virtio-B") as refusal:
                 await format_data_disk()
             assert guest.checksum("B") == before
         await guest.shell(re.search("run `(.*?)`", str(refusal.value))[1])

@@ -22,11 +22,11 @@ from plasmatui.flake.node_configs import IMAGES
 from plasmatui.inventory.catalogue import DISK_LAYOUTS, SERVICES
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
-from plasmatui.nix.configured_nics import APPLY as NETWORKS
-from plasmatui.nix.configured_nics import Networks
+from plasmatui.nix.configured_nics import NETWORKS_NIX_FUNCTION as NETWORKS
+from plasmatui.nix.configured_nics import ConfiguredNetworks
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.labels import label_clashes
-from plasmatui.nix.flake import Location
+from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.offline.installer import RELEASE
 from plasmatui.pxe.images.access import KEYS_CREDENTIAL
 from plasmatui.pxe.render import fingerprints
@@ -208,7 +208,7 @@ def test_generated_system_comes_up_on_its_card_and_its_serial_port(evaluate, tmp
     rendered(tmp_path, f"{INVENTORY[: INVENTORY.index('nodes:')]}nodes:\n  n1: {json.dumps(node)}\n")
     it = SimpleNamespace(
         **evaluate(f"""let inherit (rendered.n1) config; in {{
-            read = ({configuration_argv("nix", Location("", ()), ())[-1]}) config;
+            read = ({configuration_argv("nix", ConfigurationLocation("", ()), ())[-1]}) config;
             network = config.systemd.network.units."10-provisioning.network".text;
             parameters = config.boot.kernelParams;
             grub = {{ inherit (config.boot.loader.grub) extraConfig efiInstallAsRemovable; }};
@@ -218,7 +218,7 @@ def test_generated_system_comes_up_on_its_card_and_its_serial_port(evaluate, tmp
         }}""")
     )
     configuration = parse_configuration(json.dumps(it.read).encode())
-    assert [configuration.networks.may_set_up(mac, ["eno1"]) for mac in (CARD, OTHER_CARD)] == [True, not macs]
+    assert [configuration.networks.may_configure_nic(mac, ["eno1"]) for mac in (CARD, OTHER_CARD)] == [True, not macs]
     assert "DHCP=ipv4" in it.network
     for parameters in (it.parameters, it.image):
         assert [word for word in parameters if word.startswith("console=")] == ["console=tty0", "console=ttyS1,57600n8"]
@@ -245,13 +245,13 @@ def test_cards_of_the_usual_configurations(evaluate):
         'networking.useDHCP = false; systemd.network = { enable = true; networks.a.name = "en*"; };': [True, True],
     }
     hosts = " ".join(f"(({NETWORKS}) (host {{ {settings} }}).config)" for settings in cases)
-    found = msgspec.convert(evaluate(f"let b = builtins; in [ {hosts} ]"), list[Networks | None])
-    cards = [each and [each.may_set_up(CARD, [name]) for name in ("eno1", "eno2")] for each in found]
+    found = msgspec.convert(evaluate(f"let b = builtins; in [ {hosts} ]"), list[ConfiguredNetworks | None])
+    cards = [each and [each.may_configure_nic(CARD, [name]) for name in ("eno1", "eno2")] for each in found]
     assert dict(zip(cases, cards, strict=True)) == cases
 
 
 def test_systemd_boot_has_efibootmgr_only_as_a_package(evaluate):
-    query = configuration_argv("nix", Location("", ()), ())[-1]
+    query = configuration_argv("nix", ConfigurationLocation("", ()), ())[-1]
     modules = "[ { } ({ pkgs, ... }: { environment.systemPackages = [ pkgs.efibootmgr ]; }) ]"
     assert evaluate(f"map (module: (({query}) (host module).config).has_efibootmgr) {modules}") == [False, True]
 
@@ -313,7 +313,7 @@ def test_rendered_pxe_server(evaluate, tmp_path, dhcp, tftp):
 def test_rendered_node_with_services_of_every_kind(evaluate, tmp_path, layout):
     text = inventory(OTHER_SERVICES).replace("{disk_layout:", f"{{services: {EVERY_SERVICE}, disk_layout:")
     rendered(tmp_path, text)
-    argv = configuration_argv("nix", Location("", ()), EVERY_SERVICE, system=True)
+    argv = configuration_argv("nix", ConfigurationLocation("", ()), EVERY_SERVICE, system=True)
     query = argv[argv.index("--apply") + 1]
     found = evaluate(f"""let it = rendered.{layout}; in {{
         drv = system it; script = it.config.system.build.diskoScript.drvPath; read = ({query}) it.config;

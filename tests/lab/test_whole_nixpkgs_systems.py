@@ -12,12 +12,12 @@ from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
-from plasmatui.nix.configured_nics import APPLY as NETWORKS
+from plasmatui.nix.configured_nics import NETWORKS_NIX_FUNCTION as NETWORKS
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.pools import pool_obstacles
-from plasmatui.nix.flake import Location
-from plasmatui.nix.reachability import APPLY as ACCESS
-from plasmatui.nix.reachability import Access, obstacles, why_not_triable
+from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.reachability import ACCESS_NIX_FUNCTION as ACCESS
+from plasmatui.nix.reachability import AccessSettings, login_obstacles, why_trial_unrepresentative
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.node import luks
@@ -78,7 +78,7 @@ def system(evaluate, tmp_path):  # noqa: F811
     rendered(tmp_path, INVENTORY)
     (tmp_path / "flake/modules").mkdir()
     (tmp_path / "flake/modules/default.nix").write_text(WITHOUT_SHELLCHECK)
-    query = configuration_argv("nix", Location("", ()), ())[-1]
+    query = configuration_argv("nix", ConfigurationLocation("", ()), ())[-1]
     return lambda node: evaluate(READ.replace("NODE", node).replace("QUERY", query))
 
 
@@ -95,7 +95,9 @@ def test_encrypted_node_has_its_address_and_sshd_in_the_initrd(system, tmp_path)
     assert found["keys"].strip() == "ssh-ed25519 AAAA test"
     assert found["secrets"] == {initrd.HOST_KEY_PATH: initrd.HOST_KEY_PATH}
     assert not [name for name in found["files"] if name.startswith("/.initrd-secrets")]  # that would be in the store
-    assert parse_configuration(json.dumps(found["read"]).encode()).places.initrd_host_keys == (initrd.HOST_KEY_PATH,)
+    assert parse_configuration(json.dumps(found["read"]).encode()).key_locations.initrd_host_keys == (
+        initrd.HOST_KEY_PATH,
+    )
 
     assert initrd.COMMAND.removeprefix("/bin/") in found["programs"]
     assert found["programs"]["systemd-reply-password"].endswith("/lib/systemd/systemd-reply-password")
@@ -215,7 +217,7 @@ def test_rented_server_evaluates_without_a_boot_server_and_is_reachable_by_keys_
     (tmp_path / "inventory.yaml").write_text(f"{RENTED}ssh: {{key: {tmp_path}/key}}\n")
     generate(Files(tmp_path / "inventory.yaml"))
     (tmp_path / "flake/modules/default.nix").write_text(WITHOUT_SHELLCHECK)
-    query = configuration_argv("nix", Location("", ()), ())[-1]
+    query = configuration_argv("nix", ConfigurationLocation("", ()), ())[-1]
     found = evaluate(f"""let c = rendered.web1.config; in {{
       drv = system rendered.web1;
       read = ({query}) c;
@@ -223,7 +225,7 @@ def test_rented_server_evaluates_without_a_boot_server_and_is_reachable_by_keys_
       udp = c.networking.firewall.allowedUDPPorts;
     }}""")
     access = parse_configuration(json.dumps(found["read"]).encode()).access
-    assert [obstacles(access, network, "root") for network in (ROUTED, ONLY_IPV6)] == [[], []]
+    assert [login_obstacles(access, network, "root") for network in (ROUTED, ONLY_IPV6)] == [[], []]
     assert (access.passwords, found["asks"], access.firewall) == (False, False, True)
     assert access.networkd_conf.startswith("[Network]")
     assert (access.open_ports, found["udp"]) == ((22,), [])
@@ -247,10 +249,10 @@ def test_scripted_networking_is_predicted_as_its_own_script_behaves(evaluate):  
         on_link + routes('address = "10.0.0.0"; prefixLength = 8; via = "10.9.9.9";'): False,
     }
     systems = " ".join(f"(host {SCRIPTED.replace('SETTINGS', each)}).config" for each in cases)
-    found = msgspec.convert(evaluate(f"let b = builtins; in map {ACCESS} [ {systems} ]"), list[Access])
+    found = msgspec.convert(evaluate(f"let b = builtins; in map {ACCESS} [ {systems} ]"), list[AccessSettings])
     network = running([link("enp1s0", address(f"{V4}/32"))])
-    assert [not obstacles(each, network, "root") for each in found] == list(cases.values())
-    assert why_not_triable(found[0], network) == ""
+    assert [not login_obstacles(each, network, "root") for each in found] == list(cases.values())
+    assert why_trial_unrepresentative(found[0], network) == ""
 
     def has_route(access):
         machine = (
@@ -268,7 +270,7 @@ def test_pool_on_a_disk_without_a_serial_number_is_found_or_named(evaluate, tmp_
         tmp_path,
         f"{INVENTORY.partition('profiles:')[0]}profiles: {{pool: {{disk_layout: zfs}}}}\nnodes: {{n1: {node}}}",
     )
-    query = configuration_argv("nix", Location("", ()), ())[-1]
+    query = configuration_argv("nix", ConfigurationLocation("", ()), ())[-1]
     found = evaluate(f"""map (module: ({query}) (rendered.n1.extendModules {{ modules = [ module ]; }}).config)
       [ {{ }} ({{ options, ... }}: {{ boot.zfs.devNodes = options.boot.zfs.devNodes.default; }}) ]""")
     systems = [parse_configuration(json.dumps(each).encode()) for each in found]

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.engine.health.storage_readings import FIRST_QUESTIONS, Circumstances, read_storage
+from plasmatui.engine.health.storage_readings import INITIAL_COMMANDS, StorageContext, read_storage
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.remote.isolated_queries import ask_apart
+from plasmatui.remote.isolated_queries import run_isolated_queries
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.disko import guest as disko
@@ -126,10 +126,10 @@ async def test_500_datasets_are_read_in_time_and_their_full_pool_is_one_fault(tm
     """An emulated processor needs about 20 minutes to create and mount them."""
 
     async def read(guest):
-        first = await ask_apart(guest.host, FIRST_QUESTIONS)
-        storage = await read_storage(guest.host, first, Circumstances(NodeParts(), "boot", {}, (), None, True))
+        first = await run_isolated_queries(guest.host, INITIAL_COMMANDS)
+        storage = await read_storage(guest.host, first, StorageContext(NodeParts(), "boot", {}, (), None, True))
         assert [reading.problem for reading in storage.readings if reading.problem] == []
-        assert storage.skipped > 200
+        assert storage.skipped_file_systems > 200
         return [fault.text for reading in storage.readings for fault in reading.faults]
 
     chain = "/".join("abcdefghijklmnopqrs")  # one call creates them all

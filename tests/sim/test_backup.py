@@ -187,7 +187,7 @@ def test_data_that_is_a_mount_point_is_refused_before_its_service_stops(
 
 
 def test_restore_without_room_is_refused_before_its_service_stops(rack, operator, backup, monkeypatch) -> None:
-    monkeypatch.setattr("plasmatui.operations.backup.restore.MARGIN", 10**15)
+    monkeypatch.setattr("plasmatui.operations.backup.restore.MIN_FREE_BYTES", 10**15)
     part = node_of(operator.run(RestoreOrder(str(backup), ("chainfire",)), "node03"), "node03")
     assert (part.error, step_of(part, "stop-chainfire")) == ("no-space", None)
 
@@ -201,17 +201,17 @@ def test_backup_without_room_is_refused_before_its_service_stops(rack, operator,
 
 @pytest.mark.parametrize(("damage", "error"), [("content", "differ from the backup"), ("mode", "another owner, mode")])
 def test_files_that_arrive_damaged_never_replace_the_data(rack, operator, backup, monkeypatch, damage, error) -> None:
-    files, compare = rack.rack.rack.nodes["node03"].machine.system.files, restore._compare
+    files, compare = rack.rack.rack.nodes["node03"].machine.system.files, restore._verify_unpacked_files
 
     async def damage_then_compare(work, item):
-        path = next(f"{item.beside}/{each.path}" for each in item.contents.members if each.kind == "file")
+        path = next(f"{item.staging_path}/{each.path}" for each in item.contents.members if each.kind == "file")
         if damage == "content":
             files.write(path, b"damaged")
         else:
             files.chmod(path, 0o777)
         await compare(work, item)
 
-    monkeypatch.setattr(restore, "_compare", damage_then_compare)
+    monkeypatch.setattr(restore, "_verify_unpacked_files", damage_then_compare)
     part = node_of(operator.run(RestoreOrder(str(backup), ("chainfire",)), "node03"), "node03")
     assert (part.error, error in part.message, step_of(part, "place-chainfire")) == ("restore-failed", True, None)
     assert active(rack, "node03", "chainfire")

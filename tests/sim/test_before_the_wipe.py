@@ -8,7 +8,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import InstallOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
 from plasmatui.operations.install import network_trial, nixos_anywhere
-from plasmatui.remote.fence import fenced
+from plasmatui.remote.fence import with_fencing_token
 from plasmatui.sim import toyflake
 from plasmatui.sim.host.commands import erase
 from plasmatui.sim.host.disk import Partition
@@ -73,7 +73,7 @@ def test_disk_that_is_swapped_after_its_check_is_not_wiped(monkeypatch):
 def test_installer_builds_the_system_of_a_profile_that_builds_on_its_nodes(monkeypatch) -> None:
     calls, phase_argv = [], nixos_anywhere.phase_argv
     monkeypatch.setattr(nixos_anywhere, "phase_argv", lambda *args: calls.append(phase_argv(*args)) or calls[-1])
-    monkeypatch.setattr(nixos_anywhere, "parse_caches", lambda _: True)
+    monkeypatch.setattr(nixos_anywhere, "can_reach_caches", lambda _: True)
     with quick_site(nodes=1, on=0) as site:
         text, changed = re.subn(r"(?m)^(  control-plane: \{)", r"\1build: node, ", site.inventory.read_text())
         assert changed == 1
@@ -122,7 +122,9 @@ def test_layout_must_fit_a_disk_whose_size_the_plan_did_not_know() -> None:
 
 
 def test_node_is_installed_with_the_fencing_tokens_of_a_shared_store(monkeypatch) -> None:
-    monkeypatch.setattr("plasmatui.operations.runner.node_work.fenced", lambda node, _: fenced(node, 7))
+    monkeypatch.setattr(
+        "plasmatui.operations.runner.node_work.with_fencing_token", lambda node, _: with_fencing_token(node, 7)
+    )
     with quick_site(nodes=1, on=0) as site:
         site.engine()
         site.consoles_open(1)

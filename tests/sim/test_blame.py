@@ -22,7 +22,7 @@ BY_REBOOT = UpdateOrder(**QUICK, reboot=RebootRule.INSTEAD)
 
 @pytest.fixture(autouse=True)
 def short_limit(monkeypatch):
-    monkeypatch.setattr(boot_wait, "TIMEOUT", 110.0)
+    monkeypatch.setattr(boot_wait, "BOOT_WAIT_TIMEOUT", 110.0)
 
 
 def update_with(rig, *faults):

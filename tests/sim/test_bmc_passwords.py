@@ -88,12 +88,12 @@ class Rack:
 
 @pytest.fixture
 def rack(monkeypatch):
-    own_session = Bmcs.own_session
+    own_session = Bmcs.separate_session
     with quick_site(nodes=len(NODES), hardware=False, password=FIRST) as site:
         made = Rack(site)
         monkeypatch.setattr(
             Bmcs,
-            "own_session",
+            "separate_session",
             lambda bmcs, node, *more: Session(made.accounts[node], own_session(bmcs, node, *more).target),
         )
         yield made
@@ -127,7 +127,7 @@ def test_the_engine_does_not_poll_a_bmc_while_its_password_is_in_doubt(rack, mon
         yield
         seen.append(rack.in_step())
 
-    monkeypatch.setattr(Bmcs, "paused", paused)
+    monkeypatch.setattr(Bmcs, "pause_polling", paused)
     rack.change()
     assert seen == [("node01", 0), True]
 

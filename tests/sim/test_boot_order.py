@@ -85,7 +85,7 @@ class Firmware:
         elif self.fault == "refuses":
             return call.fail("Could not prepare Boot variable: No space left on device", 5)
         elif "--create-only" in call.arguments:
-            self.entries.append(f"Boot0004* {boot_order.LABEL}\tHD(1,GPT,{UUID},0x800,0x200000)")
+            self.entries.append(f"Boot0004* {boot_order.BOOT_ENTRY_LABEL}\tHD(1,GPT,{UUID},0x800,0x200000)")
         elif self.fault != "ignores":
             self.order = call.arguments[-1]
         return 0
@@ -93,14 +93,16 @@ class Firmware:
 
 def with_firmware(monkeypatch, fault: str) -> Firmware:
     """The simulated disks have no partition types, and its machines no firmware variables."""
-    look_at = step.look_at
+    look_at = step.read_hardware
 
     async def with_uefi(*args):
         seen = await look_at(*args)
         return type(seen)(type(seen.hardware)(uefi=True), "", None)
 
-    monkeypatch.setattr(step, "look_at", with_uefi)
-    monkeypatch.setattr(boot_order, "parse_partitions", lambda disk, _: [boot_order.SystemPartition(disk, "1", UUID)])
+    monkeypatch.setattr(step, "read_hardware", with_uefi)
+    monkeypatch.setattr(
+        boot_order, "parse_partitions", lambda disk, _: [boot_order.EfiSystemPartition(disk, "1", UUID)]
+    )
     monkeypatch.setitem(table._TABLE, "efibootmgr", firmware := Firmware(fault))
     return firmware
 

@@ -263,7 +263,7 @@ def test_kernel_that_panics_and_resets_ends_the_order_at_its_second_panic(monkey
     ],
 )
 def test_time_limit_says_how_far_the_boot_came(monkeypatch, order, faults, words):
-    monkeypatch.setattr(boot_wait, "TIMEOUT", 120.0)
+    monkeypatch.setattr(boot_wait, "BOOT_WAIT_TIMEOUT", 120.0)
     with boot_rig() as rig:
         for fault in faults:
             rig.site.rack.fault(NODE, fault)

@@ -21,7 +21,7 @@ def site():
 
 
 def host(site):
-    return site._engines.engine._systems.hosts.system("node01")
+    return site._engines.engine._connections.hosts.system("node01")
 
 
 def blockers(site):
@@ -52,11 +52,11 @@ def test_an_inhibitor_refuses_a_reboot_unless_it_is_overridden(site):
     machine = site.rack.rack.machines["node01"]
     site.rack.fault("node01", "inhibitor")
     for options in ((), ("--check-inhibitors=no",)):
-        refused = site.do(host(site).run(("systemctl", "reboot", *options), limit=15))
+        refused = site.do(host(site).run(("systemctl", "reboot", *options), timeout=15))
         assert (refused.status, refused.err, machine.interrupted) == (1, b"Call to Reboot failed: Access denied\n", [])
     with contextlib.suppress(CommandError):  # the reboot may end the connection first
         start = ("systemctl", "start", "--no-block", "--job-mode=replace-irreversibly", "reboot.target")
-        site.do(host(site).run(start, limit=15))
+        site.do(host(site).run(start, timeout=15))
     wait(site, 120)
     assert (machine.counters.resets, machine.interrupted, blockers(site)) == (1, ["fwupd"], [])
 
@@ -73,6 +73,6 @@ def test_reboot_that_arrives_as_the_power_fails_starts_no_machine(site, monkeypa
 
     monkeypatch.setattr(machine.host, "spawn", lose_power_first)
     with contextlib.suppress(CommandError):
-        site.do(host(site).run(("systemctl", "reboot"), limit=15))
+        site.do(host(site).run(("systemctl", "reboot"), timeout=15))
     wait(site, 30)
     assert (machine.powered, machine.counters.boots) == (False, 0)

@@ -232,21 +232,21 @@ def test_firmware_that_is_silent_for_long_keeps_its_power(rack, node):
 
 @pytest.mark.parametrize("late", [ARM_DELAY - 0.1, ARM_DELAY + 20], ids=["as its timer fires", "while it counts down"])
 def test_rollback_is_cancelled_in_time_after_a_slow_check(rack, node, monkeypatch, late):
-    host, answers = rack.rack.rack.machines[node].host, trial_activation._answers
+    host, answers = rack.rack.rack.machines[node].host, trial_activation._check_new_ssh_connection
 
     async def slowly(*arguments):
         await answers(*arguments)
         timer = next(unit for unit in host.units.all() if unit.name.endswith("-back.timer"))
         await host.clock.sleep(late - (host.clock.wall() - timer.since) * host.clock.speed)
 
-    monkeypatch.setattr(trial_activation, "_answers", slowly)
+    monkeypatch.setattr(trial_activation, "_check_new_ssh_connection", slowly)
     record = update(rack, node, reboot=RebootRule.NEVER)
     assert record.state is DONE, told(record)
 
 
 def test_node_that_refuses_the_login_keeps_its_power(rack, operator, node, monkeypatch):
-    monkeypatch.setattr(trial_activation, "SILENCE", -30.0)
-    monkeypatch.setattr(automatic_rollback, "PATIENCE", 5.0)
+    monkeypatch.setattr(trial_activation, "RETURN_AFTER_ROLLBACK_TIMEOUT", -30.0)
+    monkeypatch.setattr(automatic_rollback, "SSH_RETURN_TIMEOUT", 5.0)
     orders = counters(rack, node).orders
     release(rack, next(DAYS), system_of(rack, node).booted.kernel)
     number = operator.start(UpdateOrder(settle=6, confirm=10), node)
@@ -296,8 +296,8 @@ def test_recover_names_a_failed_unit_outside_the_profile_and_disturbs_nothing(ra
 
 
 def test_recover_reboots_in_order_and_keeps_a_system_that_has_passed_its_gate(rack, operator, node, monkeypatch):
-    monkeypatch.setattr(recover, "SETTLE", 6)
-    monkeypatch.setattr(recover, "_METHOD", dataclasses.replace(recover._METHOD, settle=6))
+    monkeypatch.setattr(recover, "SETTLE_SECONDS", 6)
+    monkeypatch.setattr(recover, "_CHANGE_METHOD", dataclasses.replace(recover._CHANGE_METHOD, settle_seconds=6))
     assert update(rack, node).state is DONE
     system = system_of(rack, node)
     was, orders = system.current, counters(rack, node).orders

@@ -139,7 +139,7 @@ def test_a_site_with_its_own_key_is_warned_only_of_an_image_that_was_not_signed_
 
     def warning(order=BootOrder(), key=key):  # noqa: B008
         site = replace(inventory, pxe=replace(inventory.pxe, secure_boot=key))
-        return secure_boot._warnings(order, [NODE], site)[NODE]
+        return secure_boot._warnings_by_node(order, [NODE], site)[NODE]
 
     unsigned = publish(tmp_path / "http", "installer", "a")
     assert f"{unsigned} was not signed" in warning()

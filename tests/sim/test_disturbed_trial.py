@@ -13,7 +13,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import RebootOrder, RollbackOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule, StepResult
 from plasmatui.nix import system_history
-from plasmatui.nix.generations import PROFILE
+from plasmatui.nix.generations import SYSTEM_PROFILE
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.sim.host.commands.table import find_command
 from plasmatui.sim.host.shell import Shell, no_input
@@ -70,20 +70,20 @@ class Node:
         self.third = make_toplevel(NODE, "25.05.theirs", self.old.kernel, self.old.services, "")
         self.at = self.event = None
         self.proven = {self.old.path}
-        perform = NodeWork._perform
+        perform = NodeWork._execute_step
 
-        async def disturbed(work, started, do, *, acts):
+        async def disturbed(work, started, action, *, changes_node):
             if (work.node, started.id) == (NODE, self.at):
                 self.at = None
                 # Outside the engine's context, or the machine would end with the engine.
                 await asyncio.create_task(self.event(self), context=contextvars.Context())
             subject = self.system.current, self.machine.counters.boots
-            result = await perform(work, started, do, acts=acts)
+            result = await perform(work, started, action, changes_node=changes_node)
             if started.id.startswith("see-health") and subject == (self.system.current, self.machine.counters.boots):
                 self.proven.add(subject[0].path)
             return result
 
-        patch.setattr(NodeWork, "_perform", disturbed)
+        patch.setattr(NodeWork, "_execute_step", disturbed)
 
     @property
     def default(self):
@@ -91,7 +91,7 @@ class Node:
 
     @property
     def marks(self):
-        links = ((path, file) for path, file in self.system.files.walk(system_history.MARKS) if file.is_link)
+        links = ((path, file) for path, file in self.system.files.walk(system_history.MARKS_DIR) if file.is_link)
         return {f"/nix/store/{path.rpartition('/')[2]}": file.data.decode() for path, file in links}
 
     async def has_booted(self):
@@ -116,7 +116,7 @@ class Node:
         self.system.store[path] = self.machine.host.store[path] = self.third
         line = f"{path}/bin/switch-to-configuration {action}"
         if action != "test":
-            line = f"nix-env -p {PROFILE} --set {path} && {line}"
+            line = f"nix-env -p {SYSTEM_PROFILE} --set {path} && {line}"
         shell = Shell(self.machine.host, find_command, asyncio.Event())
         assert await shell.run(line, no_input, output.append, output.append) == 0, output
 
@@ -233,7 +233,7 @@ def test_rollback_timer_is_set_again_after_a_reset_before_the_activation(monkeyp
         units.extend(unit.name for unit in node.system.units.all())
 
     units = []
-    monkeypatch.setattr("plasmatui.operations.update.trial_activation.REARM", LONG)
+    monkeypatch.setattr("plasmatui.operations.update.trial_activation.REARM_DELAY", LONG)
     check_disturbed(kernel_update, "test", resets)
     assert any("-back." in name for name in units)
 

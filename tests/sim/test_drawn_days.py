@@ -227,14 +227,14 @@ def test_recover_that_was_held_restarts_no_node_that_is_back():
         site = day.site
         day.story.mishap(lambda node: day.story.fault(node, "service-silent"), "node01")
         with site.patch.context() as patch:
-            enter = site.terminal.engine._guard.enter
+            enter = site.terminal.engine._quorum_guard.admit_node
 
             async def hold_at_guard(*arguments, **options):
                 patch.undo()
                 site.terminal.engine._runner.hold(1, "colleague")
                 return await enter(*arguments, **options)
 
-            patch.setattr(site.terminal.engine._guard, "enter", hold_at_guard)
+            patch.setattr(site.terminal.engine._quorum_guard, "admit_node", hold_at_guard)
             day.story.order("recover node01")
             site.until(lambda: site.operations()[0].held, 120)
         site.quick.do(site.rack.clear_faults("node01", "service-silent"))
@@ -419,7 +419,7 @@ def test_no_step_is_proposed_between_a_failed_network_attempt_and_the_kernel():
     with new_day(1, Shape()) as day:
         site, commands = day.site, []
         day.story.fault("node01", "network-first")
-        site.every(0.5, lambda: commands.extend(situation_of(site.terminal.engine._store, "").commands()))
+        site.every(0.5, lambda: commands.extend(situation_of(site.terminal.engine._store, "").candidate_commands()))
         site.outside(site.machines["node01"].leave, "reboot")
         day.story.wait(90)
         assert (site.runs("node01"), restarts_of(day), commands) == (True, 1, [])

@@ -20,7 +20,7 @@ from plasmatui.model.bmc import Device
 from plasmatui.model.operation import BootOrder, InstallOrder, Order
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.orders.bmc import SetBiosOrder
-from plasmatui.operations.kind_registry import word_of
+from plasmatui.operations.kind_registry import command_name_of
 from tests.support.killing import BARE, VOTERS, WORKER, Kills, Story, begin, differences, end
 
 MORE = int(os.environ.get("PLASMATUI_KILLS", "0"))
@@ -65,7 +65,7 @@ def orders() -> Iterator[object]:
     for kind in ORDERS:
         found = [kind(("SriovGlobalEnable=Enabled",))] if kind is SetBiosOrder else list(values(kind))
         for order in found if MORE else found[len(found) // 2 :][:1]:
-            yield pytest.param(order, marks=[pytest.mark.slow] if word_of(order) in LIKE_OTHERS else [])
+            yield pytest.param(order, marks=[pytest.mark.slow] if command_name_of(order) in LIKE_OTHERS else [])
 
 
 @pytest.mark.timeout(300)
@@ -83,7 +83,7 @@ def test_an_installation_goes_on_after_kills_in_all_its_steps(kills: Kills) -> N
 
 def test_a_host_key_that_an_engine_has_seen_outlives_it(monkeypatch: pytest.MonkeyPatch) -> None:
     """Else the machine is booted again."""
-    monkeypatch.setattr(boot_watch, "KEEP", 600.0)  # no periodic write helps
+    monkeypatch.setattr(boot_watch, "JOURNAL_WRITE_INTERVAL", 600.0)  # no periodic write helps
     check(BootOrder(), WAYS[0])
 
 
@@ -92,7 +92,7 @@ _CALM: dict[tuple[str, tuple[str, ...]], Story] = {}
 
 
 def check(order: Order, kills: Kills) -> None:
-    for nodes in PLACES[FIRST.get(word_of(order), 0) :]:
+    for nodes in PLACES[FIRST.get(command_name_of(order), 0) :]:
         alone = None if (str(order), nodes) in _CALM else begin(order, nodes)
         playing = begin(order, nodes, kills)
         if alone is not None:

@@ -329,13 +329,13 @@ def test_rollback_that_was_refused_between_two_steps_does_not_count_as_done():
         scene.until_it_ends_or_asks(number)
         scene.type(f"ops release {number} NODE stop")
         scene.story.wait(60)
-        (failure,) = scene.site.terminal.engine._store.failed
+        (failure,) = scene.site.terminal.engine._store.failed_operations
         assert (failure.went_back, failure.not_back) == ((), (scene.node,))
 
 
 @pytest.mark.parametrize("is_off", [True, pytest.param(False, marks=many)])
 def test_writing_of_the_boot_loader_is_waited_for_unless_the_node_is_seen_to_be_down(is_off):
-    ended, faults = activation.ended, ["machine-down" if is_off else "network-down"]
+    ended, faults = activation.wait_for_activation, ["machine-down" if is_off else "network-down"]
 
     async def lose_the_result(work, unit, *rest, **options):
         if "-boot-" in unit and faults:
@@ -344,7 +344,7 @@ def test_writing_of_the_boot_loader_is_waited_for_unless_the_node_is_seen_to_be_
         return await ended(work, unit, *rest, **options)
 
     with scene_of(PLAIN) as scene:
-        scene.site.patch.setattr(activation, "ended", lose_the_result)
+        scene.site.patch.setattr(activation, "wait_for_activation", lose_the_result)
         scene.fault("stays-off")
         number = scene.start("update NODE")
         scene.site.until(lambda: not faults, 300, pause=1)
@@ -676,7 +676,9 @@ def step_after_unlocking(scene):
 def test_no_service_is_started_and_nothing_rebooted_again_after_a_boot_with_a_locked_disk():
     with scene_of(SERVICES) as scene:
         store, shown = scene.site.terminal.engine._store, []
-        scene.site.every(0.2, lambda: store.failed and shown.append(situation_of(store, "").next_step(scene.node)))
+        scene.site.every(
+            0.2, lambda: store.failed_operations and shown.append(situation_of(store, "").next_step(scene.node))
+        )
         said = fail_gate_for_a_locked_disk(scene, "reboot NODE")
         scene.story.wait(20)
         assert {type(step) for step in shown} == {Wait, ByHand}
@@ -707,7 +709,7 @@ def test_retry_that_would_reach_further_nodes_is_offered_once():
             scene.story.has_a_disk_unlocked_by_hand(node)
         for line, then in (("reboot @all --settle 20", "plasmatui ops retry 1"), ("ops retry 1", None)):
             assert scene.type(f"{line} -y").code == 1
-            scene.node = scene.site.terminal.engine._store.failed[-1].nodes[0].node
+            scene.node = scene.site.terminal.engine._store.failed_operations[-1].nodes[0].node
             step = step_after_unlocking(scene)
             assert (step["kind"], "has not reached" in step["text"], step["then"]) == ("by-hand", True, then), step
 

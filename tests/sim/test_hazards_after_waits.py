@@ -110,7 +110,7 @@ def test_window_that_closes_during_a_hold_is_waited_for(monkeypatch):
 
 def start_slow_drain(scene, hook):
     """Start a reboot whose drain hook calls `hook`. Return when it is moving VMs, which takes a minute."""
-    empty = workloads._Loop.empty
+    empty = workloads._WorkloadStepRunner.cordon_until_empty
 
     async def empty_slowly(loop, workload, step, begin):
         await asyncio.sleep(60 if step.service else 0)
@@ -119,8 +119,8 @@ def start_slow_drain(scene, hook):
     async def run_hook(_, step, __):
         hook(step)
 
-    scene.site.patch.setattr(workloads._Loop, "empty", empty_slowly)
-    scene.site.patch.setattr(workloads._Loop, "_run_hook", run_hook)
+    scene.site.patch.setattr(workloads._WorkloadStepRunner, "cordon_until_empty", empty_slowly)
+    scene.site.patch.setattr(workloads._WorkloadStepRunner, "_run_hook", run_hook)
     with scene.site.quick.inventory.open("a") as inventory:
         inventory.write("hooks: {drain: ['true'], undrain: ['true']}\n")
     number = scene.start("reboot NODE")
@@ -158,7 +158,7 @@ def test_command_may_unmount_a_file_system_whose_disk_is_still_there(monkeypatch
     async def absent_devices(_, entries):
         return frozenset(() if has_disk else (entry.path for entry in entries))
 
-    monkeypatch.setattr(presence, "ask_absent_devices", absent_devices)
+    monkeypatch.setattr(presence, "read_mounts_without_disk", absent_devices)
     with scene_of(PLAIN) as scene:
         number = scene.start("reboot NODE --run 'sleep 30'")
         wait_for_step(scene, number, "wait-command")

@@ -12,8 +12,8 @@ import pytest_asyncio
 
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.replication import check_replication
-from plasmatui.engine.health.service_monitor import HealthWatch
-from plasmatui.engine.health.workload_monitor import WorkloadWatch
+from plasmatui.engine.health.service_monitor import ServiceMonitor
+from plasmatui.engine.health.workload_monitor import WorkloadMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.journal.sqlite import SqliteJournal
@@ -31,11 +31,11 @@ pytestmark = pytest.mark.simulated_time
 class Watched:
     """A simulated cluster, and what the engine's store says of it."""
 
-    def __init__(self, rack: Site, store: Store, watch: HealthWatch, clients: ClusterClients) -> None:
+    def __init__(self, rack: Site, store: Store, watch: ServiceMonitor, clients: ClusterClients) -> None:
         self.rack = rack
         self.clients = clients
         self.store = store
-        self.look = watch.look
+        self.look = watch.check_now
 
     def findings(self, node: str) -> dict[str, Severity]:
         return {each.id: each.severity for each in self.store.states[node].findings}
@@ -44,7 +44,7 @@ class Watched:
         return {name: state.health for name, state in self.store.states.items()}
 
     def group(self, name: str) -> GroupState:
-        return next(group for group in self.store.groups if group.name == name)
+        return next(group for group in self.store.raft_group_states if group.name == name)
 
     async def looks_until(self, condition: Callable[[], object]) -> None:
         """Look until the cluster has come to it in its own time, as with an election."""
@@ -62,12 +62,12 @@ async def watched(tmp_path: Path) -> AsyncIterator[Watched]:
         clients = ClusterClients(found)
         journal = SqliteJournal(tmp_path / "journal", lambda _: None)
         await journal.open()
-        store = Store(found.nodes.values(), on_line=lambda _, __: None, on_audit=lambda _: None)
+        store = Store(found.nodes.values(), on_event_line=lambda _, __: None, on_audit=lambda _: None)
         for name in NAMES:
-            store.tell(name, "test", PowerSeen(Power.ON))
+            store.apply_event(name, "test", PowerSeen(Power.ON))
         memory = Memory(journal)
-        workloads = WorkloadWatch(store, Workloads(lambda: found, None, lambda: clients, frozenset), lambda: True)
-        watch = HealthWatch(store, lambda: found, lambda: clients, memory, lambda: False, lambda: True, workloads)
+        workloads = WorkloadMonitor(store, Workloads(lambda: found, None, lambda: clients, frozenset), lambda: True)
+        watch = ServiceMonitor(store, lambda: found, lambda: clients, memory, lambda: False, lambda: True, workloads)
         task = asyncio.create_task(watch.run(), name="health")
         made = Watched(rack, store, watch, clients)
         await made.looks_until(lambda: set(made.health().values()) == {Health.OK})
@@ -94,7 +94,7 @@ async def test_silent_and_degraded_services(watched: Watched) -> None:
 
 
 async def test_a_node_that_returns_during_its_operation_is_seen_within_seconds(watched: Watched) -> None:
-    watched.store.tell("node04", "test", OperationTouched(1, NodeRecord("node04", OperationState.RUNNING)))
+    watched.store.apply_event("node04", "test", OperationTouched(1, NodeRecord("node04", OperationState.RUNNING)))
     watched.rack.faults["node04"].set("service-silent")
     for _ in range(5):
         await watched.look()
@@ -106,7 +106,7 @@ async def test_a_node_that_returns_during_its_operation_is_seen_within_seconds(w
 
 async def test_a_voter_that_is_off_and_the_next_one(watched: Watched) -> None:
     watched.rack.halt("node03")
-    watched.store.tell("node03", "test", PowerSeen(Power.OFF))
+    watched.store.apply_event("node03", "test", PowerSeen(Power.OFF))
     await watched.look()
     assert watched.health()["node03"] is Health.UNKNOWN
     assert watched.findings("node03") == {"quorum-at-risk": Severity.WARNING, "power-lost": Severity.ERROR}
@@ -129,7 +129,7 @@ async def test_a_clock_that_is_off_certificates_and_trends(watched: Watched) -> 
     assert services["node04"].skew == pytest.approx(300, abs=2)
     assert services["node01"].skew == 0.0
     assert services["node01"].ends > time.time() + 80 * 86400
-    trends = {trend.service: trend for trend in watched.store.look.trends}
+    trends = {trend.service: trend for trend in watched.store.health_check_state.trends}
     assert trends.keys() >= {"chainfire", "plasmavmc"}
     assert all(latency > 0 for latency in trends["chainfire"].latencies[-1:])
     assert trends["chainfire"].unwell[-1] == 0

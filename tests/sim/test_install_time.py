@@ -44,7 +44,7 @@ def test_a_blank_node_is_evaluated_twice_and_boots_while_its_system_is_built(rac
     evaluations, calls, evaluated, phase_argv = [], [], sim_nix.evaluated, nixos_anywhere.phase_argv
     monkeypatch.setattr(sim_nix, "evaluated", lambda *args: evaluations.append(args[1]) or evaluated(*args))
     monkeypatch.setattr(nixos_anywhere, "phase_argv", lambda *args: calls.append(phase_argv(*args)) or calls[-1])
-    monkeypatch.setattr(nixos_anywhere, "parse_caches", lambda _: True)
+    monkeypatch.setattr(nixos_anywhere, "can_reach_caches", lambda _: True)
     monkeypatch.setattr(building, "_LAST_SECONDS", 1000.0)
     operator = Operator(rack)
     plan = operator.plan(ProvisionOrder(), NODE)
@@ -77,7 +77,7 @@ def test_nothing_is_wiped_if_the_build_fails_during_the_boot(rack):
 def test_nothing_is_wiped_without_a_key_that_only_the_built_script_names(rack, monkeypatch):
     for module in (install, prerequisites):
         monkeypatch.setattr(
-            module, "script_text", lambda path: path and "cryptsetup open DISK --key-file /tmp/data.key"
+            module, "read_script_text", lambda path: path and "cryptsetup open DISK --key-file /tmp/data.key"
         )
     (row,) = Operator(rack).run(ProvisionOrder(), NODE).nodes
     assert (row.error, row.steps[-1].id, wipes(rack)) == ("secrets", "build", 0)
@@ -92,8 +92,10 @@ def test_an_operation_of_a_version_that_built_first_resumes(rack, monkeypatch):
     operator = Operator(rack)
     with monkeypatch.context() as released:
         released.setattr(runner, "__version__", "0.5.0")
-        released.setattr(install, "prepare_during", prepare_first)
-        released.setattr(install, "overlapped_steps", lambda *args: (*install.prepare_steps(*args[:2]), *args[2]))
+        released.setattr(install, "prepare_during_boot", prepare_first)
+        released.setattr(
+            install, "prepare_during_boot_steps", lambda *args: (*install.prepare_steps(*args[:2]), *args[2])
+        )
         number = operator.start(ProvisionOrder(), NODE)
         operator.wait(number, "the copy", is_at("install"))
         rack.stop_engine(signal.SIGTERM)

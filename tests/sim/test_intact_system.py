@@ -6,7 +6,7 @@ import re
 import asyncssh
 import pytest
 
-from plasmatui.engine.state.installed_systems import SYSTEM
+from plasmatui.engine.state.installed_systems import HOLDS_SYSTEM_KEY_PREFIX
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import (
     BootOrder,
@@ -31,13 +31,13 @@ FOUND, BARE = "node01", "node02"
 async def world(private_directories, monkeypatch):
     """A site without services: one machine was found running, and one is bare."""
     async with rack_world(private_directories / "rack", monkeypatch, nodes=2, on=1, voters=1, speed=100.0) as made:
-        inventory = made.engines.engine._inventory.current.path
+        inventory = made.engines.engine._active_inventory.current.path
         inventory.write_text(
             re.sub(r"(?m)^(profiles|services):\n(  .*\n)+|^    profile:.*\n", "", inventory.read_text())
         )
         await made.engines.engine.reload()
         await asyncio.sleep(5)
-        await made.engines.engine._looks.check_machines((FOUND,))
+        await made.engines.engine._system_monitor.check_machines((FOUND,))
         yield made
 
 
@@ -67,7 +67,7 @@ class Mishap:
     def __init__(self, world, monkeypatch, how):
         self.at = None
         self.step = ""
-        begin = NodeWork._begin
+        begin = NodeWork._begin_step
 
         async def begin_or_end(work, step, *arguments, **options):
             if self.at is not None and (len(work.record.steps) >= self.at or step.destroys):
@@ -75,10 +75,10 @@ class Mishap:
                 self.step = step.id
                 if how == "fail":
                     raise NodeFailedError("timeout", f"{work.node}: it broke")
-                world.engines.engine._runner.cancel(work.number, "anna")
+                world.engines.engine._runner.cancel(work.operation_number, "anna")
             return await begin(work, step, *arguments, **options)
 
-        monkeypatch.setattr(NodeWork, "_begin", begin_or_end)
+        monkeypatch.setattr(NodeWork, "_begin_step", begin_or_end)
 
 
 async def end_order_early(world, mishap, order, node, at):
@@ -86,7 +86,7 @@ async def end_order_early(world, mishap, order, node, at):
     disk = world.rack.machines[node].disks[0]
 
     def kept():
-        return state_of(world, node).lifecycle, engine._systems.keys.keys(node), disk.wipes
+        return state_of(world, node).lifecycle, engine._connections.host_keys.keys_of(node), disk.wipes
 
     before = kept()
     mishap.at = at
@@ -99,7 +99,7 @@ async def end_order_early(world, mishap, order, node, at):
     await asyncio.sleep(5)  # or the boot that the order has begun would count as the next one
     booted = await run(world, BootOrder(disk=True), node)
     assert booted.state is OperationState.DONE, booted.message
-    await engine._looks.check_machines((node,))
+    await engine._system_monitor.check_machines((node,))
     assert state_of(world, node).health is Health.OK, mishap.step
     return row
 
@@ -151,7 +151,7 @@ async def test_kexec_that_has_stopped_before_its_wipe_can_be_ordered_again(world
 @pytest.mark.many
 async def test_host_key_alone_gives_the_fact_at_the_start(world):
     key = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode()
-    await world.engines.engine._systems.keys.replace(BARE, [key])
+    await world.engines.engine._connections.host_keys.replace(BARE, [key])
     await restart_engine(world)
     assert state_of(world, BARE).holds_system
 
@@ -181,8 +181,8 @@ async def test_node_that_was_found_running_is_in_rescue_for_the_next_engine_unti
 async def test_earlier_release_gets_the_fact_from_what_it_has_stored(world, entry, lifecycle, holds):
     engine = world.engines.engine
     engine._memory.put(entry + BARE, b"1")
-    engine._heritage.keep(BARE, LifecycleChanged(lifecycle))
-    assert engine._memory.get(SYSTEM + BARE) is None
+    engine._previous_engine.save_lifecycle(BARE, LifecycleChanged(lifecycle))
+    assert engine._memory.get(HOLDS_SYSTEM_KEY_PREFIX + BARE) is None
     await restart_engine(world)
     assert state_of(world, BARE).holds_system is holds
 

@@ -11,8 +11,8 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import DrainOrder, RecoverOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
-from plasmatui.nix.system_history import MARKS
-from plasmatui.operations.update.generation_marks import known_marks
+from plasmatui.nix.system_history import MARKS_DIR
+from plasmatui.operations.update.generation_marks import load_known_generations
 from plasmatui.sim.host.system import InstalledSystem, make_toplevel
 from plasmatui.sim.servers import boot_files
 from tests.support.operator import Operator, told
@@ -76,7 +76,7 @@ class Node:
         return self.operator.ended(self.operator.start(RecoverOrder(), self.name), LONG)
 
     def mark_path(self, number):
-        return f"{MARKS}/{self.system.generations[number].build.path.rpartition('/')[2]}"
+        return f"{MARKS_DIR}/{self.system.generations[number].build.path.rpartition('/')[2]}"
 
     def mark(self, number):
         return self.system.files.find(self.mark_path(number), follow=False).data.decode()
@@ -194,7 +194,7 @@ def test_generations_that_failed_for_another_cause_are_tried_again(site, was_wel
     site.rack.clear(node.name)
     if was_well:
         assert node.recover().nodes[0].after == "well after: reboot"
-        assert not known_marks(node.name, site._engines.engine._memory).tried
+        assert not load_known_generations(node.name, site._engines.engine._memory).tried
     node.stop_booting()
     assert node.recover().state is DONE
     node.assert_keeps(2)
@@ -274,7 +274,7 @@ def test_generation_that_boots_but_is_bad_is_not_kept(site, fault):
     if fault == "unhealthy":
         node.spoil(2, "unhealthy")
     else:
-        node.system.files.mkdir(MARKS, parents=True)
+        node.system.files.mkdir(MARKS_DIR, parents=True)
         node.system.files.link(node.mark_path(2), "rejected")
     node.stop_booting()
     (row,) = node.recover().nodes

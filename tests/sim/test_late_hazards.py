@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from plasmatui.engine.health.system_monitor import SystemLooks
+from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.model.typist import TYPING_TIMEOUT
 from tests.support.days.meanwhile import lose_disk, open_console, output_of, start_typing, stop_service
 from tests.support.days.scene import scene_of
@@ -139,7 +139,7 @@ def test_disk_that_is_lost_during_a_rollout_is_noticed_without_monitoring():
 def test_reading_that_times_out_at_a_nodes_turn_is_logged(monkeypatch, hangs):
     def let_readings_hang(scene):
         if hangs:
-            monkeypatch.setattr(SystemLooks, "_read", lambda *_, **__: asyncio.Event().wait())
+            monkeypatch.setattr(SystemMonitor, "_try_read_node", lambda *_, **__: asyncio.Event().wait())
 
     with scene_of(PLAIN) as scene:
         number = reboot_after_neighbour(scene, let_readings_hang)

@@ -27,7 +27,7 @@ from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations import booting_nics
 from plasmatui.operations.power import address_learning
-from plasmatui.operations.power.address_learning import Verdict, whose
+from plasmatui.operations.power.address_learning import NicOwnership, ownership_of
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
 from plasmatui.pxe.builtin.observed import sightings_file
@@ -182,13 +182,13 @@ FILLER = "03000200-0400-0500-0006-000700080009"
 @pytest.mark.parametrize(
     ("bmcs", "shown_by", "asked", "verdict"),
     [
-        ((UUID, OTHER), "", UUID, Verdict.OURS),
-        ((OTHER, ""), "", UUID, Verdict.UNKNOWN),
-        ((OTHER, ""), "a", UUID, Verdict.OURS),
-        ((OTHER, UUID), "", UUID, Verdict.OTHER),
-        ((UUID, UUID), "", UUID, Verdict.UNKNOWN),
-        ((UUID, OTHER), "b", UUID, Verdict.CONTRADICTED),
-        ((FILLER, OTHER), "", FILLER, Verdict.UNKNOWN),
+        ((UUID, OTHER), "", UUID, NicOwnership.THIS_NODE),
+        ((OTHER, ""), "", UUID, NicOwnership.UNKNOWN),
+        ((OTHER, ""), "a", UUID, NicOwnership.THIS_NODE),
+        ((OTHER, UUID), "", UUID, NicOwnership.OTHER_NODE),
+        ((UUID, UUID), "", UUID, NicOwnership.UNKNOWN),
+        ((UUID, OTHER), "b", UUID, NicOwnership.CONTRADICTED),
+        ((FILLER, OTHER), "", FILLER, NicOwnership.UNKNOWN),
     ],
 )
 def test_a_card_is_taken_only_if_the_evidence_names_one_node(bmcs, shown_by, asked, verdict) -> None:
@@ -196,11 +196,11 @@ def test_a_card_is_taken_only_if_the_evidence_names_one_node(bmcs, shown_by, ask
     console = {shown_by: Identity("console", 0.0, macs=(STRANGER,))}
     site = SimpleNamespace(
         inventory=lambda: SimpleNamespace(nodes="ab"),
-        identities=SimpleNamespace(marks=lambda node: (marks[node], "")),
+        identities=SimpleNamespace(uuids=lambda node: (marks[node], "")),
         state=lambda node: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: console.get(node))),
     )
     (evidence,) = address_learning.evidence_for([Arrival(STRANGER, 0.0, uuid=asked)], site).values()
-    assert whose(evidence, "a") is verdict
+    assert ownership_of(evidence, "a") is verdict
 
 
 @pytest.mark.parametrize("request_", ["from before the power order", "of another node's card"])
@@ -224,7 +224,7 @@ def test_the_cards_of_many_nodes_share_an_edit(monkeypatch: pytest.MonkeyPatch) 
     nodes, edits, apply = [f"node0{number}" for number in range(1, 5)], [], Edit.apply
     with started(dict.fromkeys(nodes, BLANK), nodes=4) as lab:
         monkeypatch.setattr(Edit, "apply", lambda edit: (edits.append(edit.nodes), apply(edit)))
-        monkeypatch.setattr(booting_nics, "PAUSE_PER_NODE", 1.0)
+        monkeypatch.setattr(booting_nics, "EDIT_DELAY_PER_NODE", 1.0)
         lab.done(lab.operator.start(BootOrder(), *nodes))
         assert [lab.entry(node) for node in nodes] == [lab.truth(node) for node in nodes]
         assert len(edits) <= 2, edits
@@ -282,7 +282,7 @@ def test_a_machine_that_waits_for_an_answer_is_in_no_loop() -> None:
         patch.setattr(
             address_learning,
             "evidence_for",
-            lambda each, _: dict.fromkeys(each, booting_nics.Evidence(frozenset(), "")),
+            lambda each, _: dict.fromkeys(each, booting_nics.OwnerEvidence(frozenset(), "")),
         )
         lab.question(lab.operator.start(BootOrder(), "node01"))
         lab.site.do(asyncio.sleep(100))

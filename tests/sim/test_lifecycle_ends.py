@@ -13,7 +13,7 @@ import random
 
 import pytest
 
-from plasmatui.engine.health.service_states import FIRST_START
+from plasmatui.engine.health.service_states import FIRST_START_GRACE_PERIOD
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import BootOrder, DrainOrder, InstallOrder, ProvisionOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import Lifecycle, OperationState
@@ -59,7 +59,7 @@ class Mishaps:
 
     def __init__(self, world, monkeypatch):
         self.how, self.steps, self.hit = "", 0, set()
-        for name in ("look", "act"):
+        for name in ("run_read_step", "run_change_step"):
             monkeypatch.setattr(NodeWork, name, self._around(world, getattr(NodeWork, name)))
 
     def _around(self, world, step):
@@ -120,7 +120,8 @@ async def test_an_installed_node_becomes_active_or_gets_a_finding(rack, silent):
         if silent:
             assert (state_of(world, BARE).lifecycle, state_of(world, BARE).findings) == (Lifecycle.INSTALLED, ())
             await until(
-                lambda: "service-silent" in [each.id for each in state_of(world, BARE).findings], FIRST_START + 90
+                lambda: "service-silent" in [each.id for each in state_of(world, BARE).findings],
+                FIRST_START_GRACE_PERIOD + 90,
             )
             await world.rack.clear_faults(BARE)
         await until(lambda: state_of(world, BARE).lifecycle is Lifecycle.ACTIVE, 90)
@@ -128,7 +129,9 @@ async def test_an_installed_node_becomes_active_or_gets_a_finding(rack, silent):
 
 async def test_a_node_that_an_earlier_version_left_at_work_keeps_its_cordon(rack):
     async with rack() as world:
-        world.engines.engine._store.tell(WORKER, "operation 1", LifecycleChanged(Lifecycle.DRAINING, ("cordoned",)))
+        world.engines.engine._store.apply_event(
+            WORKER, "operation 1", LifecycleChanged(Lifecycle.DRAINING, ("cordoned",))
+        )
         await world.engines.close()
         await world.engines.start()
         state = state_of(world, WORKER)

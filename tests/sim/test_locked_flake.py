@@ -21,7 +21,7 @@ from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder, UpdateOr
 from plasmatui.model.system import LockedFlake
 from plasmatui.model.words import OperationState
 from plasmatui.nix import programs
-from plasmatui.nix.flake import parse_locked
+from plasmatui.nix.flake import parse_locked_flake
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.install import confirmed_source, install, nix_calls
 from plasmatui.operations.runner import flake_locking
@@ -91,7 +91,7 @@ def test_update_builds_with_progress_and_lists_each_distinct_system(rack):
 
 
 def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monkeypatch):
-    lock, copy_flake = rack.rack.rack.provisioning.flake / "flake.lock", flake_locking._without_lock
+    lock, copy_flake = rack.rack.rack.provisioning.flake / "flake.lock", flake_locking._copy_without_lock_file
     nodes = {"root": {"inputs": {"nixpkgs": "nixpkgs"}}, "nixpkgs": {"locked": {"rev": "abcdef012345"}}}
 
     def copy_with_newer_inputs(flake, target):  # the simulated nix fetches nothing
@@ -102,7 +102,7 @@ def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monk
         toyflake.save(target, newer)
         return reference
 
-    monkeypatch.setattr(flake_locking, "_without_lock", copy_with_newer_inputs)
+    monkeypatch.setattr(flake_locking, "_copy_without_lock_file", copy_with_newer_inputs)
     operator, order = Operator(rack), UpdateOrder(drain=False, settle=6, soak=1, renew_lock=True)
     rack.rack.fault("node02", "update-crash-loop")
     plan = operator.plan(order, "node02")
@@ -110,7 +110,7 @@ def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monk
     assert carry_out(rack, plan).state is OperationState.FAILED
     assert not lock.exists()
     with monkeypatch.context() as same:  # an input that this node does not use
-        same.setattr("plasmatui.operations.update.update._ends_unchanged", lambda *_: True)
+        same.setattr("plasmatui.operations.update.update._finish_if_unchanged", lambda *_: True)
         assert (operator.run(order, "node03").state, lock.exists()) == (DONE, False)
     record = operator.run(order, "node03")
     assert record.state is DONE, told(record)
@@ -123,7 +123,7 @@ def test_failed_renewal_names_its_remedy(rack, monkeypatch):
         if "--refresh" not in argv:
             return await run_local(argv, env, listen, **options)
         listen(b"error: unable to download 'https://api.github.com/x': HTTP error 403\nAPI rate limit exceeded\n")
-        return programs.Ran(1, b"")
+        return programs.ProgramResult(1, b"")
 
     run_local = programs.run_local
     with monkeypatch.context() as patch:
@@ -180,10 +180,10 @@ def test_unattended_update_builds_with_an_edit_until_the_inventory_needs_that_fi
 def test_installation_keeps_an_edit_and_stops_if_it_learns_something_for_that_file(rack, generated):
     edit(generated, "node04")
     confirmed = Path(Operator(rack).plan(ProvisionOrder(), "node04").order.flake.path)
-    assert confirmed_source._newer_files("node04", load(rack.inventory), generated, confirmed) == {}
+    assert confirmed_source._changed_node_files("node04", load(rack.inventory), generated, confirmed) == {}
     change_serial_ports(rack)
     with pytest.raises(NodeFailedError, match="somebody has edited"):
-        confirmed_source._newer_files("node04", load(rack.inventory), generated, confirmed)
+        confirmed_source._changed_node_files("node04", load(rack.inventory), generated, confirmed)
 
 
 def test_plan_and_result_name_the_copy_of_a_file_without_a_digest(rack, generated):
@@ -213,7 +213,7 @@ def test_read_only_plan_writes_nothing_and_still_follows_the_inventory(rack, gen
 def test_key_of_a_lock_is_the_one_that_earlier_versions_stored():
     site = SimpleNamespace(inventory=lambda: SimpleNamespace(flake="./f"))
     stored = b"('./f', LockedFlake(reference='path:/s', revision='', dirty=False, path='/s', directory=''))"
-    key = flake_locking._key(LockedFlake("path:/s", path="/s", generated=True), site)
+    key = flake_locking._issued_lock_key(LockedFlake("path:/s", path="/s", generated=True), site)
     assert key == f"flake:{hashlib.sha256(stored).hexdigest()[:32]}"
 
 
@@ -235,8 +235,8 @@ def test_installation_survives_a_new_engine_and_an_edit_of_the_flake(rack, begun
             async def unchanged(*arguments):
                 return arguments[1]
 
-            old.setattr(install, "_fit", unchanged)
-            old.setattr("plasmatui.operations.runner.runner.Runner.with_lock", unchanged)
+            old.setattr(install, "_adapt_to_hardware", unchanged)
+            old.setattr("plasmatui.operations.runner.runner.Runner.with_flake_lock", unchanged)
             number = operator.ask(wire.StartOrder(ProvisionOrder(), ("node04",))).operation.number
         else:
             number = confirm(rack, plan)
@@ -282,7 +282,7 @@ def test_installation_survives_a_new_engine_and_an_edit_of_the_flake(rack, begun
     ids=["committed", "dirty", "dirty with nix 2.8", "no git", "submodules with nix 2.8"],
 )
 def test_reference_cannot_change(described, locked):
-    assert parse_locked(json.dumps({"path": "/s", **described}).encode()) == locked
+    assert parse_locked_flake(json.dumps({"path": "/s", **described}).encode()) == locked
 
 
 def test_system_that_a_node_builds_is_not_copied(rack):
@@ -298,7 +298,9 @@ def test_system_that_a_node_builds_is_not_copied(rack):
 
 def test_flake_without_a_copy_in_the_store_is_refused(tmp_path):
     with pytest.raises(OutputError, match="copy in the store"):
-        parse_locked(json.dumps({"url": "git+file:///f?rev=a1", "revision": "a1", "locked": {"rev": "a1"}}).encode())
+        parse_locked_flake(
+            json.dumps({"url": "git+file:///f?rev=a1", "revision": "a1", "locked": {"rev": "a1"}}).encode()
+        )
     with pytest.raises(FileNotFoundError, match="no copy"):  # a lock that an earlier version has stored
         flake_locking.copy_flake(LockedFlake("git+file:///f?rev=a1"), Path(), tmp_path / "copy", {})
 
@@ -333,7 +335,9 @@ def test_input_that_the_lock_does_not_name_is_evaluated_for_each_plan(rack, patc
     async def with_dirty_input(argv, *more):  # as nix 2.26 answers
         ran = await run_local(argv, *more)
         locks = {"locks": {"root": "root", "nodes": nodes}}
-        return programs.Ran(0, json.dumps(json.loads(ran.out) | locks).encode()) if "metadata" in argv else ran
+        return (
+            programs.ProgramResult(0, json.dumps(json.loads(ran.out) | locks).encode()) if "metadata" in argv else ran
+        )
 
     patch.setattr(programs, "run_local", with_dirty_input)
     plan = operator.plan(UpdateOrder(next_boot=True), "node02")
@@ -356,7 +360,7 @@ def test_operation_keeps_the_nix_path_of_the_client_that_planned_it(rack, monkey
 def test_another_user_cannot_choose_the_nix_path(rack, monkeypatch):
     rack.inventory.write_text(rack.inventory.read_text().replace("policy: {", "policy: {nix_options: [--impure], "))
     monkeypatch.setenv("NIX_PATH", "nixpkgs=/engine")
-    monkeypatch.setattr("plasmatui.engine.server.session._may_choose_code", lambda _: False)
+    monkeypatch.setattr("plasmatui.engine.server.session._may_choose_nix_path", lambda _: False)
     plan = Operator(rack).plan(order := UpdateOrder(next_boot=True, nix_path="nixpkgs=/own"), "node02")
     assert "Nix uses the engine's NIX_PATH: nixpkgs=/engine." in plan.notes
     assert not Operator(rack).ask(wire.StartOrder(order, ("node02",), unattended=True)).operation.order.nix_path

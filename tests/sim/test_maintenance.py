@@ -72,7 +72,7 @@ def held(rack, number):
 
 
 def failed_operations(rack):
-    return [each.number for each in rack._engines.engine._store.failed]
+    return [each.number for each in rack._engines.engine._store.failed_operations]
 
 
 def next_step(rack, node):
@@ -114,10 +114,10 @@ def test_request_of_a_failed_command_reboots_nothing_unless_a_person_says_so(rac
     earlier_plan = operator.plan(order(if_needed=True), "node04")
     assert operator.run(order("exit 100"), "node04").state is FAILED
     if is_queued:
-        monkeypatch.setattr(rolling_reboot, "_look", AsyncMock(return_value=earlier_plan.nodes[0]))
+        monkeypatch.setattr(rolling_reboot, "_complete_node_plan", AsyncMock(return_value=earlier_plan.nodes[0]))
     ran = rack.cli("reboot", "node04", "-y", "--if-needed", "--json")
     error = ran.json()["nodes"]["node04"]["error"]["id"]
-    assert (error, rebooted(rack)) == (rolling_reboot.CANNOT_TELL if is_queued else "skipped", [])
+    assert (error, rebooted(rack)) == (rolling_reboot.NEED_UNKNOWN_ERROR if is_queued else "skipped", [])
     assert 1 in failed_operations(rack)
     assert operator.run(order(), "node04").state is DONE
     assert (rebooted(rack), failed_operations(rack)) == (["node04"], [])
@@ -137,14 +137,19 @@ def test_failed_command_counts_although_its_node_is_well_and_only_for_that_node(
 
 async def test_request_is_not_trusted_while_a_node_may_write_firmware(monkeypatch):
     request = reboot_need.RebootNeed(Reboot.YES, "")
-    answer(monkeypatch, reboot_need, observe_system=None, ask_batch=(), reboot_need=request)
-    site = Mock(failed=tuple, state=lambda node: NodeState(node, may_write_firmware=True))
-    assert (await reboot_need.ask_reboot_need("n1", site)).answer is Reboot.UNKNOWN
+    answer(monkeypatch, reboot_need, read_system_facts=None, run_batch_with_retries=(), parse_reboot_need=request)
+    site = Mock(failed_operations=tuple, state=lambda node: NodeState(node, may_write_firmware=True))
+    assert (await reboot_need.read_reboot_need("n1", site)).answer is Reboot.UNKNOWN
 
 
 @pytest.mark.parametrize(
     ("command", "fails", "undrains", "left"),
-    [("exit 100", "", True, [1]), ("", "_gate", False, [1]), ("", "_gate", True, []), ("", "_read", False, [])],
+    [
+        ("exit 100", "", True, [1]),
+        ("", "_pass_gate_and_mark_good", False, [1]),
+        ("", "_pass_gate_and_mark_good", True, []),
+        ("", "_read_next_system", False, []),
+    ],
 )
 def test_answer_that_no_reboot_is_needed_hides_no_unfinished_work(rack, monkeypatch, command, fails, undrains, left):
     operator = Operator(rack)
@@ -178,7 +183,7 @@ def test_node_is_asked_again_at_its_turn(rack):
 
 
 def test_node_is_asked_again_after_a_long_drain(rack, monkeypatch):
-    files, drain = system_of(rack, "node04").files, rolling_steps.out_of_service
+    files, drain = system_of(rack, "node04").files, rolling_steps.leave_service
     files.put("/run/reboot-required", b"")
 
     async def drain_slowly(*arguments):
@@ -186,7 +191,7 @@ def test_node_is_asked_again_after_a_long_drain(rack, monkeypatch):
         await asyncio.sleep(10)
         files.remove("/run/reboot-required")
 
-    monkeypatch.setattr(rolling_steps, "out_of_service", drain_slowly)
+    monkeypatch.setattr(rolling_steps, "leave_service", drain_slowly)
     record = Operator(rack).run(order(if_needed=True), "node04")
     assert (record.state, record.nodes[0].after, rebooted(rack)) == (DONE, "not rebooted", [])
     assert "cordoned" not in Operator(rack).states()["node04"].flags
@@ -194,13 +199,13 @@ def test_node_is_asked_again_after_a_long_drain(rack, monkeypatch):
 
 def test_node_that_the_plan_has_spared_is_rebooted_only_by_a_retry(rack, monkeypatch):
     system_of(rack, "node05").files.put("/run/reboot-required", b"")
-    read = rolling_reboot._read
+    read = rolling_reboot._read_next_system
 
     async def read_after_an_upgrade(work):
         system_of(rack, "node04").files.put("/run/reboot-required", b"")
         return await read(work)
 
-    monkeypatch.setattr(rolling_reboot, "_read", read_after_an_upgrade)
+    monkeypatch.setattr(rolling_reboot, "_read_next_system", read_after_an_upgrade)
     assert rack.cli("reboot", "node04,node05", "-y", "--soak=1", "--if-needed").code != 0
     assert rebooted(rack) == ["node05"]
     assert (rack.cli("ops", "retry", "1", "-y").code, rebooted(rack)) == (0, ["node04", "node05"])
@@ -226,8 +231,10 @@ async def test_only_a_plain_reboot_is_tried_without_an_optional_sudo(
     monkeypatch, error, is_optional, command, is_skipped
 ):
     host = Mock(check_sudo=AsyncMock(side_effect=CommandError(error, "no")), target=Mock(sudo_optional=is_optional))
-    monkeypatch.setattr(rolling_reboot, "observe_system", AsyncMock(return_value=SystemFacts(0.0, SystemKind.OTHER)))
-    plan = await rolling_reboot._look(order(command), NodePlan("n1"), Mock(hosts=lambda: Mock(system=lambda _: host)))
+    monkeypatch.setattr(rolling_reboot, "read_system_facts", AsyncMock(return_value=SystemFacts(0.0, SystemKind.OTHER)))
+    plan = await rolling_reboot._complete_node_plan(
+        order(command), NodePlan("n1"), Mock(hosts=lambda: Mock(system=lambda _: host))
+    )
     assert bool(plan.skipped) is is_skipped
 
 

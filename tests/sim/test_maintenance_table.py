@@ -49,17 +49,17 @@ def test_combination(rack, monkeypatch, found, command, needed, ending):
 
         async def break_unit_and_wait(*arguments):
             system_of(rack, NODE).units.fail(system_of(rack, NODE).units.define("app").name)
-            return await gate.wait_healthy(*arguments)
+            return await gate.wait_for_healthy_node(*arguments)
 
-        monkeypatch.setattr(rolling_reboot, "wait_healthy", break_unit_and_wait)
+        monkeypatch.setattr(rolling_reboot, "wait_for_healthy_node", break_unit_and_wait)
     if ending == "cancel" and not command:
-        wait_turn = rolling_reboot.wait_turn
+        wait_turn = rolling_reboot.run_wait_turn_step
 
         async def cancel_and_wait(work, *arguments, **options):
-            work.leave("cancelled")
+            work.cancel("cancelled")
             await wait_turn(work, *arguments, **options)
 
-        monkeypatch.setattr(rolling_reboot, "wait_turn", cancel_and_wait)
+        monkeypatch.setattr(rolling_reboot, "run_wait_turn_step", cancel_and_wait)
 
     script = command and f"{COUNT}; sleep 30; exit {int(ending == 'failure')}"
     number = operator.start(order(script, if_needed=True, settle=20), NODE)

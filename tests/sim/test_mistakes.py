@@ -108,7 +108,7 @@ def test_swap_is_found_although_answers_are_slow_lost_or_without_a_uuid(rack, tr
 
 
 def test_large_order_spares_the_voter_whose_bmc_one_of_its_nodes_has(rack, monkeypatch):
-    monkeypatch.setattr("plasmatui.engine.identity.identity_reader.FEW", 3)
+    monkeypatch.setattr("plasmatui.engine.identity.identity_reader.MAX_NODES_FOR_FULL_CHECK", 3)
     swap(rack, "node02", "node04", "bmc")
     carry_out(rack, started(rack).plan(OFF, "node04", "node05", "node06", "node07"))
     assert power_orders(rack) == {"node05": 1}
@@ -138,7 +138,7 @@ def test_swapped_addresses_stop_orders_over_ssh(rack, order):
 )
 def test_finding_is_there_as_soon_as_a_command_has_named_the_swap(rack, monkeypatch, command, code):
     monkeypatch.setattr(
-        "plasmatui.engine.identity.known_machines.BATCH", 3600.0
+        "plasmatui.engine.identity.known_machines.FINDING_UPDATE_DELAY", 3600.0
     )  # a script can be faster than any batch
     swap(rack, "node04", "node05", "production_ip", "ssh")
     operator = started(rack)
@@ -147,7 +147,7 @@ def test_finding_is_there_as_soon_as_a_command_has_named_the_swap(rack, monkeypa
 
 
 def test_finding_is_gone_as_soon_as_a_check_has_passed(rack, monkeypatch):
-    monkeypatch.setattr("plasmatui.engine.identity.known_machines.BATCH", 3600.0)
+    monkeypatch.setattr("plasmatui.engine.identity.known_machines.FINDING_UPDATE_DELAY", 3600.0)
     operator, check = started(rack), ("check", "--online", "--only", "identity")
     assert rack.cli(*check).code == 0
     move_bmcs(rack, "node02", "node04")
@@ -197,7 +197,7 @@ def test_new_board_stops_orders_after_a_restart_until_it_is_accepted(rack):
 def test_bmc_whose_address_has_moved_since_the_plan_is_not_obeyed_or_accepted(rack, monkeypatch, few):
     operator = started(rack)
     operator.plan(OFF, "node02", "node04")
-    monkeypatch.setattr("plasmatui.engine.identity.identity_reader.FEW", few)
+    monkeypatch.setattr("plasmatui.engine.identity.identity_reader.MAX_NODES_FOR_FULL_CHECK", few)
     plan = operator.plan(OFF, "node04", "node05")
     move_bmcs(rack, "node02", "node04")
     assert [node.error for node in carry_out(rack, plan).nodes] == ["identity-mismatch", ""]
@@ -409,7 +409,7 @@ def test_own_command_that_stops_nothing_delays_the_next_voter_for_the_stated_tim
     plan = operator.plan(OFF, "node02")
     assert (plan.refused, any("node01 may still go down" in note for note in plan.notes)) == ("", True)
     assert carry_out(rack, plan).state is DONE
-    assert rack.passed - begin == pytest.approx(pending_disruptions.TIMEOUT, abs=10)
+    assert rack.passed - begin == pytest.approx(pending_disruptions.GO_DOWN_TIMEOUT, abs=10)
 
 
 def test_refused_power_cycle_begins_no_boot(rack):

@@ -20,8 +20,8 @@ from plasmatui.model import wire
 from plasmatui.model.operation import BootOrder, PowerOrder, ProvisionOrder, RebootOrder, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import PowerAction
-from plasmatui.operations.runner.node_claims import is_touched
-from plasmatui.remote.connecting import Opener
+from plasmatui.operations.runner.node_claims import has_touched_node
+from plasmatui.remote.connecting import ConnectionOpener
 from plasmatui.sim.machine.machine import Machine
 from tests.support.mistakes import confirm, deploy_elsewhere, move_bmcs, swap
 from tests.support.operator import Operator
@@ -79,7 +79,7 @@ class Day:
         self._observe()
 
     def _observe(self):
-        order, leave, log_in = Machine.order, Machine.leave, Opener._log_in
+        order, leave, log_in = Machine.order, Machine.leave, ConnectionOpener._log_in
 
         def check(machine, what):
             if not any(machine.name in self.confirmed[number] for number in self.running()):
@@ -106,7 +106,7 @@ class Day:
 
         self.patch.setattr(Machine, "order", by_bmc)
         self.patch.setattr(Machine, "leave", by_ssh)
-        self.patch.setattr(Opener, "_log_in", slow_login)
+        self.patch.setattr(ConnectionOpener, "_log_in", slow_login)
 
     def running(self):
         return [number for number, each in self.store.operations.items() if not each.state.ended]
@@ -221,7 +221,7 @@ class Day:
         else:
             self.locks[node] = self.become()
             self.operator.ask(wire.LockNodes((node,), "hands inside"))
-            self.protected[node] = {number for number, row in self.rows(node).items() if not is_touched(row)}
+            self.protected[node] = {number for number, row in self.rows(node).items() if not has_touched_node(row)}
 
     def cancel(self):
         if running := self.running():
@@ -239,7 +239,7 @@ def test_no_machine_is_disturbed_that_the_confirmed_plan_did_not_describe(seed, 
     with quick_site(nodes=6, on=6, voters=3, speed=20.0) as rack:
         rack.engine()
         if seed % 2:  # as `check --online` does; the other seeds know nothing of their machines
-            assert rack.do(rack._engines.engine._survey.verdicts()) == dict.fromkeys(NODES, ())
+            assert rack.do(rack._engines.engine._identity_reader.check_all_nodes()) == dict.fromkeys(NODES, ())
         rack.do(asyncio.sleep(1))
         Operator(rack).ask(wire.LookHealth())
         day = Day(rack, dice, monkeypatch)

@@ -86,8 +86,8 @@ def test_it_is_updated_last_and_only_without_a_reboot(rack):
 
 def test_way_back_does_not_cut_its_power(rack, monkeypatch):
     """Its plan has no certain reboot, so only the check before each step protects it."""
-    monkeypatch.setattr(trial_activation, "SILENCE", -30.0)
-    monkeypatch.setattr(automatic_rollback, "PATIENCE", 5.0)
+    monkeypatch.setattr(trial_activation, "RETURN_AFTER_ROLLBACK_TIMEOUT", -30.0)
+    monkeypatch.setattr(automatic_rollback, "SSH_RETURN_TIMEOUT", 5.0)
     release(rack, 3)
     operator = Operator(rack)
     number = operator.begin(operator.plan(UpdateOrder(settle=6, confirm=10), OWN))

@@ -46,7 +46,7 @@ def test_copy_that_breaks_is_repeated_once(monkeypatch, installs, passes):
 
 @MANY
 def test_copy_is_not_repeated_if_the_new_root_is_no_longer_mounted(monkeypatch):
-    monkeypatch.setattr("plasmatui.operations.install.nixos_anywhere.parse_mounted", lambda _: "")
+    monkeypatch.setattr("plasmatui.operations.install.nixos_anywhere.parse_root_mount", lambda _: "")
     with boot_rig(blank=True) as rig:
         rig.site.rack.fault(NODE, "install-copy-failed")
         assert (rig.run(ProvisionOrder()).error, rig.repeats) == ("install-copy-failed", [])

@@ -19,7 +19,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.nix.extra_files import initrd_host_key
+from plasmatui.nix.extra_files import ensure_initrd_host_key
 from plasmatui.operations.disk_unlock import passphrase
 from plasmatui.operations.power import boot_wait
 from plasmatui.operations.update import trial_reboot
@@ -146,8 +146,8 @@ def node(monkeypatch):
 @pytest.fixture
 def short_waits(monkeypatch):
     """Half an hour of polls would cost seconds of processor time."""
-    monkeypatch.setattr(trial_reboot, "BACK_LIMIT", 120.0)
-    monkeypatch.setattr(boot_wait, "TIMEOUT", 60.0)
+    monkeypatch.setattr(trial_reboot, "REBOOT_TIMEOUT", 120.0)
+    monkeypatch.setattr(boot_wait, "BOOT_WAIT_TIMEOUT", 60.0)
     monkeypatch.setattr(passphrase, "UNLOCK_GRACE", 40.0)
 
 
@@ -239,7 +239,7 @@ def test_update_never_replaces_the_host_key_of_an_initrd(node, here):
     assert "cannot unlock" not in update()
     (node.secrets / initrd.HOST_KEY).unlink()
     if here == "another":
-        initrd_host_key(node.secrets)
+        ensure_initrd_host_key(node.secrets)
     assert "this host cannot unlock its disk" in update()
     assert system_of(node.rack, node.name).secrets[initrd.HOST_KEY] == (key, 0o600)
     assert (node.secrets / initrd.HOST_KEY).exists() == (here == "another")

@@ -9,7 +9,7 @@ from typing import Any
 
 from plasmatui.cli.main import run
 from plasmatui.client import EngineClient
-from plasmatui.engine.state.reducer import lasting
+from plasmatui.engine.state.reducer import persistent_node_state
 from plasmatui.model import wire
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import BootOrder
@@ -50,7 +50,7 @@ async def _told(lab: Site, at: float) -> wire.Past:
 
 
 def _kept(states: tuple[NodeState, ...]) -> dict[str, Any]:
-    return {state.name: lasting(state) for state in states}
+    return {state.name: persistent_node_state(state) for state in states}
 
 
 def test_a_boot_is_told_as_it_was_seen_also_by_the_next_engine(capsys) -> None:

@@ -150,10 +150,10 @@ def started(template: str = preseed(), *, cluster: bool = False, install: str = 
 def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Simulated seconds cost processor time, too."""
     for module, name, seconds in (
-        (installer_progress, "STILL", 8),
-        (installer_progress, "DEAD", 16),
-        (installer_progress, "INTERVAL", 1),
-        (unattended, "REPORT_WAIT", 5),
+        (installer_progress, "DIALOG_IDLE_TIMEOUT", 8),
+        (installer_progress, "DEAD_INSTALLER_TIMEOUT", 16),
+        (installer_progress, "CONSOLE_READ_INTERVAL", 1),
+        (unattended, "REPORT_TIMEOUT", 5),
     ):
         monkeypatch.setattr(module, name, seconds)
 

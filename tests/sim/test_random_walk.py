@@ -44,7 +44,7 @@ def test_the_walk_finds_a_drain_that_is_left_out(monkeypatch):
     async def forget(work):
         pass
 
-    monkeypatch.setattr(drain, "take_out", forget)
+    monkeypatch.setattr(drain, "take_out_of_service", forget)
     with walker(1, on=5, voters=3) as walk:
         walk.type("decommission", "node05", "--confirm", "node05")
         assert "decommission leaves out its drain" in walk.judge.found

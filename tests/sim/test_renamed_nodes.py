@@ -59,7 +59,7 @@ class Folder(QuickSite):
         self.inventory = self.top / "inventory.yaml"
         for name in ("HOME", *DIRECTORIES):
             self._patch.setenv(name, self.env[name])
-        self._patch.setattr("plasmatui.operations.runner.flake_locking._lock", without_nix)
+        self._patch.setattr("plasmatui.operations.runner.flake_locking._lock_flake", without_nix)
         self.write(nodes)
         generate_again(load(self.inventory))
         for number, name in enumerate(nodes, 1):
@@ -112,7 +112,7 @@ class Folder(QuickSite):
         """The machines to which a node's folder, secrets, note, lock and host key belong."""
         files = (*self.top.glob(f"flake/nodes/{name}/local.nix"), *self.top.glob(f"secrets/{name}/tls.key"))
         text = " ".join((*(file.read_text() for file in files), self.type(f"nodes {name} --json")))
-        keys = HostKeyFile(self.own_keys()).keys(name)
+        keys = HostKeyFile(self.own_keys()).keys_of(name)
         return [*map(int, re.findall(r"machine-(\d)", text)), *(number for number in KEYS if KEYS[number] in keys)]
 
 
@@ -156,7 +156,7 @@ def test_looks_change_no_file_and_a_reload_names_what_it_moves(capfd, edit, coun
         assert "is now" not in site.type("engine reload")
         for name, machine in expected.items():
             assert site.owners(name) == all_of(machine)
-            assert HostKeyFile(site.top / "inventory.known_hosts").keys(name) == (KEYS[machine],)
+            assert HostKeyFile(site.top / "inventory.known_hosts").keys_of(name) == (KEYS[machine],)
             assert f"flake/nodes/{name}/local.nix" in site.git("ls-files")
 
 

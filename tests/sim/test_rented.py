@@ -76,13 +76,13 @@ def test_server_is_installed_updated_rolled_back_rebooted_and_protected(site):
 
 
 def test_generated_system_with_a_doubt_that_cannot_be_tried_is_refused_by_the_plan_and_by_the_run(site, monkeypatch):
-    monkeypatch.setattr("plasmatui.operations.install.lockout_check._is_strict", lambda *_: True)
+    monkeypatch.setattr("plasmatui.operations.install.lockout_check._is_generated_rented_server", lambda *_: True)
     operator, boot = Operator(site), machine(site, "node03").host.boot_id
     evaluate(site, "node03", lambda text: text.replace(GATEWAY, "198.51.100.99") + "\n[Match]\nHost=node03")
     (plan,) = operator.plan(KEXEC, "node03").nodes
     assert (plan.error, "through 198.51.100.99" in plan.skipped) == ("install-unreachable", True)
 
-    monkeypatch.setattr("plasmatui.operations.install.install.plan_notes", lambda *_: ())  # as if it had no time
+    monkeypatch.setattr("plasmatui.operations.install.install.lockout_notes", lambda *_: ())  # as if it had no time
     record = operator.run(KEXEC, "node03")
     assert node_of(record, "node03").error == "install-unreachable", told(record)
     assert (machine(site, "node03").host.boot_id, machine(site, "node03").disks[0].wipes) == (boot, 0)
@@ -102,7 +102,7 @@ def test_own_system_without_the_address_waits_for_an_answer_before_kexec(site):
 
 
 def test_network_that_fails_its_trial_leaves_the_disks_intact_also_if_the_engine_is_killed(site, monkeypatch):
-    monkeypatch.setattr("plasmatui.operations.install.lockout_check._is_strict", lambda *_: True)
+    monkeypatch.setattr("plasmatui.operations.install.lockout_check._is_generated_rented_server", lambda *_: True)
     evaluate(site, "node03", lambda text: text.replace(GATEWAY, "198.51.100.99"))
     operator = Operator(site)
     plan = operator.plan(KEXEC, "node03")

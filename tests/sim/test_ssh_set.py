@@ -13,7 +13,7 @@ import pytest
 
 from plasmatui.client import connect
 from plasmatui.engine import remote_commands
-from plasmatui.engine.state.notes_and_locks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.model import wire
 from plasmatui.paths import engine_paths
 from tests.support.quicksite import quick_site
@@ -43,7 +43,7 @@ def test_answers_that_differ_in_the_name_stay_apart_and_options_may_follow_the_s
 
 
 def test_output_is_cleaned_and_limited(site, monkeypatch):
-    monkeypatch.setattr(remote_commands, "MAX_OUTPUT", 8)
+    monkeypatch.setattr(remote_commands, "MAX_OUTPUT_BYTES", 8)
     done = site.cli("ssh", "-y", "--json", "node01", "echo '\x1b[2Jabcdef'; exit 7")
     result = done.json()["nodes"]["node01"]
     assert (done.code, result["exit_code"], result["stdout"], result["bytes_left_out"]) == (1, 7, "abcd", 3)
@@ -62,7 +62,7 @@ def test_command_is_ended_at_its_timeout(site):
 )
 def test_refused_command_reaches_no_node(site, monkeypatch, words, code, reason):
     if reason == "is locked":
-        monkeypatch.setattr(MarkRequests, "against", lambda *_: "node02 is locked")
+        monkeypatch.setattr(NotesAndLocks, "describe_foreign_locks", lambda *_: "node02 is locked")
     done = site.cli(*words.split(), RUNNING, "mkdir /tmp/reached")
     assert (done.code, reason in done.err) == (code, True), done.err
     assert site.cli("ssh", "-y", "--break-lock", RUNNING, "test ! -e /tmp/reached").code == 0
@@ -98,7 +98,7 @@ def test_input_of_a_slow_writer_reaches_the_command_that_waits(site, pipe, monke
         writer.close()
         return ""
 
-    monkeypatch.setattr(MarkRequests, "against", write_when_the_command_begins)
+    monkeypatch.setattr(NotesAndLocks, "describe_foreign_locks", write_when_the_command_begins)
     assert site.cli("ssh", "-y", RUNNING, "cat", stdin=reader).out == f"{RUNNING}: late\n"
 
 
@@ -128,8 +128,8 @@ def test_long_input_that_arrives_after_the_start_reaches_every_node_whole(site, 
 
     thread = threading.Thread(target=write, daemon=True)
     with monkeypatch.context() as patch:
-        patch.setattr(MarkRequests, "against", lambda *_: thread.start() or "")
-        patch.setattr(remote_commands, "AT_ONCE", 1)
+        patch.setattr(NotesAndLocks, "describe_foreign_locks", lambda *_: thread.start() or "")
+        patch.setattr(remote_commands, "MAX_PARALLEL_NODES", 1)
         done = site.cli("ssh", "-y", "node[01-02]", "cat >/tmp/dump", stdin=reader)
     assert done.code == 0, done.err
     sums = site.cli("ssh", "-y", "node[01-02]", "sha256sum /tmp/dump").out
@@ -162,7 +162,7 @@ def test_endless_input_does_not_fail_a_command_that_reads_nothing(site):
 
 
 def test_answers_that_differ_only_in_what_is_left_out_stay_apart(site, monkeypatch):
-    monkeypatch.setattr(remote_commands, "MAX_OUTPUT", 4)
+    monkeypatch.setattr(remote_commands, "MAX_OUTPUT_BYTES", 4)
     assert site.cli("ssh", "-y", RUNNING, "hostname").out.count("3 more bytes") == 3
 
 
@@ -188,7 +188,7 @@ def test_command_on_one_node_names_a_lock_and_is_audited_with_its_end(site, monk
     (tmp_path / "ssh").write_text("#!/bin/sh\ncat\nexit 7\n")
     (tmp_path / "ssh").chmod(0o755)
     monkeypatch.setitem(site.env, "PATH", f"{tmp_path}:{site.env['PATH']}")
-    monkeypatch.setattr(MarkRequests, "against", lambda *_: "node01 is locked")
+    monkeypatch.setattr(NotesAndLocks, "describe_foreign_locks", lambda *_: "node01 is locked")
     reader, writer = pipe
     writer.write(b"given\n")
     writer.close()
@@ -201,6 +201,6 @@ def test_command_on_one_node_names_a_lock_and_is_audited_with_its_end(site, monk
 def test_line_runs_in_a_login_shell_only_if_that_reads_sh(tmp_path, login_shell, runs):
     (tmp_path / login_shell).write_text(f'#!/bin/sh\nexec sh "$@" {login_shell}\n')
     (tmp_path / login_shell).chmod(0o755)
-    argv = ["sh", "-c", remote_commands.IN_LOGIN_SHELL, "sh", "echo $0"]
+    argv = ["sh", "-c", remote_commands.LOGIN_SHELL_WRAPPER, "sh", "echo $0"]
     variables = {**os.environ, "SHELL": str(tmp_path / login_shell)}
     assert subprocess.check_output(argv, env=variables, text=True) == f"{runs}\n"

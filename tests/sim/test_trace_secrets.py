@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from plasmatui.bmc.redfish.sessions import Sessions
+from plasmatui.bmc.redfish.sessions import SharedSessions
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import ReprovisionOrder
 from plasmatui.sim.host.commands import table
@@ -75,13 +75,13 @@ def search(site, unmasked, secrets, printed):
 
 
 def test_bmc_passwords_and_session_tokens(unmasked, monkeypatch):
-    secrets, add = {}, Sessions.add
+    secrets, add = {}, SharedSessions.add
 
     def note_token(sessions, target, session):
         secrets[session.path] = session.token.encode()
         add(sessions, target, session)
 
-    monkeypatch.setattr(Sessions, "add", note_token)
+    monkeypatch.setattr(SharedSessions, "add", note_token)
     with quick_site(nodes=2, on=0, redfish=1, protocols=True) as site:
         site.engine()
         done = site.cli("set-bmc-password", "@all", "--dir", str(site.directory / "new"), "-y", "-v")

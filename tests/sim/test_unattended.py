@@ -48,7 +48,7 @@ def press(site, action, *nodes):
 def start(site):
     async def adopt():
         for node in store(site).nodes:
-            store(site).tell(node, "test", LifecycleChanged(Lifecycle.ACTIVE))
+            store(site).apply_event(node, "test", LifecycleChanged(Lifecycle.ACTIVE))
 
     site.engine()
     site.do(adopt())
@@ -84,7 +84,7 @@ def test_nothing_is_read_if_nobody_would_hear(site):
 def test_a_dead_disk_is_told_once_across_a_restart_and_shown_everywhere(site, messages):
     assert site.cli("health").code == 0
     assert store(site).states["node02"].health == "ok"
-    assert site._engines.engine._is_monitored()
+    assert site._engines.engine._has_alert_channel()
     site.rack.fault("node02", "mirror-degraded")
     wait(site, 110)
     site.stop_engine()
@@ -234,9 +234,9 @@ def test_history_has_ended_faults_and_the_time_without_monitoring(site, monkeypa
 @pytest.mark.parametrize(
     ("place", "check"),
     [
-        ("service_monitor.HealthWatch._look_at", "service check"),
-        ("service_monitor.HealthWatch._look_at_groups", "cluster check"),
-        ("disk_monitor.DiskWatch._ask", "SMART check"),
+        ("service_monitor.ServiceMonitor._check_services_of_node", "service check"),
+        ("service_monitor.ServiceMonitor._check_raft_groups", "cluster check"),
+        ("disk_monitor.DiskMonitor._read_smart_reports", "SMART check"),
     ],
 )
 def test_crashing_check_of_a_cluster_alerts_once(monkeypatch, place, check):

@@ -55,7 +55,7 @@ def lab(monkeypatch) -> Iterator[Lab]:
         text = site.inventory.read_text().replace("services: [plasmavmc, prismnet]", "services: []")
         site.inventory.write_text(text.replace(f"  {NODE}:\n", f"  {NODE}:\n    boot: cd\n"))
         lab = Lab(site)
-        monkeypatch.setattr(iso_check, "_request", lab.request)
+        monkeypatch.setattr(iso_check, "_request_first_byte", lab.request)
         site.engine()
         site.consoles_open(2)
         yield lab
@@ -73,7 +73,7 @@ def test_provision_boots_the_iso_and_ejects_it_while_the_kernel_starts(lab: Lab)
 
 
 def test_a_bmc_that_lists_no_drive_only_gets_the_boot_device(lab: Lab, monkeypatch) -> None:
-    monkeypatch.setattr(media, "_drives", lambda *_: asyncio.sleep(0, []))
+    monkeypatch.setattr(media, "_read_cd_drives", lambda *_: asyncio.sleep(0, []))
     lab.machine.medium = "attached in the web console"
     (row,) = lab.operator.run(BootOrder(image="http://10.0.100.10/other.iso"), NODE).nodes
     assert (row.error, lab.machine.powered) == ("unsupported", False), "another image cannot be there already"
@@ -85,7 +85,7 @@ def test_a_refused_insert_names_the_way_by_hand(lab: Lab, monkeypatch) -> None:
     async def refuse(*_: object) -> None:
         raise BmcError("rejected", "A license key is required.")
 
-    monkeypatch.setattr(media, "_insert", refuse)
+    monkeypatch.setattr(media, "_insert_into_drive", refuse)
     (row,) = lab.operator.run(BootOrder(), NODE).nodes
     assert (row.error, lab.machine.powered) == ("rejected", False)
     assert f"required. If it takes no URL, attach the file of `plasmatui images iso {NODE}" in row.message
@@ -110,7 +110,7 @@ def test_the_next_engine_ejects_the_iso(lab: Lab, monkeypatch, released: bool) -
     number = lab.start_with_slow_machine()
     lab.site.stop_engine(signal.SIGTERM if released else signal.SIGKILL)
     if not released:
-        monkeypatch.setattr(runner, "STALE", -1.0)
+        monkeypatch.setattr(runner, "MAX_DOWNTIME_FOR_RESUME", -1.0)
     lab.site.engine()
     assert lab.machine.medium
     if released:
@@ -153,7 +153,7 @@ def test_an_installer_with_answers_boots_from_the_iso_too(monkeypatch, services_
     choose = Machine._choose_device
     # Like the real ISO, this one starts iPXE.
     monkeypatch.setattr(Machine, "_choose_device", lambda it: Device.PXE if it.medium else choose(it))
-    monkeypatch.setattr(iso_check, "_request", lambda _: asyncio.sleep(0))
+    monkeypatch.setattr(iso_check, "_request_first_byte", lambda _: asyncio.sleep(0))
     monkeypatch.setattr(answers, "quick_site", partial(quick_site, redfish=1, protocols=True))
     with answers.started(install=f"boot: cd, {answers.INSTALL}") as lab:
         number = lab.operator.start(ProvisionOrder(), answers.NODE)

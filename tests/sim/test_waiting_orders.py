@@ -86,7 +86,7 @@ def test_power_order_acts_at_once_on_a_node_that_an_update_waits_for(rack, opera
 @pytest.mark.many
 @pytest.mark.parametrize("action", [PowerAction.RESET, PowerAction.OFF])
 def test_power_order_acts_at_once_while_recover_waits_out_a_silence(rack, operator, monkeypatch, action):
-    monkeypatch.setattr(recover, "SILENCE", 200.0)
+    monkeypatch.setattr(recover, "MAX_SELF_TEST_SECONDS", 200.0)
     rack.rack.fault(NODE, "slow-post=100000")
     do(rack, lambda: rack.rack.rack.machines[NODE].order(PowerAction.RESET))
     time.sleep(2)

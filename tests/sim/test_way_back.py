@@ -76,7 +76,7 @@ def update(rack, node, **options):
 
 def marks(rack, node):
     files = system_of(rack, node).files
-    return [file.data.decode() for _, file in files.walk(system_history.MARKS) if file.is_link]
+    return [file.data.decode() for _, file in files.walk(system_history.MARKS_DIR) if file.is_link]
 
 
 def boots(rack, node):
@@ -226,9 +226,9 @@ def test_system_with_a_failed_unit_does_not_stay_without_its_trial_boot(rack, no
         return "its EFI variables are read-only"
 
     if obstacle == "refused":
-        monkeypatch.setattr(trial_reboot, "reboot", refuse)
+        monkeypatch.setattr(trial_reboot, "request_reboot", refuse)
     else:
-        monkeypatch.setattr(boot_entries, "_choose", cannot_choose)
+        monkeypatch.setattr(boot_entries, "_select_for_one_boot", cannot_choose)
     system = system_of(rack, node)
     was = system.current
     new_system(rack, node, kernel=True)

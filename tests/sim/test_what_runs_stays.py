@@ -40,8 +40,8 @@ def test_the_running_generation_stays_although_it_is_not_among_the_newest(rack):
 
 @pytest.mark.many
 def test_a_node_whose_services_answer_keeps_its_power_if_it_ignores_the_button(rack, monkeypatch):
-    monkeypatch.setattr(trial_activation, "SILENCE", -30.0)
-    monkeypatch.setattr(automatic_rollback, "PATIENCE", 5.0)
+    monkeypatch.setattr(trial_activation, "RETURN_AFTER_ROLLBACK_TIMEOUT", -30.0)
+    monkeypatch.setattr(automatic_rollback, "SSH_RETURN_TIMEOUT", 5.0)
     orders = []
     monkeypatch.setattr(rack.rack.rack.machines[NODE], "order", orders.append)
     operator = Operator(rack)
@@ -55,6 +55,6 @@ def test_a_node_whose_services_answer_keeps_its_power_if_it_ignores_the_button(r
 
 
 def test_nothing_is_installed_over_a_node_that_serves_although_its_join_never_ended(rack):
-    rack._engines.engine._store.tell(NODE, "operation 1", LifecycleChanged(Lifecycle.JOINING))
+    rack._engines.engine._store.apply_event(NODE, "operation 1", LifecycleChanged(Lifecycle.JOINING))
     (part,) = Operator(rack).plan(ProvisionOrder(), NODE).nodes
     assert (part.error, part.steps) == ("refused", ())

@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.ipmi.requests import IpmiRequests
+from plasmatui.bmc.ipmi.requests import IpmiControllerBase
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import PowerAction
 from plasmatui.sim.bmc import sdr
@@ -75,7 +75,7 @@ def test_the_reason_is_shown_kept_fresh_and_outlasts_the_engine(options, monkeyp
         wait(site, 40)
         assert reasons(site)[1] == (OffReason.HEAT, OffReason.OPEN_LID)
         clear(site, "node02", "lid-open")
-        site.do(site._engines.engine._why_off.read("node02"))
+        site.do(site._engines.engine._why_off_monitor.read_now("node02"))
         assert reasons(site)[1] == (OffReason.HEAT,)
 
         site.stop_engine(signal.SIGKILL)
@@ -95,7 +95,7 @@ def test_a_bmc_without_an_answer_and_a_temperature_that_only_monitoring_has_seen
         asked.append(bmc.target.node)
         raise BmcError("bmc-reset", "did not answer")
 
-    monkeypatch.setattr(IpmiRequests, "power_report", no_answer)
+    monkeypatch.setattr(IpmiControllerBase, "power_report", no_answer)
     with rack(protocols=True) as site:
         receive(site, monkeypatch)
         for node, degrees in (("node01", 58), ("node02", 0)):

@@ -31,7 +31,7 @@ class Watched:
             file.flush()
             inventory = loader.load(Path(file.name))
         self.devices = Devices(inventory, self.events.append, lambda _, data: self.heard.extend(data))
-        self.fleet, self.keeper = self.devices._fleet, self.devices.keeper
+        self.fleet, self.keeper = self.devices._fleet, self.devices.open_consoles
         self.fleet._clock = Clock(time.time, time.monotonic)  # the simulated ones
 
     @property
@@ -55,7 +55,7 @@ class Watched:
         await self.wait(lambda: self.state.status is BmcStatus.UP)
 
     async def open(self, seconds: float = 30.0) -> None:
-        self.keeper.want(frozenset({self.node}))
+        self.keeper.set_wanted(frozenset({self.node}))
         await self.wait(lambda: self.console.status is ConsoleStatus.OPEN, seconds)
 
     async def recorded(self, write: Callable[[bytes], None], count: int, pause: float = 0.2) -> list[int]:

@@ -28,24 +28,24 @@ class BootRig:
         self.after = {}
         self.boot_at_end_of = {}
         self.log = []
-        perform = NodeWork._perform
+        perform = NodeWork._execute_step
         log = NodeWork.log
 
-        async def watched(work, started, do, *, acts):
+        async def watched(work, started, action, *, changes_node):
             if work.node != NODE:
-                return await perform(work, started, do, acts=acts)
+                return await perform(work, started, action, changes_node=changes_node)
             await _happen(self.before.pop(started.id, None))
             try:
-                return await perform(work, started, do, acts=acts)
+                return await perform(work, started, action, changes_node=changes_node)
             finally:
-                self.boot_at_end_of[started.id] = work.site.boots.current(NODE)
+                self.boot_at_end_of[started.id] = work.site.boots.current_boot(NODE)
                 await _happen(self.after.pop(started.id, None))
 
         def logged(work, text, **options):
             self.log.append(text)
             log(work, text, **options)
 
-        patch.setattr(NodeWork, "_perform", watched)
+        patch.setattr(NodeWork, "_execute_step", watched)
         patch.setattr(NodeWork, "log", logged)
 
     @property
@@ -56,7 +56,7 @@ class BootRig:
     def new_marks(self):
         """The marks of all systems but the one that ran at first."""
         old_name = self.old.path.rpartition("/")[2]
-        files = self.system.files.walk(system_history.MARKS)
+        files = self.system.files.walk(system_history.MARKS_DIR)
         return [file.data.decode() for path, file in files if file.is_link and not path.endswith(old_name)]
 
     @property

@@ -20,7 +20,7 @@ import pytest
 from plasmatui.base.cards import Card
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
-from plasmatui.operations.power.netboot_check import bootable
+from plasmatui.operations.power.netboot_check import check_netboot_plans
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import holders, lookout, supervisor, survey
 from plasmatui.pxe.builtin.leases import LEASES
@@ -223,5 +223,7 @@ class Network:
     async def plan(self, *nodes: str) -> tuple[dict[str, str], str]:
         """Return why a boot would leave nodes out, and the plan's notes."""
         inventory = load(self.path)
-        plans, notes = await bootable(BootOrder(), [*map(NodePlan, nodes or inventory.nodes)], inventory, boots=True)
+        plans, notes = await check_netboot_plans(
+            BootOrder(), [*map(NodePlan, nodes or inventory.nodes)], inventory, boots=True
+        )
         return {plan.node: plan.skipped for plan in plans if plan.skipped}, " ".join(notes)

@@ -26,8 +26,8 @@ from typing import Any, Never
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.health.service_monitor import HealthWatch
-from plasmatui.engine.health.system_monitor import SystemLooks
+from plasmatui.engine.health.service_monitor import ServiceMonitor
+from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.model.operation import (
     BackupOrder,
     BootOrder,
@@ -39,7 +39,7 @@ from plasmatui.model.operation import (
     StepRecord,
 )
 from plasmatui.model.words import OperationState, PowerAction, StepResult
-from plasmatui.operations.kind_registry import kind_of, order_of, word_of
+from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.sim import toyflake
 from plasmatui.sim.rack import Rack, RackOptions
@@ -138,7 +138,7 @@ class Killer:
 
     def install(self) -> None:
         """Be told of each step from now on."""
-        perform, settle = NodeWork._perform, NodeWork._settle
+        perform, settle = NodeWork._execute_step, NodeWork._resolve_interrupted_step
 
         async def settled(work: NodeWork, *arguments: Any) -> bool:
             self._settling.add(work)
@@ -148,13 +148,13 @@ class Killer:
                 self._settling.discard(work)
 
         async def performed(
-            work: NodeWork, started: StepRecord, do: Callable[[], Awaitable[Any]], *, acts: bool
+            work: NodeWork, started: StepRecord, action: Callable[[], Awaitable[Any]], *, changes_node: bool
         ) -> Any:
-            told = do if work in self._settling else lambda: self._done(work.node, started.id, do, acts)
-            return await perform(work, started, told, acts=acts)
+            told = action if work in self._settling else lambda: self._done(work.node, started.id, action, changes_node)
+            return await perform(work, started, told, changes_node=changes_node)
 
-        NodeWork._settle = settled  # type: ignore[method-assign]
-        NodeWork._perform = performed  # type: ignore[method-assign,assignment]
+        NodeWork._resolve_interrupted_step = settled  # type: ignore[method-assign]
+        NodeWork._execute_step = performed  # type: ignore[method-assign,assignment]
 
     async def _done(self, node: str, step: str, do: Callable[[], Awaitable[Any]], acts: bool) -> Any:
         await self._moment(node, step, "begin")
@@ -237,10 +237,10 @@ async def _play(
     assert isinstance(loop, QuickLoop)
     patch = pytest.MonkeyPatch()
     Programs(loop).install(patch)
-    if word_of(order) != "certs-rotate":
+    if command_name_of(order) != "certs-rotate":
         drop_tls(patch)
-    for watch in (HealthWatch, SystemLooks):  # they only look, and take most of an engine's start
-        if not (watch is HealthWatch and word_of(order) == "recover"):  # it takes its readings from there
+    for watch in (ServiceMonitor, SystemMonitor):  # they only look, and take most of an engine's start
+        if not (watch is ServiceMonitor and command_name_of(order) == "recover"):  # it takes its readings from there
             watch.run = _watch_nothing  # type: ignore[method-assign,assignment]
     async with Rack(RackOptions(nodes=5, on=4, speed=20, directory=directory, port=0)) as rack:
         engines = Engines(rack, loop, patch)
@@ -302,7 +302,7 @@ async def _prepare(order: Order, rack: Rack, engines: Engines) -> None:
         record = await engines.run(first, nodes)
         assert record.state is DONE, record
 
-    match word_of(order):
+    match command_name_of(order):
         case "undrain":
             await do(DrainOrder(), "node03")
         case "install":
@@ -389,7 +389,7 @@ def differences(calm: Story, killed: Story) -> list[str]:
     """What is otherwise than without kills, and what the record tells that is not so."""
     if killed.problem or killed.record is None or calm.record is None:
         return [killed.problem or "there is no record"]
-    if killed.kills and not kind_of(order_of(killed.record)).resumes:
+    if killed.kills and not kind_of(order_of(killed.record)).is_resumable:
         return _went_on(killed.record.nodes, killed.deeds)
     if killed.record.state is not calm.record.state:
         return [f"{node.node} {node.state} ({node.error}): {node.message}" for node in killed.record.nodes]

@@ -19,7 +19,7 @@ from plasmatui import units
 from plasmatui.cli import hints
 from tests.support.modules import import_all
 
-MADE_AT_FIRST_USE = {"plasmatui.bmc.ipmi.decoders._pool"}
+MADE_AT_FIRST_USE = {"plasmatui.bmc.ipmi.decoders._thread_pool"}
 
 ADVICE = """Two patches of one name must end in reverse order, and the fixture `monkeypatch` ends after a site does.
 Use `with monkeypatch.context()` for a name that the site patches too."""

@@ -9,10 +9,10 @@ import time
 from dataclasses import dataclass
 from itertools import chain, repeat
 
-from plasmatui.checks.filesystems import EXT4_ARGV
+from plasmatui.checks.filesystems import EXT4_ERRORS_ARGV
 from plasmatui.model.command import Completed
 from plasmatui.remote.facts import FACTS_ARGV
-from plasmatui.remote.unit_endings import ENDED_BADLY, ENDED_WELL
+from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
 from plasmatui.remote.units import units_argv
 from plasmatui.storage import mount_origin
 from tests.support.watched import FACTS, MOUNTS, Machine
@@ -30,12 +30,12 @@ class Run:
     """One run of the service. `pause`: until it is started again."""
 
     seconds: float
-    ending: str = ENDED_WELL
+    ending: str = UNIT_SUCCESS_MESSAGE_ID
     pause: float = PAUSE
 
 
 def crash(seconds):
-    return Run(seconds, ENDED_BADLY)
+    return Run(seconds, UNIT_FAILURE_MESSAGE_ID)
 
 
 def _microseconds(seconds):
@@ -47,7 +47,7 @@ class LivingMachine(Machine):
 
     def __init__(self, name):
         super().__init__(name)
-        self.journal_keeps = (ENDED_WELL, ENDED_BADLY)
+        self.journal_keeps = (UNIT_SUCCESS_MESSAGE_ID, UNIT_FAILURE_MESSAGE_ID)
         self.was_reset = False
         self.crypttab = ""
         self.layers = ["disk sdb sata"]
@@ -107,10 +107,10 @@ class LivingMachine(Machine):
             self._restarts += 1
             self._run = next(self._runs)
 
-    async def run(self, argv, *, limit, **options):
+    async def run(self, argv, *, timeout, **options):
         if argv[:2] == ("test", "-e"):
             return Completed(0 if self.has_disk else 1)
-        return await super().run(argv, limit=limit, **options)
+        return await super().run(argv, timeout=timeout, **options)
 
     def _output(self, argv):
         self._catch_up()
@@ -122,18 +122,18 @@ class LivingMachine(Machine):
         if argv == FACTS_ARGV:
             return re.sub(r"boot_id:\w{8}", f"boot_id:{self.boots:08}", FACTS)
         if "PRIORITY=6" in argv:
-            return "Started\n" * (ENDED_WELL in self.journal_keeps)
+            return "Started\n" * (UNIT_SUCCESS_MESSAGE_ID in self.journal_keeps)
         if "UNIT=shutdown.target" in argv:
-            return "System is rebooting.\n" * (ENDED_WELL in self.journal_keeps and not self.was_reset)
+            return "System is rebooting.\n" * (UNIT_SUCCESS_MESSAGE_ID in self.journal_keeps and not self.was_reset)
         if argv[0] == "lsblk":
             return "".join(f"{line}\n" for line in self.layers)
         if argv[:2] == ("systemctl", "show") and "--" in argv:
             return "\n".join(map(self._timestamps, argv[argv.index("--") + 1 :]))
         disks = ("sda", "sdb") if self.has_disk else ("sda",)
         known = {
-            mount_origin.FINISH_ARGV: str(_microseconds(BOOT_FINISHED)),
+            mount_origin.BOOT_FINISH_TIME_ARGV: str(_microseconds(BOOT_FINISHED)),
             mount_origin.CRYPTTAB_ARGV: self.crypttab,
-            EXT4_ARGV: "".join(f"/proc/partitions:   8   0  1000 {disk}\n" for disk in disks),
+            EXT4_ERRORS_ARGV: "".join(f"/proc/partitions:   8   0  1000 {disk}\n" for disk in disks),
         }
         return known[argv] if argv in known else super()._output(argv)
 
@@ -142,7 +142,7 @@ class LivingMachine(Machine):
         shown = {"NRestarts": self._restarts, "Restart": "always", "InvocationID": f"{self.boots}-{began}"}
         shown["ExecMainStartTimestampMonotonic"] = shown["InactiveExitTimestampMonotonic"] = _microseconds(began)
         if end <= self.uptime:
-            result = "success" if self._run.ending == ENDED_WELL else "exit-code"
+            result = "success" if self._run.ending == UNIT_SUCCESS_MESSAGE_ID else "exit-code"
             shown |= {"ActiveState": "activating", "SubState": "auto-restart", "Result": result}
             shown["InactiveExitTimestampMonotonic"] = _microseconds(end)
         return shown

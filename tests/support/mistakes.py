@@ -14,7 +14,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.operation import OperationRecord, Plan
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import PowerAction
-from plasmatui.remote.connecting import Opener
+from plasmatui.remote.connecting import ConnectionOpener
 from plasmatui.sim.host.system import Generation, make_toplevel
 from tests.support.operator import Operator
 from tests.support.rackengine import Bmc
@@ -72,13 +72,13 @@ async def switch_off(machine) -> None:
 
 def slow_logins(patch) -> None:
     """sshd greets at once, and lets in after 12 s."""
-    log_in = Opener._log_in
+    log_in = ConnectionOpener._log_in
 
     async def slow(*arguments):
         await asyncio.sleep(12)
         return await log_in(*arguments)
 
-    patch.setattr(Opener, "_log_in", slow)
+    patch.setattr(ConnectionOpener, "_log_in", slow)
 
 
 def _uuids(patch, answer) -> None:

@@ -27,7 +27,7 @@ from plasmatui.bmc.consoles import ConsoleKeeper
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.ipmi import decoders
 from plasmatui.engine.boots import boot_tracker
-from plasmatui.engine.process.suspension import Standstills
+from plasmatui.engine.process.suspension import SuspensionDetector
 from plasmatui.journal.sqlite import SqliteJournal
 
 T = TypeVar("T")
@@ -124,7 +124,7 @@ class QuickLoop(asyncio.SelectorEventLoop):
 
     def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
         """Done at once: a thread would only be waited for. Only pyghmi's decoders get one, since they wait for us."""
-        if executor is not None and executor is decoders._pool:
+        if executor is not None and executor is decoders._thread_pool:
             self.programs += 1
             running = super().run_in_executor(executor, func, *args)
             running.add_done_callback(self._program_ended, context=self.outside)
@@ -175,15 +175,19 @@ def _awaited_really(call: Callable[..., Any]) -> Callable[..., Any]:
 
 def simulate_time(patch: pytest.MonkeyPatch) -> None:
     """Take the real clock from the parts that would go on using it: the journal's thread, and default arguments."""
-    patch.setitem(Fleet.__init__.__kwdefaults__, "mono", lambda: time.monotonic())
+    patch.setitem(Fleet.__init__.__kwdefaults__, "monotonic", lambda: time.monotonic())
     for user in (Fleet, ConsoleKeeper):
-        patch.setitem(user.__init__.__kwdefaults__, "wall", lambda: time.time())
+        patch.setitem(user.__init__.__kwdefaults__, "wall_clock", lambda: time.time())
     for name in ("open", "flush"):
         patch.setattr(SqliteJournal, name, _awaited_really(getattr(SqliteJournal, name)))
     patch.setattr(SqliteJournal, "late", "")
     patch.setattr(subprocess, "time", _REAL_TIME)  # its polling for a program's end would let minutes pass
-    patch.setattr(boot_tracker, "SHARE", 1)  # it would pause for a multiple of the real time that its work took
-    patch.setattr(Standstills, "_look", lambda _: None)  # it compares real clocks, on which a busy host is slow
+    patch.setattr(
+        boot_tracker, "CPU_SHARE_DIVISOR", 1
+    )  # it would pause for a multiple of the real time that its work took
+    patch.setattr(
+        SuspensionDetector, "_compare_clocks", lambda _: None
+    )  # it compares real clocks, on which a busy host is slow
 
 
 def _end_if_dead(handle: asyncio.Handle, context: contextvars.Context | None) -> None:

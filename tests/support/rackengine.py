@@ -26,7 +26,7 @@ from msgspec.structs import replace
 from plasmatui.base.files import write_atomic
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
 from plasmatui.bmc.ipmi import sockets
-from plasmatui.bmc.ipmi.power_report import flags_of, policy_of, report_of
+from plasmatui.bmc.ipmi.power_report import build_power_report, parse_chassis_flags, parse_restore_policy
 from plasmatui.engine.devices import Devices
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.process import make_directories
@@ -110,11 +110,13 @@ class Bmc:
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
         await self._answer()
         machine = self._machine
-        return report_of(chassis_status(machine), [record for _, record in machine.sel.records()], machine.sel.time)
+        return build_power_report(
+            chassis_status(machine), [record for _, record in machine.sel.records()], machine.sel.time
+        )
 
     async def restore_policy(self) -> RestorePolicy | None:
         await self._answer()
-        return policy_of(chassis_status(self._machine))
+        return parse_restore_policy(chassis_status(self._machine))
 
     async def restart(self) -> None:
         await self._answer()
@@ -161,7 +163,7 @@ class Bmcs:
         emit: Callable[[Event], None],
         on_console: Callable[[str, bytes], None],
     ) -> None:
-        self.keeper = self
+        self.open_consoles = self
         self._rack = rack
         self._life = life
         self._loop = loop
@@ -196,7 +198,7 @@ class Bmcs:
             power = Power.ON if self._machine(node).powered else Power.OFF
             status = chassis_status(self._machine(node))
             if power is Power.ON and status != self._statuses.get(node):
-                self._tell(node, RunningFlagsSeen(flags_of(status)))
+                self._tell(node, RunningFlagsSeen(parse_chassis_flags(status)))
             self._statuses[node] = status
             if self._told.get(node) is not power:
                 self._told[node] = power
@@ -207,14 +209,14 @@ class Bmcs:
             await asyncio.sleep(LOOK)
             self._look()
 
-    async def retarget(self, inventory: Inventory) -> None:
+    async def apply_inventory(self, inventory: Inventory) -> None:
         self._inventory = inventory
         wanted = frozenset(self._open.keys() & inventory.bmcs.keys())
-        self.want(frozenset(node for node in wanted if self._lines[node] is self._machine(node).line))
-        self.want(wanted)
+        self.set_wanted(frozenset(node for node in wanted if self._lines[node] is self._machine(node).line))
+        self.set_wanted(wanted)
         self._look()
 
-    def own_session(self, node: str, password: Secret | None = None) -> Controller:
+    def separate_session(self, node: str, password: Secret | None = None) -> Controller:
         target = target_of(node, self._inventory.bmcs[node])
         target = dataclasses.replace(target, password=password or target.password)
         return cast(Controller, Login(self._rack.nodes[node].ipmi.sessions.users, target))
@@ -224,22 +226,22 @@ class Bmcs:
             raise BmcError("no-bmc", f"{node} has no BMC")
         return cast(Controller, Bmc(self._machine(node), self._loop.do_outside))
 
-    def paused(self, node: str) -> contextlib.AbstractContextManager[None]:
+    def pause_polling(self, node: str) -> contextlib.AbstractContextManager[None]:
         return contextlib.nullcontext()
 
-    def unusable(self, node: str) -> wire.Problem | None:
+    def why_unusable(self, node: str) -> wire.Problem | None:
         return None if node in self._inventory.bmcs else wire.Problem("no-bmc", f"{node} has no BMC")
 
     def retry(self, node: str) -> None:
         pass
 
-    def describe(self, node: str, action: PowerAction | BootDevice | str) -> str:
+    def describe_call(self, node: str, action: PowerAction | BootDevice | str) -> str:
         self.controller(node)  # as the real fleet, it refuses a node without a BMC
         address = self._inventory.bmcs[node].address
         return f"BMC of {node} at {address}: {action.device if isinstance(action, BootDevice) else action}"
 
-    async def wait_power(self, node: str, wanted: Power, limit: float) -> bool:
-        end = time.monotonic() + limit
+    async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
+        end = time.monotonic() + timeout
         while await self.controller(node).power() is not wanted:
             if time.monotonic() >= end:
                 return False
@@ -259,7 +261,7 @@ class Bmcs:
 
     # Consoles
 
-    def want(self, nodes: frozenset[str]) -> None:
+    def set_wanted(self, nodes: frozenset[str]) -> None:
         for node in nodes - self._open.keys():
             reader = self._reader(node)
             self._open[node] = reader
@@ -361,9 +363,9 @@ class Programs:
         patch.setattr(sshclient, "front_arguments", lambda: front(_ENVIRONMENT.get({}).get("PATH")))
         for module in (evaluation, flake, nix_calls, package_diff, programs, system_copy):
             patch.setattr(module, "run_local", self._run_local)
-        patch.setattr(job, "start", self._start)
+        patch.setattr(job, "start_job", self._start)
         patch.setattr(job, "is_alive", lambda process: process.pid in self._running)
-        patch.setattr(job, "until_ended", self._until_ended)
+        patch.setattr(job, "wait_for_process", self._until_ended)
         patch.setattr(job.Job, "terminate", lambda each: self._terminate(each))
 
     def _begin(self, argv: Sequence[str], env: Mapping[str, str], out: Take, err: Take) -> asyncio.Task[int]:
@@ -374,12 +376,12 @@ class Programs:
         return self._loop.create_task(execute(program.parent.parent, program.name, argv[1:]), context=context)
 
     async def _run_local(
-        self, argv: Sequence[str], env: Mapping[str, str], on_message: Take, *, cwd: Path | None = None
-    ) -> programs.Ran:
+        self, argv: Sequence[str], env: Mapping[str, str], on_stderr: Take, *, cwd: Path | None = None
+    ) -> programs.ProgramResult:
         out = bytearray()
-        task = self._begin(argv, env, out.extend, on_message)
+        task = self._begin(argv, env, out.extend, on_stderr)
         try:
-            return programs.Ran(await asyncio.shield(task), bytes(out))
+            return programs.ProgramResult(await asyncio.shield(task), bytes(out))
         finally:
             task.cancel()
 
@@ -393,16 +395,18 @@ class Programs:
         remove: Sequence[Path] = (),
         mask: Sequence[Path] = (),
         hide: Sequence[str] = (),
-        largest: int = 0,
-        light: bool = False,
+        max_log_bytes: int = 0,
+        may_share_scope: bool = False,
     ) -> job.Job:
         directory.mkdir(mode=0o700, parents=True)  # noqa: ASYNC240 - nobody else waits
         number = (1 << 40) + self._started  # no process of this host has such an id
         self._started += 1
-        card = job.Card(tuple(argv), time.time(), job.Process(number, 0, "here"), remove=tuple(map(str, remove)))
-        write_atomic(directory / job.CARD, msgspec.json.encode(card))
-        log = (directory / job.LOG).open("ab", buffering=0)
-        times = (directory / job.TIMES).open("ab", buffering=0)
+        card = job.JobInfo(
+            tuple(argv), time.time(), job.ProcessIdentity(number, 0, "here"), remove=tuple(map(str, remove))
+        )
+        write_atomic(directory / job.JOB_INFO_FILE, msgspec.json.encode(card))
+        log = (directory / job.LOG_FILE).open("ab", buffering=0)
+        times = (directory / job.TIMES_FILE).open("ab", buffering=0)
 
         def take(data: bytes) -> None:
             begin = log.tell()
@@ -413,8 +417,8 @@ class Programs:
             stopped = task.cancelled()
             code = 143 if stopped else 1 if task.exception() else task.result()
             job.remove_all(card.remove)
-            ending = job.Ending(code, ended=time.time(), terminated=stopped)
-            write_atomic(directory / job.RESULT, msgspec.json.encode(ending))
+            ending = job.JobResult(code, ended=time.time(), terminated=stopped)
+            write_atomic(directory / job.RESULT_FILE, msgspec.json.encode(ending))
             del self._running[number]
 
         task = self._begin(argv, env, take, take)
@@ -422,14 +426,14 @@ class Programs:
         task.add_done_callback(ended, context=self._loop.outside.copy())
         return job.Job(directory, card)
 
-    async def _until_ended(self, process: job.Process) -> None:
+    async def _until_ended(self, process: job.ProcessIdentity) -> None:
         task = self._running.get(process.pid)
         if task is not None:
             await asyncio.wait({task})
         await asyncio.sleep(0)
 
     def _terminate(self, each: job.Job) -> None:
-        task = self._running.get(each.card.keeper.pid)
+        task = self._running.get(each.info.keeper.pid)
         if task is not None:
             self._loop.do_outside(task.cancel)
 
@@ -518,8 +522,8 @@ class Engines:
         """Stop the engine for so long, and let it know as its real clocks would."""
         engine, life = self._now
         await life.stop_for(seconds)
-        engine._standstills._found.append((time.time(), seconds))
-        life.call(engine._stood_still, seconds)
+        engine._suspension_detector._suspensions.append((time.time(), seconds))
+        life.call(engine._on_suspension, seconds)
 
     async def close(self) -> None:
         engine, life = self._now
@@ -537,7 +541,7 @@ class Engines:
             journal._wake.notify()
         writer.join()  # or the write that it is in would end when the next engine has read the file
         self.life.end()
-        evaluation_queue._of_loop.clear()  # the queue of evaluations dies with its process
-        sockets._of_loop.clear()  # and so do the IPMI sockets, which nothing reads any more
+        evaluation_queue._queue_by_loop.clear()  # the queue of evaluations dies with its process
+        sockets._pool_by_loop.clear()  # and so do the IPMI sockets, which nothing reads any more
         if self._bmcs is not None:
             self._bmcs.hang_up()

@@ -33,7 +33,7 @@ class RackWorld(Tap):
         super().__init__(patch)
         self.rack = rack
         self.engines = engines
-        self.cluster = engines.engine._inventory.current.cluster
+        self.cluster = engines.engine._active_inventory.current.cluster
 
     async def connect(self, start: bool) -> EngineClient:
         return await EngineClient.connect(self.engines.paths.socket, kind="tui")

@@ -42,8 +42,8 @@ def play(machine, name, *replacements):
     machine.imported = set(re.findall(r" - zfs (\w+)", machine.mounts))
     datasets = (line.split("\t") for line in output("zfs list").splitlines())
     machine.outputs |= {
-        zfs.SPACE_ARGV[-1]: "".join("\t".join(columns[:3]) + "\n" for columns in datasets),
-        raid_status.MD_ARGV[-1]: "",
-        raid_status.LINKS_ARGV[-1]: output("find "),
-        lvm.STATUS_ARGV[-1]: output("dmsetup status"),
+        zfs.POOL_SPACE_ARGV[-1]: "".join("\t".join(columns[:3]) + "\n" for columns in datasets),
+        raid_status.MDSTAT_ARGV[-1]: "",
+        raid_status.DISK_LINKS_ARGV[-1]: output("find "),
+        lvm.DMSETUP_STATUS_ARGV[-1]: output("dmsetup status"),
     }

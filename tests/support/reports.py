@@ -17,12 +17,12 @@ import httpx
 
 from plasmatui.bmc.controller import BmcTarget
 from plasmatui.bmc.redfish.controller import RedfishController
-from plasmatui.bmc.redfish.http import ROOT, SYSTEMS
+from plasmatui.bmc.redfish.http import SERVICE_ROOT_PATH, SYSTEMS_PATH
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.command import CommandFailedError, Completed
 from plasmatui.model.exchange import Exchange
-from plasmatui.remote.batch import BatchScript, Guard
+from plasmatui.remote.batch import BatchScript, StopIfFails
 from plasmatui.text import last_lines
 from plasmatui.trace import files
 
@@ -62,7 +62,7 @@ class ReportedHost:
             done = self._answer(argv)
             out += done.out + f"\n{script.marker} {done.status}\n".encode()
             err += done.err + f"{script.marker}\n".encode()
-            if isinstance(argv, Guard) and done.status != 0:
+            if isinstance(argv, StopIfFails) and done.status != 0:
                 break
         return Completed(0, out, err)
 
@@ -80,11 +80,13 @@ class ReportedHost:
 def reported_bmc(trace: Path, node: str) -> RedfishController:
     """Return the real driver. It opens no connection, and gets 404 for a resource that the trace lacks."""
     answers = _answers(trace, node, "redfish")
-    systems = [request.removeprefix("GET ") for request in answers if re.fullmatch(f"GET {SYSTEMS}/[^/]+/?", request)]
+    systems = [
+        request.removeprefix("GET ") for request in answers if re.fullmatch(f"GET {SYSTEMS_PATH}/[^/]+/?", request)
+    ]
     # These are read once after the login, so an engine that has run for weeks may have dropped them.
     logins = [request.removeprefix("POST ") for request in answers if re.fullmatch("POST .*/Sessions/?", request)]
     root = {"Links": {"Sessions": {"@odata.id": logins[0]}}} if logins else {}
-    defaults = {ROOT: root, SYSTEMS: {"Members": [{"@odata.id": path} for path in systems]}}
+    defaults = {SERVICE_ROOT_PATH: root, SYSTEMS_PATH: {"Members": [{"@odata.id": path} for path in systems]}}
 
     def respond(request: httpx.Request) -> httpx.Response:
         path = request.url.raw_path.decode()

@@ -64,7 +64,7 @@ class States:
 
     def __init__(self):
         nodes = [Node(f"n{number}", voter=True) for number in (1, 2, 3)]
-        self.store = Store(nodes, on_line=lambda *_: None, on_audit=lambda _: None)
+        self.store = Store(nodes, on_event_line=lambda *_: None, on_audit=lambda _: None)
         self.store.states.update({each.name: node(each.name, lifecycle=Lifecycle.ACTIVE) for each in nodes})
         self.memory = Memory(Mock())
 

@@ -13,7 +13,7 @@ from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.errors import NodeFailedError, NotNeededError
 from plasmatui.operations.runner.rollout import OneAtATime
-from plasmatui.operations.runner.step_history import History
+from plasmatui.operations.runner.step_history import StepHistory
 from tests.support.states import node
 
 
@@ -62,21 +62,21 @@ class StepWork:
         answers: what a person says to the next questions.
     """
 
-    node, mark, left, interruptions = "n1", "mark", "", 0
+    node, operation_mark, cancel_reason_in_effect, times_lent = "n1", "mark", "", 0
     committed = is_cancelled = False
-    unlimited = uncancelled = contextlib.nullcontext
+    pause_timeout = defer_cancel = contextlib.nullcontext
 
     def __init__(self):
         self.record = NodeRecord("n1", OperationState.RUNNING)
         self.acts, self.lines, self.questions, self.answers, self.unplanned = [], [], [], [], set()
         self._prior, self._values, self._why_not = {}, {}, None
-        self.history = History(self._prior, lambda: self.record.steps)
+        self.history = StepHistory(self._prior, lambda: self.record.steps)
         self.site, self.turns, self.bmc = MagicMock(), Mock(), AsyncMock()
         self.site.state.return_value = node("n1")
-        self.site.machines.unusable.return_value = None
-        self.site.monitoring.have_others_fallen_silent = AsyncMock(return_value=False)
-        self.progress, self.amend, self.done_before, self.check_plan = Mock(), Mock(), Mock(), AsyncMock()
-        self.before_preparing = AsyncMock()
+        self.site.bmcs.why_unusable.return_value = None
+        self.site.monitoring.are_neighbours_unreachable_too = AsyncMock(return_value=False)
+        self.show_progress, self.correct_last_step, self.record_as_done_earlier = Mock(), Mock(), Mock()
+        self.recheck_plan, self.wait_until_restart_allowed = AsyncMock(), AsyncMock()
         self.log = self.lines.append
         self.one_at_a_time = OneAtATime()
 
@@ -85,55 +85,55 @@ class StepWork:
         self._prior.update({id_: StepRecord(id_, "", "", time.time(), result=result) for id_ in ids})
 
     @property
-    def whole(self):
+    def full_record(self):
         return SimpleNamespace(steps=(*self._prior.values(), *self.record.steps))
 
-    def update(self, **fields):
+    def update_record(self, **fields):
         self.record = replace(self.record, **fields)
 
     def _note(self, id_, result):
         assert self.is_planned(id_), id_
-        self.update(steps=(*self.record.steps, StepRecord(id_, "", "", time.time(), result=result)))
+        self.update_record(steps=(*self.record.steps, StepRecord(id_, "", "", time.time(), result=result)))
         assert len(self.record.steps) < 100, "the steps do not end"
 
-    async def look(self, id_, do):
+    async def run_read_step(self, id_, action):
         self._note(id_, StepResult.DONE)
-        return await do()
+        return await action()
 
-    async def remember(self, id_, do, _):
-        return self._values[id_] if id_ in self._values else await self.look(id_, do)
+    async def run_cached_read_step(self, id_, action, _):
+        return self._values[id_] if id_ in self._values else await self.run_read_step(id_, action)
 
-    async def act(self, id_, do, **_):
-        if self.history.was_done(id_):
+    async def run_change_step(self, id_, action, **_):
+        if self.history.was_done_earlier(id_):
             return
         why_not, self._why_not = self._why_not, None
         if why_not is not None and (why := await why_not()):
             raise NotNeededError(why)
         self.acts.append(id_)
-        await self.look(id_, do)
+        await self.run_read_step(id_, action)
 
     @contextlib.contextmanager
-    def provided(self, why_not):
+    def require_precondition(self, why_not):
         """The evidence has always expired before the next act."""
         self._why_not = why_not
         yield
         self._why_not = None
 
-    async def ask(self, question, answers):
+    async def ask_operator(self, question, answers):
         self.questions.append(question)
         assert self.answers[0] in answers
         return self.answers.pop(0)
 
-    def skip(self, id_, _):
+    def skip_step(self, id_, _):
         self._note(id_, StepResult.SKIPPED)
 
     def is_planned(self, id_):
         return id_ not in self.unplanned
 
-    def keep(self, id_, value, **_):
+    def save_step_value(self, id_, value, **_):
         self._values[id_] = value
 
-    def recall(self, id_, _):
+    def saved_step_value(self, id_, _):
         return self._values.get(id_)
 
     def commit(self):

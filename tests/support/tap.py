@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.interfaces import ProblemError
-from plasmatui.engine.server.access import Gatekeeper, Standing
+from plasmatui.engine.server.access import Gatekeeper, GrantedAccess
 from plasmatui.engine.server.requests import RequestHandler
 from plasmatui.model import wire
 from plasmatui.model.event import LockChanged
@@ -38,8 +38,8 @@ class Tap:
                 raise ProblemError(reply.id, reply.message)
             return await own_answer(handler, session, number, body) if reply is None else reply
 
-        async def admit(*_: object) -> Standing:
-            return Standing("", self.role)
+        async def admit(*_: object) -> GrantedAccess:
+            return GrantedAccess("", self.role)
 
         patch.setattr(RequestHandler, "answer", answer)
         patch.setattr(Gatekeeper, "admit", admit)
@@ -51,4 +51,4 @@ class Tap:
 
 def lock_as_ben(engine: Engine, node: str) -> None:
     """Lock a node as another user, which no client of the test is."""
-    engine._store.tell(node, "journal", LockChanged(NodeLock("ben", 54321, "new disk", 1.0)))
+    engine._store.apply_event(node, "journal", LockChanged(NodeLock("ben", 54321, "new disk", 1.0)))

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from plasmatui.remote.host import MARK
+from plasmatui.remote.host import RUN_MARKER_VARIABLE
 from plasmatui.sim.host import shell, ssh_session
 from plasmatui.sim.host.commands import nixos, systemd
 
@@ -50,7 +50,7 @@ class Unanswered:
         )
 
         async def run_command(session, process, line):
-            if session._host.identity.name != self.node or self._site is None or f"{MARK}=" not in line:
+            if session._host.identity.name != self.node or self._site is None or f"{RUN_MARKER_VARIABLE}=" not in line:
                 return await command(session, process, line)
             _LINE.set(line)
             if self._meets(line, How.SILENT):

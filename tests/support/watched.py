@@ -8,11 +8,11 @@ from unittest.mock import Mock
 
 from plasmatui.base import process
 from plasmatui.checks import filesystems
-from plasmatui.engine.alerts.failed_start import LastHook
+from plasmatui.engine.alerts.failed_start import FailedStartHook
 from plasmatui.engine.alerts.notifier import Notifier
-from plasmatui.engine.health.hardware_monitor import HardwareWatch
-from plasmatui.engine.health.machine_monitor import Machines
-from plasmatui.engine.health.system_monitor import SystemLooks
+from plasmatui.engine.health.hardware_monitor import HardwareMonitor
+from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.loader import load
 from plasmatui.journal.memory import Memory
@@ -53,7 +53,7 @@ class Machine:
         self.power = Power.ON
         self.bmc_answers = True
         self.answers = True
-        self.vanished = False
+        self.has_stopped_answering = False
         self.sensors = {each: supply(each) for each in ("PS1", "PS2")}
         self.failed_disks = set()
         self.full = set()
@@ -75,19 +75,19 @@ class Machine:
         self._is_open = False
 
     @property
-    def connected(self):
+    def is_connected(self):
         return self._is_open and self.answers
 
-    def disconnect(self):
+    def disconnect_when_idle(self):
         self._is_open = False
 
-    async def run(self, argv, *, limit, **_):
+    async def run(self, argv, *, timeout, **_):
         if not self.answers:
             await asyncio.sleep(CONNECT_LIMIT)
             raise CommandError("ssh-refused", f"ssh to {self.node}: no answer")
         self._is_open = True
         if self.hanging.intersection(argv):
-            await asyncio.sleep(limit)
+            await asyncio.sleep(timeout)
             raise CommandError("ssh-timeout", "it did not end")
         if "stty" in argv:
             return Completed(0) if argv[-1] in self.serial_ports else Completed(1, b"", b"stty: Input/output error\n")
@@ -109,16 +109,16 @@ class Machine:
             return "".join(f"{self.spaces[path]}\n" for path in argv if path.startswith("/"))
         if "df" in argv:
             return f"1000 {0 if argv[-1] in self.full else 500} 100 50\n"
-        if argv == raid_status.MD_ARGV:
+        if argv == raid_status.MDSTAT_ARGV:
             members = " ".join(f"{each}[0]{'(F)' if each in self.failed_disks else ''}" for each in MEMBERS)
             return f"md1 : active raid6 {members}\n      9 blocks [4/{4 - len(self.failed_disks)}] [UUUU]\n"
         known = {
             FACTS_ARGV: FACTS.replace("boot_id:", f"boot_id:{self.boots}"),
             filesystems.MOUNTS_ARGV: self.mounts,
             presence.FSTAB_ARGV: self.fstab,
-            zfs.POOLS_ARGV: "".join(f"{pool}\toff\n" for pool in self.imported),
-            zfs.SPACE_ARGV: "".join(f"{pool}\t100000\t{self.free_in_pools}\n" for pool in self.imported),
-            zfs.STATUS_ARGV: self.pools,
+            zfs.LIST_POOLS_ARGV: "".join(f"{pool}\toff\n" for pool in self.imported),
+            zfs.POOL_SPACE_ARGV: "".join(f"{pool}\t100000\t{self.free_in_pools}\n" for pool in self.imported),
+            zfs.POOL_STATUS_ARGV: self.pools,
             units_argv(()): f"{self.state}\n--\n{self.failed_units}\n--\n{self._shown_units()}",
         }
         return known.get(argv, "")
@@ -129,8 +129,8 @@ class Machine:
         return "\n".join("".join(f"{key}={value}\n" for key, value in block.items()) for block in blocks)
 
 
-async def one_by_one(host, programs, *, limit, **_):
-    return [await host.run(argv, limit=limit) for argv in programs]
+async def one_by_one(host, programs, *, timeout, **_):
+    return [await host.run(argv, timeout=timeout) for argv in programs]
 
 
 class Watched:
@@ -140,7 +140,7 @@ class Watched:
         self.folder = folder
         self.rack = {f"n{number:03}": Machine(f"n{number:03}") for number in range(1, count + 1)}
         self.memory = Memory(Mock())
-        self.last_hook = LastHook(SimpleNamespace(state=folder))
+        self.last_hook = FailedStartHook(SimpleNamespace(state=folder))
         self.messages = []
         self.failure = ""
         self.duration = 0
@@ -164,20 +164,20 @@ class Watched:
 
     async def restart(self, *, rounds=True):
         self.stop()
-        self.store = Store(self.inventory().nodes.values(), on_line=lambda *_: None, on_audit=lambda _: None)
-        self.machines = Machines(self.store, self.inventory, self.memory)
-        self.machines.recall()
-        self.hardware = HardwareWatch(self.store, self.inventory, self.machines, self.query)
+        self.store = Store(self.inventory().nodes.values(), on_event_line=lambda *_: None, on_audit=lambda _: None)
+        self.machines = MachineMonitor(self.store, self.inventory, self.memory)
+        self.machines.restore_findings()
+        self.hardware = HardwareMonitor(self.store, self.inventory, self.machines, self.query)
         hosts = SimpleNamespace(system=self.rack.get)
-        self.looks = SystemLooks(self.store, self.inventory, lambda: hosts, self.machines, self.hardware.check)
+        self.looks = SystemMonitor(self.store, self.inventory, lambda: hosts, self.machines, self.hardware.check_node)
         notifier = Notifier(self.store, self.memory, self.inventory, self.machines, self.last_hook)
-        await notifier.retarget()
-        work = [notifier.collect(), notifier.deliver()]
+        await notifier.apply_inventory()
+        work = [notifier.queue_alerts_forever(), notifier.deliver_forever()]
         if rounds:
-            work += [self.looks.run(lambda: True), self.hardware.rounds.run(lambda: True)]
+            work += [self.looks.run(lambda: True), self.hardware.periodic_checks.run(lambda: True)]
             for name, machine in self.rack.items():
-                machine.disconnect()
-                self.store.tell(name, "test", LifecycleChanged(Lifecycle.ACTIVE))
+                machine.disconnect_when_idle()
+                self.store.apply_event(name, "test", LifecycleChanged(Lifecycle.ACTIVE))
                 self.set_bmc(name, answers=machine.bmc_answers)
         self.tasks = [asyncio.create_task(each) for each in work]
 
@@ -189,10 +189,10 @@ class Watched:
     def set_bmc(self, name, *, answers):
         self.rack[name].bmc_answers = answers
         state = BmcState(BmcStatus.UP) if answers else BmcState(BmcStatus.WAITING, finding="bmc-unreachable")
-        self.store.tell(name, "test", BmcChanged(state))
+        self.store.apply_event(name, "test", BmcChanged(state))
         if answers:
-            self.store.tell(name, "test", PowerSeen(self.rack[name].power))
-        self.machines.judge(name)
+            self.store.apply_event(name, "test", PowerSeen(self.rack[name].power))
+        self.machines.update_findings(name)
 
     def set_alive(self, name, *, alive):
         self.rack[name].answers = alive

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.health.part_faults import findings_of
+from plasmatui.engine.health.part_faults import findings_by_id
 from plasmatui.model.facts import NodeFacts
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import NodeServices, ServiceState
@@ -14,10 +14,10 @@ from plasmatui.model.operation import NodeRecord
 from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.model.switch_ports import SwitchPort
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, Stage
-from plasmatui.report.conditions import Condition, Work, condition_of, legend
-from plasmatui.report.glyphs import PLAIN, Glyphs
-from plasmatui.report.node import row
-from plasmatui.report.node_summary import standing
+from plasmatui.report.conditions import Condition, NodeActivity, condition_of, legend_lines
+from plasmatui.report.glyphs import PLAIN_GLYPHS, Glyphs
+from plasmatui.report.node import node_table_row
+from plasmatui.report.node_summary import node_status
 from plasmatui.ui.nodes.next_steps import next_steps
 from tests.ui.fake import NOW
 from tests.ui.test_cockpit import BOOTING
@@ -43,7 +43,7 @@ DISK = (
 
 
 def of_parts(*faults, silenced=()):
-    return tuple(findings_of(faults, silenced).values())
+    return tuple(findings_by_id(faults, silenced).values())
 
 
 def found(*ids):
@@ -67,9 +67,9 @@ def bad_day():
     return world
 
 
-@pytest.mark.parametrize("glyph", [Glyphs(), PLAIN])
+@pytest.mark.parametrize("glyph", [Glyphs(), PLAIN_GLYPHS])
 def test_the_legend_has_a_different_sign_for_each_condition(glyph):
-    assert len({line.plain.split()[0] for line in legend(glyph)[: len(Condition)]}) == len(Condition)
+    assert len({line.plain.split()[0] for line in legend_lines(glyph)[: len(Condition)]}) == len(Condition)
 
 
 @pytest.mark.parametrize(
@@ -87,15 +87,17 @@ def test_the_legend_has_a_different_sign_for_each_condition(glyph):
 )
 def test_a_tile_names_the_part_until_the_node_boots(faults, words):
     state = NodeState("n1", ON, health=Health.FAILED, findings=of_parts(*faults))
-    told = standing(state, PLAIN, NOW)
+    told = node_status(state, PLAIN_GLYPHS, NOW)
     assert (told.condition, told.word) == (Condition.NEEDS_PART, words)
     assert condition_of(replace(state, stage=BOOTING), None) is Condition.BOOTING
 
 
 def test_a_queued_node_shows_its_fault_and_an_unwanted_installer_is_no_rescue():
-    queued = Work(1, "", NodeRecord("n1", OperationState.WAITING), "update")
-    assert standing(NodeState("n1", ON, findings=of_parts(SUPPLY)), PLAIN, NOW, queued).word == "PSU2 fault"
-    told = standing(NodeState("n1", ON, holds_system=True, stage=INSTALLER, findings=found("in-installer")), PLAIN, NOW)
+    queued = NodeActivity(1, "", NodeRecord("n1", OperationState.WAITING), "update")
+    assert node_status(NodeState("n1", ON, findings=of_parts(SUPPLY)), PLAIN_GLYPHS, NOW, queued).word == "PSU2 fault"
+    told = node_status(
+        NodeState("n1", ON, holds_system=True, stage=INSTALLER, findings=found("in-installer")), PLAIN_GLYPHS, NOW
+    )
     assert (told.condition, told.word) == (Condition.DOWN, "in installer")
 
 
@@ -116,7 +118,7 @@ async def test_down_and_needs_a_part_differ_and_the_command_agrees(cockpit):
         ]
         for name, words in listed:
             assert f"{words}  " in ui.text()
-            assert row(ui.context.store.nodes[name], world.states[name], NOW, None, ())[2] == words
+            assert node_table_row(ui.context.store.nodes[name], world.states[name], NOW, None, ())[2] == words
         assert "D drain  s shell" in lines[-1]
         assert ui.text().count("Replace the failed disk") == 1
         assert "▏PSU2 silenced" in ui.text()

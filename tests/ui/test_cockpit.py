@@ -28,9 +28,9 @@ from plasmatui.model.operation import (
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
-from plasmatui.report.conditions import Condition, Work, condition_of, sign_of
+from plasmatui.report.conditions import Condition, NodeActivity, condition_of, sign_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.node_summary import standing
+from plasmatui.report.node_summary import node_status
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.screens.bars import quorum_parts
 from plasmatui.ui.state.keeping import Kept, write
@@ -205,7 +205,7 @@ def test_the_top_bar_has_the_worst_margin(groups: tuple[GroupState, ...], words:
 def test_a_stopped_boot_is_failed_until_its_retry_begins(begun: float, condition: Condition) -> None:
     part = NodeRecord("n1", OperationState.RUNNING, (StepRecord("build", "Build", "", begun),))
     state = NodeState("n1", ON, stage=STOPPED, findings=(MISSING,))
-    assert condition_of(state, Work(2, "", part, installs=True)) is condition
+    assert condition_of(state, NodeActivity(2, "", part, installs=True)) is condition
 
 
 async def test_the_margin_is_shown_while_no_finding_says_it(cockpit) -> None:
@@ -343,7 +343,7 @@ def test_a_card_names_a_finding_in_words(id_: str, evidence: tuple[str, ...], wo
     services = tuple(Part(line.partition(":")[0], PartKind.SERVICE) for line in evidence)
     finding = replace(MISSING, id=id_, evidence=evidence, subjects=services)
     unready = NodeFacts(workloads=(WorkloadFacts("kubernetes", NOW, ready=False),))
-    assert standing(NodeState("n1", ON, findings=(finding,), facts=unready), Glyphs(), NOW).word == words
+    assert node_status(NodeState("n1", ON, findings=(finding,), facts=unready), Glyphs(), NOW).word == words
 
 
 async def test_a_scrolled_grid_names_the_group_at_its_top(cockpit) -> None:

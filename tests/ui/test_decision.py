@@ -38,9 +38,9 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.plan_details import decision_lines
-from plasmatui.report.plan_summary import brief_lines
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.plan_details import plan_overview_lines
+from plasmatui.report.plan_summary import plan_summary_lines
 from plasmatui.workloads.programs import Programs
 from tests.ui.fake import NOW
 from tests.ui.test_cockpit import fleet
@@ -67,7 +67,7 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         await ui.press("escape")
 
         await dialog_of(ui, "update node[01-05]")
-        first, *rest = squeezed(brief_lines(PLAIN, ui.dialog.plan))
+        first, *rest = squeezed(plan_summary_lines(PLAIN_GLYPHS, ui.dialog.plan))
         assert first.startswith("Update 5 nodes (node[01-05]), one at a time, node04 first. About ")
         assert [re.sub(r"\d+ VMs", "N VMs", re.sub(r"node\d+", "nodeN", row)) for row in rest] == [
             "Each node will reboot (Linux 6.12.41 -> 6.12.58). N VMs will move.",
@@ -149,13 +149,13 @@ LINUX = (Change("Linux", "6.12.41", "6.12.58"), Change("initrd"))
 )
 def test_consequences_in_words(known: Consequences, rows: list[str]) -> None:
     plan = Plan(UpdateOrder(), (NodePlan("node04", consequences=known),), Pace(), "", 2)
-    assert squeezed(decision_lines(PLAIN, plan)) == [*rows, "Node node04"]
+    assert squeezed(plan_overview_lines(PLAIN_GLYPHS, plan)) == [*rows, "Node node04"]
 
 
 def test_the_pace_says_that_voters_take_turns() -> None:
     nodes = (NodePlan("n1"), NodePlan("n2"))
     plan = Plan(PowerOrder(PowerAction.CYCLE), nodes, Pace(), "", 2, verdict=GuardVerdict(voters_take_turns=True))
-    assert "Takes voters one at a time, others all at once" in squeezed(decision_lines(PLAIN, plan))
+    assert "Takes voters one at a time, others all at once" in squeezed(plan_overview_lines(PLAIN_GLYPHS, plan))
 
 
 def wipe(number: int) -> NodePlan:
@@ -177,7 +177,7 @@ def wipe(number: int) -> NodePlan:
 def test_a_summary_of_many_nodes_folds_what_is_alike_and_keeps_what_is_rare() -> None:
     nodes = [wipe(number) for number in range(1, 41)]
     nodes += [NodePlan(f"node{n:03d}", skipped=f"no answer from 10.0.0.{n}") for n in range(41, 61)]
-    rows = squeezed(brief_lines(PLAIN, Plan(InstallOrder(), tuple(nodes), Pace(), "", 3)))
+    rows = squeezed(plan_summary_lines(PLAIN_GLYPHS, Plan(InstallOrder(), tuple(nodes), Pace(), "", 3)))
     assert {
         "Skipped: node[041-060] no answer from 10.0.0.41 and 19 more like it",
         "Erases 40 disks, not empty on node[001-040]",
@@ -243,7 +243,7 @@ async def test_a_refusal_of_workloads_alone_is_overridden_by_their_names(rack_co
 
 def test_each_plan_states_its_own_danger() -> None:
     def rows(order, *nodes: NodePlan) -> list[str]:
-        return squeezed(brief_lines(PLAIN, Plan(order, nodes, Pace(), "", 3)))[1:]
+        return squeezed(plan_summary_lines(PLAIN_GLYPHS, Plan(order, nodes, Pace(), "", 3)))[1:]
 
     unnamed = NodePlan("n1", (Step("run", "Let the installer wipe and install", "-", 60, True, True),))
     assert rows(InstallOrder(), unnamed) == ["Let the installer wipe and install. This destroys data."]
@@ -256,7 +256,7 @@ def test_each_plan_states_its_own_danger() -> None:
 def test_a_sentence_about_some_nodes_has_them_as_its_subject() -> None:
     kinds = (Consequences(Reboot.YES), Consequences(unchanged=True), Consequences(unchanged=True))
     nodes = tuple(NodePlan(f"n{number}", consequences=known) for number, known in enumerate(kinds, 1))
-    rows = squeezed(brief_lines(PLAIN, Plan(UpdateOrder(), nodes, Pace(), "", 2)))
+    rows = squeezed(plan_summary_lines(PLAIN_GLYPHS, Plan(UpdateOrder(), nodes, Pace(), "", 2)))
     assert rows[1:] == ["n1 will reboot.", "Each of n[2-3] has nothing to change."]
 
 

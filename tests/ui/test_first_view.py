@@ -26,9 +26,9 @@ from plasmatui.model.operation import (
 from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.paths import state_root
-from plasmatui.report.node_summary import last_event
-from plasmatui.report.operation import by_reason
-from plasmatui.report.overdue import slow
+from plasmatui.report.node_summary import last_event_text
+from plasmatui.report.operation import group_by_failure_reason
+from plasmatui.report.overdue import describe_if_slow
 from plasmatui.ui.dialogs.order import ANSWERED
 from plasmatui.ui.dialogs.running import ChangedDialog
 from tests.ui.fake import NOW, FakeWorld
@@ -110,7 +110,7 @@ async def test_an_update_goes_from_its_dialog_to_the_node_and_its_failure_stays_
         assert ui.dialog is ui.main, "the selected node is healthy"
         await ui.press("exclamation_mark", "D")
         await ui.settle(lambda: "No problems" in ui.text())
-        assert not engines.engine._store.failed
+        assert not engines.engine._store.failed_operations
 
 
 @pytest.mark.slow
@@ -332,10 +332,10 @@ async def test_the_logs_offer_the_last_search_and_typing_replaces_it(cockpit):
 
 def test_no_text_has_a_placeholder_or_a_hole_for_the_name_of_its_node():
     rows = [NodeRecord(name, message=f"{name}: {name} is unhealthy") for name in ("n1", "n2")]
-    assert by_reason(rows[:1]) == [("n1 is unhealthy", ["n1"])]
-    assert by_reason(rows) == [("the node is unhealthy", ["n1", "n2"])]
-    assert last_event(NodeState("n1", last_event="done: k8shost on n1: unknown")) == "done: k8shost on n1: unknown"
+    assert group_by_failure_reason(rows[:1]) == [("n1 is unhealthy", ["n1"])]
+    assert group_by_failure_reason(rows) == [("the node is unhealthy", ["n1", "n2"])]
+    assert last_event_text(NodeState("n1", last_event="done: k8shost on n1: unknown")) == "done: k8shost on n1: unknown"
 
 
 def test_only_a_delay_of_many_seconds_is_marked():
-    assert (slow(0.1, 0.04), slow(30, 10)) == ("", "3.0x usual")
+    assert (describe_if_slow(0.1, 0.04), describe_if_slow(30, 10)) == ("", "3.0x usual")

@@ -12,7 +12,7 @@ from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.node import PowerState
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord, UpdateOrder
 from plasmatui.model.words import OperationState, Power
-from plasmatui.report.conditions import works
+from plasmatui.report.conditions import activity_by_node
 from plasmatui.ui.nodes.table import Table
 from plasmatui.ui.state import work_index
 from plasmatui.ui.state.store import Store
@@ -67,10 +67,10 @@ async def test_a_change_of_one_node_judges_no_other(cockpit, monkeypatch) -> Non
     world.operations[9] = OperationRecord(9, BootOrder(), "ben", "", NOW, OperationState.RUNNING, tuple(rows), Pace())
     async with cockpit(world, (200, 60), grid=True) as ui:
         judged, renewed = [], []
-        add, work_of = Tally._add, work_index.work_of
+        add, work_of = Tally._add, work_index.activity_of
         monkeypatch.setattr(Tally, "_add", lambda *given: (judged.append(given[1].name), add(*given))[1])
         monkeypatch.setattr(
-            work_index, "work_of", lambda *given: (renewed.append(given[0][0][1].node), work_of(*given))[1]
+            work_index, "activity_of", lambda *given: (renewed.append(given[0][0][1].node), work_of(*given))[1]
         )
         rows[99] = NodeRecord("node100", OperationState.FAILED)
         world.push(operations=(msgspec.structs.replace(world.operations[9], nodes=tuple(rows)),))
@@ -101,9 +101,9 @@ def test_sums_and_work_that_follow_changes_equal_those_of_a_new_screen(seed) -> 
             {"operations": (msgspec.structs.replace(known, state=OperationState.FAILED),)},
         )
         store.apply(wire.Changes(0, **chance.choice(changes)))
-        assert store.work_index.work == works(store.operations)
+        assert store.work_index.work == activity_by_node(store.operations)
         tally.update(store, store.work_index.work)
         fresh = Tally()
-        fresh.update(store, works(store.operations))
+        fresh.update(store, activity_by_node(store.operations))
         sums = [name for name in vars(fresh) if not name.startswith("_")]
         assert [getattr(tally, name) for name in sums] == [getattr(fresh, name) for name in sums]

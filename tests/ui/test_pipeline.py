@@ -11,7 +11,7 @@ from plasmatui.model.operation import ProvisionOrder, RebootOrder, UpdateOrder
 from plasmatui.model.step import Phase, PhaseRecord
 from plasmatui.model.words import OperationState
 from plasmatui.report import pipeline
-from plasmatui.report.node import HEADER
+from plasmatui.report.node import NODE_TABLE_HEADER
 from plasmatui.ui.nodes.columns import COLUMNS
 from tests.ui.fake import NOW, FakeWorld
 from tests.ui.pipelines import INSTALL, REBOOT, UPDATE, failed, in_waves, operation, row
@@ -133,12 +133,17 @@ def test_columns_fit_nodes_with_different_phases() -> None:
         return replace(row("n1", REBOOT, NOW), phases=tuple(map(PhaseRecord, phases)))
 
     nodes = [node(Phase.BOOT, Phase.JOIN), node(Phase.LEAVE, Phase.BOOT, Phase.WIPE, Phase.JOIN, Phase.GO_BACK)]
-    assert pipeline.columns(nodes) == [Phase.LEAVE, Phase.BOOT, Phase.WIPE, Phase.JOIN, Phase.GO_BACK]
+    assert pipeline.phase_columns(nodes) == [Phase.LEAVE, Phase.BOOT, Phase.WIPE, Phase.JOIN, Phase.GO_BACK]
 
 
 def test_a_held_operation_promises_no_end() -> None:
-    assert pipeline.time_left(replace(update_of_forty(), state=OperationState.HELD, held="held by anna"), NOW)[1] == ""
+    assert (
+        pipeline.progress_and_time_left(
+            replace(update_of_forty(), state=OperationState.HELD, held="held by anna"), NOW
+        )[1]
+        == ""
+    )
 
 
 def test_the_command_nodes_has_the_columns_of_the_screen() -> None:
-    assert set(HEADER) <= {column.title for column in COLUMNS}
+    assert set(NODE_TABLE_HEADER) <= {column.title for column in COLUMNS}

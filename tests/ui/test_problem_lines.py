@@ -17,12 +17,12 @@ from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState
-from plasmatui.report.alert_message import Subject, problem_lines
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.lines import plain
-from plasmatui.report.next_step_text import step_text
-from plasmatui.report.node_summary import standing
-from plasmatui.report.problems import problems
+from plasmatui.report.alert_message import AlertSubject, problem_lines
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.lines import to_plain_text
+from plasmatui.report.next_step_text import describe_next_step
+from plasmatui.report.node_summary import node_status
+from plasmatui.report.problems import list_problems
 from plasmatui.ui.dialogs.running import RetryDialog
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.nodes.problem_rows import problem_rows
@@ -76,10 +76,12 @@ async def test_box_list_key_command_and_alert_have_the_same_facts_in_the_same_or
         assert squeezed(ui.dialog.pane.text)[2] == "△ node02 12m backup.service failed F how to fix it"
         situation = ui.context.situation
 
-    print_problems(situation, situation.states)
+    print_problems(situation, situation.state_by_node)
     printed = capfd.readouterr().err
     faults = {
-        Subject(name, each.finding.id): each for name, state in situation.states.items() for each in judge(state).faults
+        AlertSubject(name, each.finding.id): each
+        for name, state in situation.state_by_node.items()
+        for each in judge(state).faults
     }
     alert = "\n".join(problem_lines(faults, NOW, situation))
     for text in (printed, alert):
@@ -138,12 +140,12 @@ async def test_pane_dialog_command_and_alert_show_fact_evidence_and_step_once(co
         assert FINDINGS["power-lost"].cause in ui.main.view.detail.pane.text
         await ui.press("F")
         await ui.settle(lambda: ui.act and "Thermal Trip" in ui.dialog.body.text)
-        texts.append(plain(ui.context.fault))
+        texts.append(to_plain_text(ui.context.fault))
         situation = ui.context.situation
     print_problems(situation, ["node08"])
     texts.append(capfd.readouterr().err)
-    texts.append("\n".join(problem_lines({Subject("node08", "power-lost"): judge(state).worst}, NOW, situation)))
-    texts.append(step_text(situation.next_step("node08")))
+    texts.append("\n".join(problem_lines({AlertSubject("node08", "power-lost"): judge(state).worst}, NOW, situation)))
+    texts.append(describe_next_step(situation.next_step("node08")))
     for text in texts:
         counts = [text.count(words) for words in ("overheated", "Thermal Trip", "Check its fans", "plasmatui sel")]
         assert counts == [1, 1, 1, 0], text
@@ -153,8 +155,11 @@ async def test_pane_dialog_command_and_alert_show_fact_evidence_and_step_once(co
 def test_panic_hides_its_effects_but_not_a_dead_disk(outage):
     findings = (*found("kernel-panic", "service-silent", "restarted", *outage), *of_parts(*DISK))
     state = NodeState("n1", ON, holds_system=True, stage=STOPPED_ON_DISK, findings=findings)
-    assert [each.state for each in problems({"n1": state}, (), (), (), (), NOW)] == ["kernel panic", "sdb mirror fault"]
-    assert standing(state, PLAIN, NOW).word == "kernel panic"
+    assert [each.state for each in list_problems({"n1": state}, (), (), (), (), NOW)] == [
+        "kernel panic",
+        "sdb mirror fault",
+    ]
+    assert node_status(state, PLAIN_GLYPHS, NOW).word == "kernel panic"
 
 
 def test_service_and_its_unit_are_one_problem_but_another_unit_is_not():
@@ -165,7 +170,7 @@ def test_service_and_its_unit_are_one_problem_but_another_unit_is_not():
         *of_parts(iam, UNIT),
         units_down=replace(FAILED_IAM, endings=(("iam.service", "exit status 2"),)),
     )
-    listed = problems({"n1": state}, (), (), (), (), NOW)
+    listed = list_problems({"n1": state}, (), (), (), (), NOW)
     assert [each.finding.id for each in listed] == ["service-silent", "unit-warning"]
     assert listed[0].detail == "iam.service: exit status 2"
 
@@ -186,11 +191,11 @@ async def test_details_wrap_only_into_lines_that_are_free(cockpit):
         assert long in box
         assert "sdb2 failed in md126" in box, "the fact has the serial number, so the path is left out"
         assert len(problem_lines_of_box(ui.context, 50, 2)) == 2
-        assert "more" not in plain(problem_lines_of_box(ui.context, 50, 3))
+        assert "more" not in to_plain_text(problem_lines_of_box(ui.context, 50, 3))
 
         def status(height):
             lines = status_lines(ui.context, "node01", (), (60, height), False)
-            return " ".join(plain(piece for line in lines for piece in wrapped(line, 59)).split())
+            return " ".join(to_plain_text(piece for line in lines for piece in wrapped(line, 59)).split())
 
         assert (long in status(40), long in status(8)) == (True, False)
 
@@ -200,11 +205,11 @@ def test_a_drained_voter_is_no_problem(lifecycle, listed):
     members = tuple(MemberState(name, name, healthy=name != "n1") for name in ("n1", "n2", "n3"))
     group = GroupState("etcd", members, "n2", 2, 3, 2, True)
     states = {"n1": NodeState("n1", ON, lifecycle=lifecycle)}
-    assert [each.state for each in problems(states, (group,), (), (), (), NOW)] == listed
+    assert [each.state for each in list_problems(states, (group,), (), (), (), NOW)] == listed
 
 
 def test_a_node_that_no_login_has_read_is_not_called_healthy():
-    assert standing(NodeState("n1", ON, health=Health.OK), PLAIN, NOW).word == "on, health unknown"
+    assert node_status(NodeState("n1", ON, health=Health.OK), PLAIN_GLYPHS, NOW).word == "on, health unknown"
 
 
 async def test_a_stopped_boot_has_no_time_left(cockpit):

@@ -24,8 +24,8 @@ from plasmatui.model.repairs import TREATMENTS
 from plasmatui.model.step import Effect, Step
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
-from plasmatui.operations.runner.hazard_check import with_hazards
-from plasmatui.report.operation_steps import run
+from plasmatui.operations.runner.hazard_check import with_hazard_notes
+from plasmatui.report.operation_steps import command_step
 from plasmatui.ui.dialogs.waiting import WaitingDialog
 from plasmatui.ui.nodes.remedies import RESCUE, label_of, offered, step_for
 from plasmatui.ui.screens.docs import DocsScreen
@@ -47,7 +47,7 @@ def test_command_of_each_cause_is_read_back_as_its_order_for_a_node_of_any_name(
     orders = {treatment.command for treatment in TREATMENTS.values()} - {None}
     assert orders
     for order in orders:
-        words = run(order, "GPU-01").line.split()[len(ORDERS[type(order)].words.split()) :]
+        words = command_step(order, "GPU-01").line.split()[len(ORDERS[type(order)].words.split()) :]
         assert parse(type(order), words) == (order, "GPU-01")
 
 
@@ -110,7 +110,9 @@ async def test_dialog_names_the_heat_once_and_still_warns_of_a_new_reason(cockpi
     if is_lid_opened:
         state = replace(state, why_off=WhyOff((OffReason.OPEN_LID,)))
     power_on = NodePlan("node01", (Step("power", "Power on", "ipmi", 10.0, effect=Effect.POWERS_ON),))
-    nodes = await with_hazards((power_on,), Mock(is_rollout=False), Mock(state=lambda _: state, failed=tuple))
+    nodes = await with_hazard_notes(
+        (power_on,), Mock(is_rollout=False), Mock(state=lambda _: state, failed_operations=tuple)
+    )
     plan = Plan(PowerOrder(PowerAction.ON), nodes, Pace(), "", 1)
     world.planner = AsyncMock(**{"plan.return_value": plan})
     async with cockpit(world, (160, 40), grid=True) as ui:
@@ -121,7 +123,7 @@ async def test_dialog_names_the_heat_once_and_still_warns_of_a_new_reason(cockpi
 
 
 def test_offered_command_has_no_override_that_one_key_would_confirm() -> None:
-    then = replace(run(RecoverOrder(), "n1"), options=("--override-quorum", "lab"))
+    then = replace(command_step(RecoverOrder(), "n1"), options=("--override-quorum", "lab"))
     assert offered(ByHand("", RESCUE, ("n1",), then=then)).line == "recover n1"
 
 

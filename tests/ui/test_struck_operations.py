@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from plasmatui.model.step import Phase
-from plasmatui.report.problems import Source
+from plasmatui.report.problems import ProblemSource
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
 from tests.ui import fake
@@ -107,7 +107,7 @@ def aftermath(operation, fault):
             scene.type(f"ops show {number}").out,
             [alert for alert in scene.site.alerts if alert.node == scene.node],
             world,
-            tuple(store.failed),
+            tuple(store.failed_operations),
             time.time(),
         )
 
@@ -128,7 +128,7 @@ async def test_node_has_one_explanation(aftermath, cockpit, monkeypatch, operati
         entries = [each for each in ui.context.problems if aftermath.node in each.nodes]
 
     assert aftermath.error == error
-    assert [each.source for each in entries] == [Source.NODE if alert else Source.FAILED]
+    assert [each.source for each in entries] == [ProblemSource.NODE if alert else ProblemSource.FAILED_OPERATION]
     assert re.search(cause, pane), pane
     assert pane.lower().count(f"{operation} 1 failed") == 1, pane
     assert pane.lower().count("rolled back") == (operation == "update" and alert is None), pane

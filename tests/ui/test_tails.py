@@ -68,7 +68,7 @@ def test_a_log_that_feeds_two_tails_shows_each_line_once(
     entries = (LogSource("dhcp", formats[0], "/var/log/syslog"), LogSource("tftp", formats[1], "/var/log/syslog"))
     sources = {
         name: SourceState(name, entry.kind, entry.format, "here", "running")
-        for name, entry in log_sources.named(entries).items()
+        for name, entry in log_sources.entries_by_unique_name(entries).items()
     }
     texts = [*(text for name in files for text in (LOGS / f"{name}.log").read_text().splitlines()), "not understood"]
 

@@ -20,16 +20,16 @@ for name in sys.argv[1:]:
 """
 
 DECODED_IN_THREADS = """
-    backups.manifest.Head backups.manifest.NodeManifest backups.manifest.Part engine.alerts.failed_start._Hook
+    backups.manifest.Head backups.manifest.NodeManifest backups.manifest.Part engine.alerts.failed_start._StoredHook
     flake.records.Record journal.sqlite.Event knowledge.LogFormat knowledge.suspicion.Kind model.catalogue.Section
-    nix.failure_rules.Rule nix.job.Card nix.job.Ending nix.lockfile._Lock nix.lockfile._Metadata
-    operations.update.generation_marks.KnownMarks paths.lock.Holder paths.symlinks.Linked pxe.builtin.lost_cards._Card
-    pxe.builtin.observed.Sighting pxe.builtin.status.Status pxe.images.store.BuildRecord pxe.images.store.Manifest
-    pxe.installers.arrivals.Arrival pxe.installers.offers.Offer pxe.service.once._File trace.files.Exchange
-    watch.console.rulebook._Written
+    nix.failure_rules.Rule nix.job.JobInfo nix.job.JobResult nix.lockfile._LockFile nix.lockfile._Metadata
+    operations.update.generation_marks.KnownGenerations paths.lock.Holder paths.symlinks.Linked
+    pxe.builtin.lost_cards._Card pxe.builtin.observed.Sighting pxe.builtin.status.Status pxe.images.store.BuildRecord
+    pxe.images.store.Manifest pxe.installers.arrivals.Arrival pxe.installers.offers.Offer pxe.service.once._File
+    trace.files.Exchange watch.console.rulebook._Written
 """.split()  # noqa: SIM905 - a list would take a line for each
 
-ONLY_IN_THE_LOOP = "nix.generations._Listed"
+ONLY_IN_THE_LOOP = "nix.generations._GenerationJson"
 
 
 def test_structs_that_threads_decode_are_prepared_at_import():

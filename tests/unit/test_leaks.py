@@ -25,7 +25,7 @@ def test_new_process():
 def test_first_use_in_a_module_that_also_has_its_old_name():
     from plasmatui.bmc.ipmi import decoders
 
-    decoders._threads()
+    decoders._get_thread_pool()
 """,
     "test_3_patches.py": """
 def test_patches_end_in_the_wrong_order(monkeypatch):

@@ -24,62 +24,67 @@ from pyghmi.ipmi import fru as pyghmi_fru
 
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import pyghmi_fixes
-from plasmatui.bmc.ipmi.rmcp import INVALID_COMMAND, NO_PRIVILEGE, Reply, code_text
-from plasmatui.bmc.readings import empty_bay, told_apart, unreadable
+from plasmatui.bmc.ipmi.rmcp import INSUFFICIENT_PRIVILEGE, INVALID_COMMAND_CODES, Reply, describe_completion_code
+from plasmatui.bmc.readings import empty_bay_reading, number_duplicate_names, unreadable_sensor
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
 
-THREADS: Final = 32
+MAX_THREADS: Final = 32
 """Number of readings that may run at the same time. They mostly wait for their BMCs; with few threads, some slow BMCs
 delay all others."""
-HELPER_LIMIT: Final = 90.0
+READING_TIMEOUT: Final = 90.0
 """Seconds for one complete reading, counted from when it gets a thread. A large SDR takes half a minute on a slow
 BMC."""
-COMMANDS: Final = 8192
+MAX_COMMANDS_PER_READING: Final = 8192
 """Maximum commands for one reading: twice what a long event log or the largest real SDR or FRU needs in small
 pieces."""
-ANSWER_LIMIT: Final = 40.0
+COMMAND_REPLY_TIMEOUT: Final = 40.0
 """Seconds; longer than a command with a new login takes. Ends the thread if the event loop has stopped."""
-LONGEST_FIELD: Final = 256
-SEL_RECORDS: Final = 4096
+MAX_FIELD_CHARS: Final = 256
+MAX_SEL_RECORDS: Final = 4096
 
-_DEVICE_ID: Final = (0x06, 0x01)
+_GET_DEVICE_ID: Final = (0x06, 0x01)
 _DEVICE_ID_LENGTH: Final = 15  # IPMI 2.0, section 20.1
 _READ_SENSOR: Final = (0x04, 0x2D)
 _READ_SDR: Final = (0x0A, 0x23)
-_BMC: Final = 0x20
-_SDR_ANSWERS: Final = (0, 0xC5, 0xCA, NO_PRIVILEGE)
+_BMC_SLAVE_ADDRESS: Final = 0x20
+_EXPECTED_SDR_CODES: Final = (0, 0xC5, 0xCA, INSUFFICIENT_PRIVILEGE)
 """Codes that pyghmi handles, or that are the same for every record."""
-_NO_FURTHER_RECORD: Final = bytes((0xFF, 0xFF, 0, 0, 0x51, 0xFF, 0))
+_EMPTY_LAST_SDR_RECORD: Final = bytes((0xFF, 0xFF, 0, 0, 0x51, 0xFF, 0))
 """Answer to Get SDR: an empty record of no known type, and the last one."""
-_FRU_SIZE, _READ_FRU = (0x0A, 0x10), (0x0A, 0x11)
+_GET_FRU_SIZE, _READ_FRU = (0x0A, 0x10), (0x0A, 0x11)
 _CANNOT_RETURN_LENGTH, _LENGTH_EXCEEDED, _NO_RECORD = 0xC8, 0xC9, 0xCB
-_CLOCK_NOT_SET: Final = 0x20000000
+_MAX_RELATIVE_TIMESTAMP: Final = 0x20000000
 """SEL timestamps up to this one count from the BMC's start (IPMI 2.0, section 37.1)."""
 
 # Types of readings and of sensors: IPMI 2.0, tables 42-1 to 42-3.
-_THRESHOLDS: Final = 0x01
-_DIGITAL: Final = 0x03
-_REDUNDANCY: Final = 0x0B
-_SPECIFIC: Final = 0x6F
-_FAN: Final = 0x04
-_SUPPLY: Final = 0x08
-_COOLING: Final = 0x0A
-_DRIVE_BAY: Final = 0x0D
-_FAULT_NAME: Final = re.compile(r"(?<![a-z])(?:fault|fail|failed|failure)(?![a-z])", re.IGNORECASE)
+_THRESHOLD_READING_TYPE: Final = 0x01
+_DIGITAL_READING_TYPE: Final = 0x03
+_REDUNDANCY_READING_TYPE: Final = 0x0B
+_SENSOR_SPECIFIC_READING_TYPE: Final = 0x6F
+_FAN_SENSOR: Final = 0x04
+_POWER_SUPPLY_SENSOR: Final = 0x08
+_COOLING_SENSOR: Final = 0x0A
+_DRIVE_BAY_SENSOR: Final = 0x0D
+_FAULT_NAME_RE: Final = re.compile(r"(?<![a-z])(?:fault|fail|failed|failure)(?![a-z])", re.IGNORECASE)
 
-_HEALTH: Final = {Health.Failed: "failed", Health.Critical: "critical", Health.Warning: "warning"}
+_HEALTH_BY_BIT: Final = {Health.Failed: "failed", Health.Critical: "critical", Health.Warning: "warning"}
 """Our word for each of pyghmi's health bits. Worst first. pyghmi sets a bit for each threshold that is crossed, so a
 fan that stands still has all three."""
-_SEVERITY: Final = {Health.Ok: "ok", Health.Warning: "warning", Health.Critical: "critical", Health.Failed: "critical"}
+_SEVERITY_BY_HEALTH: Final = {
+    Health.Ok: "ok",
+    Health.Warning: "warning",
+    Health.Critical: "critical",
+    Health.Failed: "critical",
+}
 
 T = TypeVar("T")
-_pool: ThreadPoolExecutor | None = None
+_thread_pool: ThreadPoolExecutor | None = None
 
 
-class Commander(Protocol):
+class CommandSender(Protocol):
     """The part of the controller that this module needs."""
 
     target: BmcTarget
@@ -103,18 +108,18 @@ class _BridgedSession:
     ipmiversion = 2.0
     privlevel = 4
 
-    def __init__(self, bmc: Commander, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, bmc: CommandSender, loop: asyncio.AbstractEventLoop) -> None:
         self._bmc = bmc
         self._loop = loop
         self.deadline = 0.0
         self.stopped = threading.Event()
-        self.code = 0  # of the last answer; pyghmi's exceptions do not always have it
+        self.last_completion_code = 0  # of the last answer; pyghmi's exceptions do not always have it
         self.failure: BmcError | None = None
-        self.left = COMMANDS
-        self.unread = ""  # why the sensor descriptions are not complete
+        self.commands_remaining = MAX_COMMANDS_PER_READING
+        self.why_sdr_incomplete = ""  # why the sensor descriptions are not complete
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Whether further commands will get no answer."""
         return self.failure is not None or self.stopped.is_set() or time.monotonic() > self.deadline
 
@@ -132,26 +137,31 @@ class _BridgedSession:
     ) -> dict[str, Any]:
         if self.stopped.wait(delay_xmit or 0) or time.monotonic() > self.deadline:
             raise pyghmi_errors.IpmiException("stopped")
-        if not self.left:
+        if not self.commands_remaining:
             self.stopped.set()
             raise pyghmi_errors.IpmiException("stopped")
-        self.left -= 1
-        reply = self._on_loop(netfn, command, bytes(data), rslun, bridge_request)
-        self.code = reply.code
-        if (netfn, command) == _READ_SDR and reply.code not in _SDR_ANSWERS and any(data[2:4]) and not data[4]:
+        self.commands_remaining -= 1
+        reply = self._run_on_event_loop(netfn, command, bytes(data), rslun, bridge_request)
+        self.last_completion_code = reply.code
+        if (netfn, command) == _READ_SDR and reply.code not in _EXPECTED_SDR_CODES and any(data[2:4]) and not data[4]:
             # Only a record names the next one. Keep those before it (FreeIPMI's SDR issue 9, Dell FC830).
-            self.unread = f"record {data[2] | data[3] << 8} and later ones: {code_text(netfn, command, reply.code)}"
-            reply = Reply(0, _NO_FURTHER_RECORD)
-        code, data = _tolerable(netfn, command, reply.code), reply.data
-        if (netfn, command) == _DEVICE_ID and (code == 0 or code in INVALID_COMMAND):
+            self.why_sdr_incomplete = (
+                f"record {data[2] | data[3] << 8} and later ones: "
+                f"{describe_completion_code(netfn, command, reply.code)}"
+            )
+            reply = Reply(0, _EMPTY_LAST_SDR_RECORD)
+        code, data = _code_for_pyghmi(netfn, command, reply.code), reply.data
+        if (netfn, command) == _GET_DEVICE_ID and (code == 0 or code in INVALID_COMMAND_CODES):
             # Only vendor extensions need it. Some BMCs refuse it, or return less than the standard requires.
             code, data = 0, data.ljust(_DEVICE_ID_LENGTH, b"\0")
         answer: dict[str, Any] = {"netfn": netfn + 1, "command": command, "code": code, "data": bytearray(data)}
         if code:
-            answer["error"] = code_text(netfn, command, code)
+            answer["error"] = describe_completion_code(netfn, command, code)
         return answer
 
-    def _on_loop(self, netfn: int, command: int, data: bytes, lun: int, bridge: dict[str, int] | None) -> Reply:
+    def _run_on_event_loop(
+        self, netfn: int, command: int, data: bytes, lun: int, bridge: dict[str, int] | None
+    ) -> Reply:
         call = self._bmc.command(netfn, command, data, lun=lun, bridge=bridge)
         try:
             future = asyncio.run_coroutine_threadsafe(call, self._loop)
@@ -159,7 +169,7 @@ class _BridgedSession:
             call.close()
             raise pyghmi_errors.IpmiException("stopped") from error
         try:
-            return future.result(ANSWER_LIMIT)
+            return future.result(COMMAND_REPLY_TIMEOUT)
         except BmcError as error:
             self.failure = error
             raise pyghmi_errors.IpmiException(error.message) from error
@@ -190,13 +200,13 @@ class _BridgedCommand(pyghmi_command.Command):  # type: ignore[misc]
         try:
             return super().init_sdr()
         except pyghmi_errors.IpmiException:
-            if self.ipmi_session.code != _NO_RECORD:
+            if self.ipmi_session.last_completion_code != _NO_RECORD:
                 raise
-            self._sdr = _NoSensors()
+            self._sdr = _EmptySdr()
             return self._sdr
 
 
-class _NoSensors:
+class _EmptySdr:
     """Replaces pyghmi's SDR for a BMC whose repository is empty."""
 
     def __init__(self) -> None:
@@ -210,25 +220,25 @@ class _NoSensors:
 class Helpers:
     """Runs the slow readings of one BMC, one at a time. Sensor descriptions are read once and cached."""
 
-    def __init__(self, bmc: Commander) -> None:
+    def __init__(self, bmc: CommandSender) -> None:
         self._bmc = bmc
         self._lock = asyncio.Lock()
         self._sdr: Any = None
 
     async def sensors(self) -> tuple[SensorReading, ...]:
-        return await self._run("sensors", _read_sensors)
+        return await self._run_in_thread("sensors", _read_sensors)
 
     async def sel(self) -> tuple[SelEntry, ...]:
-        return await self._run("event log", _read_sel)
+        return await self._run_in_thread("event log", _read_sel)
 
-    async def nameplate(self) -> tuple[str, ...]:
+    async def model_and_serial(self) -> tuple[str, ...]:
         """Return model and serial number of the product, without the other parts of the inventory."""
-        return await self._run("serial number", _read_nameplate)
+        return await self._run_in_thread("serial number", _read_model_and_serial)
 
     async def inventory(self) -> tuple[FruField, ...]:
-        return await self._run("hardware inventory", _read_inventory)
+        return await self._run_in_thread("hardware inventory", _read_inventory)
 
-    async def _run(self, what: str, read: Callable[[Any], tuple[T, ...]]) -> tuple[T, ...]:
+    async def _run_in_thread(self, what: str, read: Callable[[Any], tuple[T, ...]]) -> tuple[T, ...]:
         try:
             pyghmi_fixes.install()
         except pyghmi_fixes.UnsupportedPyghmiError as error:
@@ -241,127 +251,140 @@ class Helpers:
             if self._sdr is not None:
                 self._sdr.ipmicmd = command
 
-            def in_turn() -> tuple[T, ...]:
-                session.deadline = time.monotonic() + HELPER_LIMIT
-                loop.call_soon_threadsafe(begin)
+            def read_in_thread() -> tuple[T, ...]:
+                session.deadline = time.monotonic() + READING_TIMEOUT
+                loop.call_soon_threadsafe(start_timeout)
                 return read(command)
 
-            def begin() -> None:
+            def start_timeout() -> None:
                 if not session.stopped.is_set():
-                    limit.reschedule(loop.time() + HELPER_LIMIT)
+                    timeout.reschedule(loop.time() + READING_TIMEOUT)
 
             try:
-                async with asyncio.timeout(None) as limit:  # the wait for a free thread does not count
-                    found = await loop.run_in_executor(_threads(), copy_context().run, in_turn)  # for `-v`
+                async with asyncio.timeout(None) as timeout:  # the wait for a free thread does not count
+                    # For `-v`.
+                    found = await loop.run_in_executor(_get_thread_pool(), copy_context().run, read_in_thread)
             except TimeoutError:
-                raise self._too_slow(what) from None
+                raise self._timeout_error(what) from None
             # pyghmi trusts the BMC's records: a broken one can raise any exception.
             except Exception as error:
                 if session.failure is not None:
                     raise session.failure from error
-                if not session.left:
+                if not session.commands_remaining:
                     raise self._bmc.error("rejected", f"never reports the end of its {what}") from error
-                if session.over:
-                    raise self._too_slow(what) from error
-                reason = clean_line(str(error), LONGEST_FIELD) or type(error).__name__
-                if session.code in INVALID_COMMAND:
+                if session.has_ended:
+                    raise self._timeout_error(what) from error
+                reason = clean_line(str(error), MAX_FIELD_CHARS) or type(error).__name__
+                if session.last_completion_code in INVALID_COMMAND_CODES:
                     raise self._bmc.error("unsupported", f"has no {what}: {reason}") from error
-                if session.code not in TEMPORARY_CODES:
+                if session.last_completion_code not in TEMPORARY_CODES:
                     reason += f". {surprises.how_to_report(self._bmc.target.node)}"
                 refused = self._bmc.error("rejected", f"answers with {what} that cannot be read: {reason}")
-                raise BmcError(refused.id, refused.message, temporary=session.code in TEMPORARY_CODES) from error
+                raise BmcError(
+                    refused.id, refused.message, temporary=session.last_completion_code in TEMPORARY_CODES
+                ) from error
             finally:
                 session.stopped.set()
-            self._sdr = None if isinstance(command._sdr, _NoSensors) or session.unread else command._sdr
+            self._sdr = None if isinstance(command._sdr, _EmptySdr) or session.why_sdr_incomplete else command._sdr
             return found
 
-    def _too_slow(self, what: str) -> BmcError:
-        return self._bmc.error("timeout", f"did not finish its {what} within {HELPER_LIMIT:g} s")
+    def _timeout_error(self, what: str) -> BmcError:
+        return self._bmc.error("timeout", f"did not finish its {what} within {READING_TIMEOUT:g} s")
 
 
-def _threads() -> ThreadPoolExecutor:
-    global _pool
-    if _pool is None:
-        _pool = ThreadPoolExecutor(THREADS, thread_name_prefix="bmc-helper")
-    return _pool
+def _get_thread_pool() -> ThreadPoolExecutor:
+    global _thread_pool
+    if _thread_pool is None:
+        _thread_pool = ThreadPoolExecutor(MAX_THREADS, thread_name_prefix="bmc-helper")
+    return _thread_pool
 
 
-def _tolerable(netfn: int, command: int, code: int) -> int:
+def _code_for_pyghmi(netfn: int, command: int, code: int) -> int:
     """Return the completion code to pass to pyghmi, so that one bad sensor or part does not make the whole reading
     fail."""
     if (netfn, command) == _READ_FRU and code == _CANNOT_RETURN_LENGTH:
         return _LENGTH_EXCEEDED  # the only code after which it requests less data
-    if code in (0, NO_PRIVILEGE, _LENGTH_EXCEEDED, _LENGTH_EXCEEDED + 1):
+    if code in (0, INSUFFICIENT_PRIVILEGE, _LENGTH_EXCEEDED, _LENGTH_EXCEEDED + 1):
         return code
     # Some BMCs return this for parts that are absent, or unavailable while the machine is off.
-    return _NO_RECORD if (netfn, command) in (_READ_SENSOR, _FRU_SIZE, _READ_FRU) else code
+    return _NO_RECORD if (netfn, command) in (_READ_SENSOR, _GET_FRU_SIZE, _READ_FRU) else code
 
 
-def _clean(value: object) -> str:
+def _clean_text(value: object) -> str:
     if isinstance(value, bytes | bytearray):
-        return bytes(value).hex(" ")[:LONGEST_FIELD]
-    return clean_line(str(value), LONGEST_FIELD).strip()
+        return bytes(value).hex(" ")[:MAX_FIELD_CHARS]
+    return clean_line(str(value), MAX_FIELD_CHARS).strip()
 
 
 def _read_sensors(command: Any) -> tuple[SensorReading, ...]:
     sdr, session = command.init_sdr(), command.ipmi_session
     found = [reading for key in sdr.get_sensor_numbers() if (reading := _read_sensor(command, sdr.sensors[key]))]
     command.oem_init()
-    found += map(_sensor, command._oem.get_sensor_data())
-    if session.unread:
-        found.append(unreadable("sensor descriptions", session.unread))
-    return told_apart(found)
+    found += map(_convert_reading, command._oem.get_sensor_data())
+    if session.why_sdr_incomplete:
+        found.append(unreadable_sensor("sensor descriptions", session.why_sdr_incomplete))
+    return number_duplicate_names(found)
 
 
 def _read_sensor(command: Any, record: Any) -> SensorReading | None:
     """Return None for a sensor of a part that is absent. A sensor is named by its owner and number (IPMI 2.0, section
     43.1): the BMC would answer with its own sensor of that number."""
-    name = _clean(record.name)
-    if record.sensor_owner != _BMC:
-        return unreadable(name, f"belongs to controller 0x{record.sensor_owner:02x}", single=True)
+    name = _clean_text(record.name)
+    if record.sensor_owner != _BMC_SLAVE_ADDRESS:
+        return unreadable_sensor(name, f"belongs to controller 0x{record.sensor_owner:02x}", single=True)
     answer = command.raw_command(*_READ_SENSOR, data=(record.sensor_number,), rslun=record.sensor_lun)
     if "error" not in answer:
-        return _with_meaning(_sensor(record.decode_sensor_reading(command, answer["data"])), record)
+        return _interpret_by_sensor_type(
+            _convert_reading(record.decode_sensor_reading(command, answer["data"])), record
+        )
     if answer["code"] != _NO_RECORD:
         raise pyghmi_errors.IpmiException(answer["error"])
-    code = command.ipmi_session.code
+    code = command.ipmi_session.last_completion_code
     if code in (*TEMPORARY_CODES, TIMED_OUT_CODE):
-        return unreadable(name, code_text(*_READ_SENSOR, code), single=True)
-    return empty_bay(name, _clean(record.sensor_type)) if record.sensor_type_number == _SUPPLY else None
+        return unreadable_sensor(name, describe_completion_code(*_READ_SENSOR, code), single=True)
+    return (
+        empty_bay_reading(name, _clean_text(record.sensor_type))
+        if record.sensor_type_number == _POWER_SUPPLY_SENSOR
+        else None
+    )
 
 
-def _with_meaning(reading: SensorReading, record: Any) -> SensorReading:
+def _interpret_by_sensor_type(reading: SensorReading, record: Any) -> SensorReading:
     """Add what follows from the sensor's type and its type of reading."""
     kind = record.sensor_type_number
     if reading.health == "unknown":
         return reading
-    if record.reading_type == _REDUNDANCY:
+    if record.reading_type == _REDUNDANCY_READING_TYPE:
         return replace(reading, redundancy=True)
-    if record.reading_type == _SPECIFIC and kind in (_SUPPLY, _DRIVE_BAY):
+    if record.reading_type == _SENSOR_SPECIFIC_READING_TYPE and kind in (_POWER_SUPPLY_SENSOR, _DRIVE_BAY_SENSOR):
         if "Present" in reading.states:
             return replace(reading, present=True)
         return reading if reading.states else replace(reading, present=False)
-    if record.reading_type == _THRESHOLDS and kind == _FAN and reading.value:
+    if record.reading_type == _THRESHOLD_READING_TYPE and kind == _FAN_SENSOR and reading.value:
         return replace(reading, present=True)
     # The standard gives "asserted" no meaning. "Power Good" is asserted too, so only the name tells.
-    is_fault_signal = record.reading_type == _DIGITAL and _FAULT_NAME.search(reading.name)
-    if is_fault_signal and "Asserted" in reading.states and kind in (_FAN, _SUPPLY, _COOLING, _DRIVE_BAY):
+    is_fault_signal = record.reading_type == _DIGITAL_READING_TYPE and _FAULT_NAME_RE.search(reading.name)
+    if (
+        is_fault_signal
+        and "Asserted" in reading.states
+        and kind in (_FAN_SENSOR, _POWER_SUPPLY_SENSOR, _COOLING_SENSOR, _DRIVE_BAY_SENSOR)
+    ):
         return replace(reading, health="critical")
     return reading
 
 
-def _sensor(reading: Any) -> SensorReading:
+def _convert_reading(reading: Any) -> SensorReading:
     unavailable = bool(reading.unavailable)
     value = None if unavailable or reading.value is None else float(reading.value)
     return SensorReading(
-        name=_clean(reading.name),
-        kind=_clean(reading.type),
+        name=_clean_text(reading.name),
+        kind=_clean_text(reading.type),
         value=value,
-        units=_clean(reading.units or ""),
+        units=_clean_text(reading.units or ""),
         health="unknown"
         if unavailable
-        else next((word for bit, word in _HEALTH.items() if reading.health & bit), "ok"),
-        states=tuple(_clean(state) for state in reading.states or ()),
+        else next((word for bit, word in _HEALTH_BY_BIT.items() if reading.health & bit), "ok"),
+        states=tuple(_clean_text(state) for state in reading.states or ()),
     )
 
 
@@ -369,28 +392,28 @@ def _read_sel(command: Any) -> tuple[SelEntry, ...]:
     command.oem_init()
     handler = pyghmi_events.EventHandler(command.init_sdr(), command)
     # Its public method converts timestamps to local time as text; the records have the BMC's values.
-    records: list[dict[str, Any]] = _LogRecords(SEL_RECORDS)
-    with contextlib.suppress(_EnoughError):
+    records: list[dict[str, Any]] = _SelRecordList(MAX_SEL_RECORDS)
+    with contextlib.suppress(_EndlessRecordsError):
         handler._fetch_entries(command, 0, records)
-    return tuple(_sel_entry(record) for record in records)
+    return tuple(_convert_sel_record(record) for record in records)
 
 
-class _EnoughError(Exception):
+class _EndlessRecordsError(Exception):
     """The BMC's records do not end."""
 
 
-class _Bounded(list[Any]):
-    def __init__(self, limit: int) -> None:
+class _BoundedList(list[Any]):
+    def __init__(self, max_length: int) -> None:
         super().__init__()
-        self._limit = limit
+        self._max_length = max_length
 
     def append(self, item: Any) -> None:
-        if len(self) >= self._limit:
-            raise _EnoughError
+        if len(self) >= self._max_length:
+            raise _EndlessRecordsError
         super().append(item)
 
 
-class _LogRecords(_Bounded):
+class _SelRecordList(_BoundedList):
     """Ends an event log whose records point back at an earlier one."""
 
     def __init__(self, limit: int) -> None:
@@ -399,14 +422,14 @@ class _LogRecords(_Bounded):
 
     def append(self, item: Any) -> None:
         if self._by_id.get(item["record_id"]) == item:
-            raise _EnoughError
+            raise _EndlessRecordsError
         self._by_id[item["record_id"]] = item
         super().append(item)
 
 
-def _sel_entry(record: dict[str, Any]) -> SelEntry:
+def _convert_sel_record(record: dict[str, Any]) -> SelEntry:
     stamp = record.get("timecode")
-    known = stamp is not None and _CLOCK_NOT_SET < stamp < 0xFFFFFFFF
+    known = stamp is not None and _MAX_RELATIVE_TIMESTAMP < stamp < 0xFFFFFFFF
     event = record.get("event") or (f"OEM record {bytes(record['oemdata']).hex(' ')}" if "oemdata" in record else "")
     detail = record.get("event_data")
     text = f"{event}: {detail}" if event and detail else event or detail or "unspecified event"
@@ -415,15 +438,15 @@ def _sel_entry(record: dict[str, Any]) -> SelEntry:
     return SelEntry(
         record=record["record_id"],
         time=float(stamp) if known and stamp is not None else None,
-        sensor=_clean(record.get("component") or record.get("component_type") or ""),
-        event=_clean(text),
-        severity=_SEVERITY.get(record.get("severity"), "unknown"),
+        sensor=_clean_text(record.get("component") or record.get("component_type") or ""),
+        event=_clean_text(text),
+        severity=_SEVERITY_BY_HEALTH.get(record.get("severity"), "unknown"),
     )
 
 
-def _read_nameplate(command: Any) -> tuple[str, ...]:
+def _read_model_and_serial(command: Any) -> tuple[str, ...]:
     info = pyghmi_fru.FRU(ipmicmd=command).info or {}
-    return tuple(_clean(info.get(name) or "") for name in ("Product name", "Serial Number"))
+    return tuple(_clean_text(info.get(name) or "") for name in ("Product name", "Serial Number"))
 
 
 def _read_inventory(command: Any) -> tuple[FruField, ...]:
@@ -432,22 +455,22 @@ def _read_inventory(command: Any) -> tuple[FruField, ...]:
     fields: list[FruField] = []
     areas: Counter[str] = Counter()
     for number in (None, *sorted(parts)):
-        area = "System" if number is None else _clean(parts[number].fru_name)
+        area = "System" if number is None else _clean_text(parts[number].fru_name)
         areas[area] += 1
         area = f"{area} {areas[area]}" if areas[area] > 1 else area
         try:
-            info = command._get_zero_fru() if number is None else _part(command, number, parts[number])
+            info = command._get_zero_fru() if number is None else _read_part_fru(command, number, parts[number])
         # A part with broken data can raise any exception. The others can still be read.
         except Exception as error:
-            if command.ipmi_session.over:
+            if command.ipmi_session.has_ended:
                 raise
-            fields.append(FruField(area, "unreadable", _clean(error) or type(error).__name__))
+            fields.append(FruField(area, "unreadable", _clean_text(error) or type(error).__name__))
         else:
             fields += _fru_fields(area, info or {})
     return tuple(fields)
 
 
-def _part(command: Any, number: int, record: Any) -> dict[str, Any] | None:
+def _read_part_fru(command: Any, number: int, record: Any) -> dict[str, Any] | None:
     info = pyghmi_fru.FRU(ipmicmd=command, fruid=number, sdr=record).info
     processed: dict[str, Any] | None = None if info is None else command._oem.process_fru(info, record.fru_name)
     return processed
@@ -459,4 +482,4 @@ def _fru_fields(area: str, info: dict[str, Any]) -> Iterator[FruField]:
         extra = isinstance(value, list | tuple)
         for item in value if extra else [value]:
             if item not in (None, "", b"") and not (extra and isinstance(item, bytes | bytearray)):
-                yield FruField(area, _clean(name).replace("_", " "), _clean(item))
+                yield FruField(area, _clean_text(name).replace("_", " "), _clean_text(item))

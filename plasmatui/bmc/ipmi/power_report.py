@@ -10,13 +10,13 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.power_events import SENSOR_SPECIFIC, power_event
+from plasmatui.bmc.power_events import SENSOR_SPECIFIC_EVENT_TYPE, classify_power_event
 from plasmatui.model.power_report import ChassisFlag, PowerRecord, PowerReport, RestorePolicy
 
-MOST_RECORDS: Final = 4096
+MAX_SEL_RECORDS: Final = 4096
 
 # IPMI 2.0, table 28-3: the byte of the answer, and the bit.
-_FLAGS: Final = {
+_CHASSIS_FLAG_BITS: Final = {
     ChassisFlag.OVERLOAD: (0, 0x02),
     ChassisFlag.INTERLOCK: (0, 0x04),
     ChassisFlag.POWER_FAULT: (0, 0x08),
@@ -28,50 +28,56 @@ _FLAGS: Final = {
     ChassisFlag.INTRUSION: (2, 0x01),
     ChassisFlag.COOLING_FAULT: (2, 0x08),
 }
-_RESTORE_POLICY: Final = 0x60
-_POLICIES: Final = {0x00: RestorePolicy.ALWAYS_OFF, 0x20: RestorePolicy.PREVIOUS, 0x40: RestorePolicy.ALWAYS_ON}
+_RESTORE_POLICY_MASK: Final = 0x60
+_RESTORE_POLICY_BY_BITS: Final = {
+    0x00: RestorePolicy.ALWAYS_OFF,
+    0x20: RestorePolicy.PREVIOUS,
+    0x40: RestorePolicy.ALWAYS_ON,
+}
 
-_GET_ENTRY, _GET_TIME = 0x43, 0x48
-_FIRST, _LAST = 0x0000, 0xFFFF
-_WHOLE_RECORD: Final = 0xFF
-_SYSTEM_EVENT: Final = 0x02
-_NO_STAMP: Final = 0xFFFFFFFF
-_RECORD: Final = struct.Struct("<2xBI3xBxBB2x")
+_GET_SEL_ENTRY, _GET_SEL_TIME = 0x43, 0x48
+_FIRST_RECORD_ID, _LAST_RECORD_ID = 0x0000, 0xFFFF
+_READ_WHOLE_RECORD: Final = 0xFF
+_SYSTEM_EVENT_RECORD_TYPE: Final = 0x02
+_NO_TIMESTAMP: Final = 0xFFFFFFFF
+_SEL_RECORD_FORMAT: Final = struct.Struct("<2xBI3xBxBB2x")
 """Record type, stamp, sensor type, direction with event type, and the first byte of data (table 32-1)."""
 
-AskLog = Callable[[int, bytes], Awaitable[bytes]]
+SendStorageCommand = Callable[[int, bytes], Awaitable[bytes]]
 """Sends a storage command with its data, and returns the answer. Raises `BmcError`."""
 
 
-def flags_of(status: bytes) -> dict[ChassisFlag, bool]:
-    return {flag: bool(status[byte] & bit) for flag, (byte, bit) in _FLAGS.items() if byte < len(status)}
+def parse_chassis_flags(status: bytes) -> dict[ChassisFlag, bool]:
+    return {flag: bool(status[byte] & bit) for flag, (byte, bit) in _CHASSIS_FLAG_BITS.items() if byte < len(status)}
 
 
-def policy_of(status: bytes) -> RestorePolicy | None:
-    return _POLICIES.get(status[0] & _RESTORE_POLICY)
+def parse_restore_policy(status: bytes) -> RestorePolicy | None:
+    return _RESTORE_POLICY_BY_BITS.get(status[0] & _RESTORE_POLICY_MASK)
 
 
-def report_of(status: bytes, records: Iterable[bytes], clock: float | None) -> PowerReport:
-    stays_off = policy_of(status) is RestorePolicy.ALWAYS_OFF
-    return PowerReport(flags_of(status), stays_off, tuple(filter(None, map(_power_record, records))), clock)
+def build_power_report(status: bytes, records: Iterable[bytes], clock: float | None) -> PowerReport:
+    stays_off = parse_restore_policy(status) is RestorePolicy.ALWAYS_OFF
+    return PowerReport(
+        parse_chassis_flags(status), stays_off, tuple(filter(None, map(_parse_power_record, records))), clock
+    )
 
 
-def _power_record(record: bytes) -> PowerRecord | None:
-    if len(record) < _RECORD.size:
+def _parse_power_record(record: bytes) -> PowerRecord | None:
+    if len(record) < _SEL_RECORD_FORMAT.size:
         return None
-    record_type, stamp, sensor_type, event_type, data = _RECORD.unpack_from(record)
-    event = power_event(sensor_type, event_type & 0x7F, data & 0x0F, is_deasserted=bool(event_type & 0x80))
-    if record_type != _SYSTEM_EVENT or event is None:
+    record_type, stamp, sensor_type, event_type, data = _SEL_RECORD_FORMAT.unpack_from(record)
+    event = classify_power_event(sensor_type, event_type & 0x7F, data & 0x0F, is_deasserted=bool(event_type & 0x80))
+    if record_type != _SYSTEM_EVENT_RECORD_TYPE or event is None:
         return None
-    text = _describe(sensor_type, event_type & 0x7F, data & 0x0F)
-    return PowerRecord(event, None if stamp == _NO_STAMP else stamp, text)
+    text = _describe_event(sensor_type, event_type & 0x7F, data & 0x0F)
+    return PowerRecord(event, None if stamp == _NO_TIMESTAMP else stamp, text)
 
 
-def _describe(sensor_type: int, event_type: int, offset: int) -> str:
+def _describe_event(sensor_type: int, event_type: int, offset: int) -> str:
     """Name an event by its sensor's type, because the sensor's name is not read."""
     from pyghmi.ipmi.private import constants
 
-    if event_type == SENSOR_SPECIFIC:
+    if event_type == SENSOR_SPECIFIC_EVENT_TYPE:
         events = constants.sensor_type_offsets.get(sensor_type, {})
     else:
         events = constants.generic_type_offsets.get(event_type, {})
@@ -83,20 +89,20 @@ def _describe(sensor_type: int, event_type: int, offset: int) -> str:
 class EventLog:
     """The records of one BMC. While its last record stays the same, the others are not read again."""
 
-    def __init__(self, ask: AskLog) -> None:
-        self._ask = ask
-        self._records: list[bytes] = []
+    def __init__(self, send: SendStorageCommand) -> None:
+        self._send = send
+        self._cached_records: list[bytes] = []
 
-    async def records(self) -> list[bytes]:
+    async def read_records(self) -> list[bytes]:
         """Return the records, or none if the BMC has no log or does not show it.
 
         Raises:
             BmcError: only a part could be read, which would hide the newest records.
         """
-        last = await self._optional(_GET_ENTRY, _entry_request(_LAST))
-        if self._records and last[2:] == self._records[-1]:
-            return self._records
-        answer = await self._optional(_GET_ENTRY, _entry_request(_FIRST))
+        last = await self._send_optional(_GET_SEL_ENTRY, _entry_request(_LAST_RECORD_ID))
+        if self._cached_records and last[2:] == self._cached_records[-1]:
+            return self._cached_records
+        answer = await self._send_optional(_GET_SEL_ENTRY, _entry_request(_FIRST_RECORD_ID))
         records: list[bytes] = []
         seen: set[bytes] = set()
         while answer:
@@ -105,21 +111,21 @@ class EventLog:
             seen.add(answer[2:])
             records.append(answer[2:])
             following = int.from_bytes(answer[:2], "little")
-            if following == _LAST:
+            if following == _LAST_RECORD_ID:
                 break
-            if len(records) >= MOST_RECORDS:
-                raise BmcError("rejected", f"the event log has more than {MOST_RECORDS} records")
-            answer = await self._ask(_GET_ENTRY, _entry_request(following))
-        self._records = records
+            if len(records) >= MAX_SEL_RECORDS:
+                raise BmcError("rejected", f"the event log has more than {MAX_SEL_RECORDS} records")
+            answer = await self._send(_GET_SEL_ENTRY, _entry_request(following))
+        self._cached_records = records
         return records
 
-    async def clock(self) -> float | None:
-        answer = await self._optional(_GET_TIME, b"")
+    async def read_clock(self) -> float | None:
+        answer = await self._send_optional(_GET_SEL_TIME, b"")
         return int.from_bytes(answer[:4], "little") if len(answer) >= 4 else None
 
-    async def _optional(self, command: int, data: bytes) -> bytes:
+    async def _send_optional(self, command: int, data: bytes) -> bytes:
         try:
-            return await self._ask(command, data)
+            return await self._send(command, data)
         except BmcError as error:
             if error.temporary or error.id not in ("unsupported", "rejected"):
                 raise
@@ -128,4 +134,4 @@ class EventLog:
 
 def _entry_request(number: int) -> bytes:
     """Return the data of Get SEL Entry for a whole record, which needs no reservation (section 31.5)."""
-    return struct.pack("<HHBB", 0, number, 0, _WHOLE_RECORD)
+    return struct.pack("<HHBB", 0, number, 0, _READ_WHOLE_RECORD)

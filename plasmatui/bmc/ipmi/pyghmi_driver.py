@@ -12,16 +12,16 @@ from typing import Any, Final
 
 from plasmatui.base.launch import own_command
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console
-from plasmatui.bmc.ipmi.requests import PORT, IpmiRequests
+from plasmatui.bmc.ipmi.requests import IPMI_PORT, IpmiControllerBase
 from plasmatui.bmc.ipmi.rmcp import ADMINISTRATOR, Reply
-from plasmatui.bmc.ipmi.sol import QUEUE_LIMIT
+from plasmatui.bmc.ipmi.sol import MAX_QUEUED_BYTES
 from plasmatui.text import clean_line
 from plasmatui.trace import traced
 
-ANSWER_LIMIT: Final = 30.0
+REQUEST_TIMEOUT: Final = 30.0
 """Seconds for a request, unless the inventory sets a longer `timeout`. pyghmi usually gives up before."""
-CLOSE_LIMIT: Final = 3.0
-_REFUSALS: Final = (
+CLOSE_TIMEOUT: Final = 3.0
+_ERROR_KEYWORDS: Final = (
     ("bmc-auth", ("password", "unauthorized", "invalid role", "inactive session", "rakp2", "rakp4")),
     ("bmc-session-limit", ("insufficient resources",)),
     ("bmc-unreachable", ("timeout", "unreachable", "not known", "name resolution", "no longer connected")),
@@ -29,7 +29,7 @@ _REFUSALS: Final = (
 """Error ids by the words in pyghmi's messages, which have no codes. The last match wins."""
 
 
-class PyghmiController(IpmiRequests):
+class PyghmiController(IpmiControllerBase):
     """A `Controller` that talks to `pyghmi_worker`. After any failure the process is ended; the next call starts a new
     one."""
 
@@ -37,13 +37,13 @@ class PyghmiController(IpmiRequests):
         super().__init__(target)
         self._lock = asyncio.Lock()
         self._process: asyncio.subprocess.Process | None = None
-        self._reader: asyncio.Task[None] | None = None
+        self._reader_task: asyncio.Task[None] | None = None
         self._answers: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
-        self._asking: asyncio.Task[dict[str, Any]] | None = None
+        self._request_task: asyncio.Task[dict[str, Any]] | None = None
         self._console: _Console | None = None
 
     async def connect(self) -> None:
-        await self._ask(None)
+        await self._run_request(None)
 
     async def command(
         self,
@@ -51,16 +51,16 @@ class PyghmiController(IpmiRequests):
         command: int,
         data: bytes = b"",
         *,
-        limit: float | None = None,
+        timeout: float | None = None,
         lun: int = 0,
         bridge: dict[str, int] | None = None,
-        repeat: float = math.inf,
+        retransmit_for: float = math.inf,
     ) -> Reply:
-        """Send one command, as `IpmiRequests.command` does. With `repeat` it is sent only once: pyghmi would repeat it
-        for many seconds."""
+        """Send one command, as `IpmiControllerBase.command` does. With `retransmit_for` it is sent only once: pyghmi
+        would repeat it for many seconds."""
         request = {"netfn": netfn, "command": command, "data": data.hex(), "lun": lun, "bridge": bridge}
         with traced.ipmi(self.target.node, netfn, command, data) as record:
-            answer = await self._ask({"do": "command", **request, "retry": repeat == math.inf})
+            answer = await self._run_request({"do": "command", **request, "retry": retransmit_for == math.inf})
             reply = Reply(answer["code"], bytes.fromhex(answer["data"]))
             record.answered(reply.code, reply.data)
         return reply
@@ -73,7 +73,7 @@ class PyghmiController(IpmiRequests):
         await self.connect()
         console = self._console = _Console(self, on_data, on_down)  # output may come before the answer
         try:
-            refused = (await self._ask({"do": "open", "takeover": takeover})).get("refused")
+            refused = (await self._run_request({"do": "open", "takeover": takeover})).get("refused")
         except BaseException:
             self._console = None
             raise
@@ -84,15 +84,15 @@ class PyghmiController(IpmiRequests):
         return console
 
     async def close(self) -> None:
-        if self._asking is not None:
-            self._asking.cancel()
-            await asyncio.wait({self._asking})
-        await self._end("closed: the session is ended")
+        if self._request_task is not None:
+            self._request_task.cancel()
+            await asyncio.wait({self._request_task})
+        await self._stop_worker("closed: the session is ended")
 
-    def write(self, data: bytes | None) -> None:
+    def write_to_console(self, data: bytes | None) -> None:
         """Send keystrokes, or a break for None."""
         stdin = self._process.stdin if self._process is not None else None
-        if stdin is not None and stdin.transport.get_write_buffer_size() > QUEUE_LIMIT:
+        if stdin is not None and stdin.transport.get_write_buffer_size() > MAX_QUEUED_BYTES:
             raise self.error("rejected", "accepts input too slowly, so the last input was not sent")
         self._send({"do": "write", "data": None if data is None else data.hex()})
 
@@ -100,15 +100,17 @@ class PyghmiController(IpmiRequests):
         if self._console is console:
             self._console = None
             with contextlib.suppress(BmcError):
-                await self._ask({"do": "close"})
+                await self._run_request({"do": "close"})
 
-    async def _ask(self, request: dict[str, object] | None) -> dict[str, Any]:
+    async def _run_request(self, request: dict[str, object] | None) -> dict[str, Any]:
         """Log in if needed, and return the answer. The exchange continues if the caller is cancelled, so that the next
         request does not get its answer."""
         async with self._lock:
-            if self._asking is not None:
-                await asyncio.wait({self._asking})
-            asking = self._asking = asyncio.create_task(self._exchange(request), name=f"pyghmi {self.target.node}")
+            if self._request_task is not None:
+                await asyncio.wait({self._request_task})
+            asking = self._request_task = asyncio.create_task(
+                self._exchange(request), name=f"pyghmi {self.target.node}"
+            )
             asking.add_done_callback(lambda done: done.cancelled() or done.exception())
             await asyncio.wait({asking})
             if asking.cancelled():
@@ -116,21 +118,21 @@ class PyghmiController(IpmiRequests):
             return asking.result()
 
     async def _exchange(self, request: dict[str, object] | None) -> dict[str, Any]:
-        if self._reader is None or self._reader.done():
+        if self._reader_task is None or self._reader_task.done():
             with traced.login("ipmi", self.target.node):
-                await self._log_on()
+                await self._start_worker_and_log_in()
         if request is None:
             return {}
-        answer = await self._answer_to(request)
+        answer = await self._send_and_receive(request)
         if "error" in answer:
             why = f"did not answer pyghmi: {clean_line(answer['error'], 200)}"
-            await self._end(why)
+            await self._stop_worker(why)
             raise self.error("bmc-reset", why)
         return answer
 
-    async def _log_on(self) -> None:
-        await self._end("lost its session")
-        user, password, kg = await self._credentials()
+    async def _start_worker_and_log_in(self) -> None:
+        await self._stop_worker("lost its session")
+        user, password, kg = await self._read_credentials()
         process = self._process = await asyncio.create_subprocess_exec(
             *own_command("plasmatui.bmc.ipmi.pyghmi_worker"),
             stdin=asyncio.subprocess.PIPE,
@@ -139,22 +141,25 @@ class PyghmiController(IpmiRequests):
             start_new_session=True,
         )
         self._answers = asyncio.Queue()
-        self._reader = asyncio.create_task(self._read(process), name=f"pyghmi output {self.target.node}")
-        login = {"bmc": self.target.address, "port": self.target.port or PORT, "kg": kg.hex() if kg else ""}
-        level = None if self._level == ADMINISTRATOR else self._level  # None: the highest that the user has
-        answer = await self._answer_to(
+        self._reader_task = asyncio.create_task(
+            self._read_worker_output(process), name=f"pyghmi output {self.target.node}"
+        )
+        login = {"bmc": self.target.address, "port": self.target.port or IPMI_PORT, "kg": kg.hex() if kg else ""}
+        # None: the highest that the user has.
+        level = None if self._requested_privilege == ADMINISTRATOR else self._requested_privilege
+        answer = await self._send_and_receive(
             {"do": "login", **login, "userid": user.decode(), "password": password.decode(), "privlevel": level}
         )
         if "error" in answer:
-            await self._end("")
+            await self._stop_worker("")
             text = clean_line(answer["error"], 200)
-            ids = [id_ for id_, words in _REFUSALS if any(word in text.lower() for word in words)]
+            ids = [id_ for id_, words in _ERROR_KEYWORDS if any(word in text.lower() for word in words)]
             raise self.error(ids[-1] if ids else "unsupported", f"gives pyghmi no session: {text}")
 
-    async def _answer_to(self, request: dict[str, object]) -> dict[str, Any]:
+    async def _send_and_receive(self, request: dict[str, object]) -> dict[str, Any]:
         self._send(request)
         try:
-            async with asyncio.timeout(max(ANSWER_LIMIT, self.target.timeout)):
+            async with asyncio.timeout(max(REQUEST_TIMEOUT, self.target.timeout)):
                 return await self._answers.get()
         except TimeoutError:
             return {"error": "timeout"}
@@ -163,7 +168,7 @@ class PyghmiController(IpmiRequests):
         if self._process is not None and self._process.stdin is not None:
             self._process.stdin.write(json.dumps(request).encode() + b"\n")
 
-    async def _read(self, process: asyncio.subprocess.Process) -> None:
+    async def _read_worker_output(self, process: asyncio.subprocess.Process) -> None:
         assert process.stdout is not None
         try:
             async for line in process.stdout:
@@ -171,28 +176,28 @@ class PyghmiController(IpmiRequests):
                 if "console" not in message:
                     self._answers.put_nowait(message)
                 elif "ended" in message:
-                    self._console_ended(f"closed its console: {clean_line(message['ended'], 200)}")
+                    self._report_console_end(f"closed its console: {clean_line(message['ended'], 200)}")
                 elif self._console is not None:
                     self._console.on_data(bytes.fromhex(message["console"]))
         finally:
             self._answers.put_nowait({"error": "its process ended"})
-            self._console_ended("lost its console: pyghmi's process ended")
+            self._report_console_end("lost its console: pyghmi's process ended")
 
-    def _console_ended(self, why: str) -> None:
+    def _report_console_end(self, why: str) -> None:
         console, self._console = self._console, None
         if console is not None:
             console.on_down("bmc-reset", self.error("", why).message)
 
-    async def _end(self, why: str) -> None:
+    async def _stop_worker(self, why: str) -> None:
         """End the process, which logs out if it can."""
-        process, self._process, reader, self._reader = self._process, None, self._reader, None
+        process, self._process, reader, self._reader_task = self._process, None, self._reader_task, None
         if process is None or reader is None:
             return
-        self._console_ended(why)
+        self._report_console_end(why)
         assert process.stdin is not None
         process.stdin.close()
         try:
-            await asyncio.wait({reader}, timeout=CLOSE_LIMIT)
+            await asyncio.wait({reader}, timeout=CLOSE_TIMEOUT)
         finally:
             if not reader.done():
                 with contextlib.suppress(ProcessLookupError):
@@ -202,7 +207,7 @@ class PyghmiController(IpmiRequests):
 
 
 class _Console:
-    note = ""
+    notice = ""
 
     def __init__(
         self, bmc: PyghmiController, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None]
@@ -211,10 +216,10 @@ class _Console:
         self.on_data, self.on_down = on_data, on_down
 
     def write(self, data: bytes) -> None:
-        self._bmc.write(data)
+        self._bmc.write_to_console(data)
 
     def send_break(self) -> None:
-        self._bmc.write(None)
+        self._bmc.write_to_console(None)
 
     async def close(self) -> None:
         await self._bmc.close_console(self)

@@ -16,7 +16,7 @@ from pyghmi.ipmi import sdr as pyghmi_sdr
 
 PYGHMI_VERSION: Final = "1.6.19"
 
-_METHODS: Final = {
+_EXPECTED_SIGNATURES: Final = {
     (pyghmi_sdr, "SDREntry", "tlv_decode"): ("self", "tlv", "data"),
     (pyghmi_sdr, "SDREntry", "decode_sensor_reading"): ("self", "ipmicmd", "reading"),
     (pyghmi_sdr, "SDR", "make_sdr_entry"): ("self", "sdrbytes"),
@@ -26,9 +26,9 @@ _METHODS: Final = {
 }
 """Parameters of the methods that are called or replaced, by module, class and name."""
 
-_LAST_FORMULA: Final = 0x0B  # of the linearizations in IPMI 2.0, table 43-1
-_BCD_PLUS, _PACKED = 1, 2
-_PLUS: Final = str.maketrans("ABCDEF", " -.:,_")
+_LAST_LINEARIZATION_FORMULA: Final = 0x0B  # of the linearizations in IPMI 2.0, table 43-1
+_BCD_PLUS, _PACKED_ASCII = 1, 2
+_BCD_PLUS_TRANSLATION: Final = str.maketrans("ABCDEF", " -.:,_")
 
 
 class UnsupportedPyghmiError(RuntimeError):
@@ -41,10 +41,10 @@ def install() -> None:
     Raises:
         UnsupportedPyghmiError: with the version found, and each missing or changed part.
     """
-    if isinstance(getattr(pyghmi_sdr, "shared_sdrs", None), _Forgetful):
+    if isinstance(getattr(pyghmi_sdr, "shared_sdrs", None), _DisabledCache):
         return
     problems = []
-    for (module, owner, part), wanted in _METHODS.items():
+    for (module, owner, part), wanted in _EXPECTED_SIGNATURES.items():
         method = getattr(getattr(module, owner, None), part, None)
         if method is None:
             problems.append(f"{owner}.{part} is missing")
@@ -57,12 +57,12 @@ def install() -> None:
             f"plasmatui uses the internals of pyghmi {PYGHMI_VERSION}, but in {metadata.version('pyghmi')} "
             f"{'; '.join(problems)}. Install exactly pyghmi=={PYGHMI_VERSION}."
         )
-    pyghmi_sdr.shared_sdrs = _Forgetful()
+    pyghmi_sdr.shared_sdrs = _DisabledCache()
     pyghmi_sdr.SDREntry.tlv_decode = _tlv_decode
     pyghmi_sdr.SDR.make_sdr_entry = _make_sdr_entry
 
 
-def name(kind: int, data: bytes | bytearray) -> str:
+def decode_sdr_name(kind: int, data: bytes | bytearray) -> str:
     """Return a name in a sensor data record as text; `kind` is its type/length byte (IPMI 2.0, section 43.15). Bytes
     that are invalid in its encoding become U+FFFD.
 
@@ -71,30 +71,30 @@ def name(kind: int, data: bytes | bytearray) -> str:
     """
     encoding = kind >> 6
     if encoding == _BCD_PLUS:
-        return data.hex().upper().translate(_PLUS)
-    if encoding == _PACKED:
+        return data.hex().upper().translate(_BCD_PLUS_TRANSLATION)
+    if encoding == _PACKED_ASCII:
         bits = int.from_bytes(data, "little")
         return "".join(chr(0x20 + (bits >> place & 0x3F)) for place in range(0, 8 * len(data) - 5, 6))
     return data.decode("utf-8", "replace")
 
 
 def _tlv_decode(self: object, tlv: int, data: bytearray) -> str:
-    return name(tlv, data)
+    return decode_sdr_name(tlv, data)
 
 
 def _make_sdr_entry(self: Any, sdrbytes: bytearray) -> object:
     """Share equal records between BMCs, because a rack has hundreds of each. A sensor without a formula gets its own
     record, into which pyghmi writes the factors of each reading."""
-    entry = _decoded(bytes(sdrbytes), self.ipmicmd.get_event_constants(), self.mfg_id, self.prod_id)
-    return copy.copy(entry) if (entry.linearization or 0) > _LAST_FORMULA else entry
+    entry = _cached_sdr_entry(bytes(sdrbytes), self.ipmicmd.get_event_constants(), self.mfg_id, self.prod_id)
+    return copy.copy(entry) if (entry.linearization or 0) > _LAST_LINEARIZATION_FORMULA else entry
 
 
 @functools.lru_cache(maxsize=4096)
-def _decoded(record: bytes, constants: object, maker: int, product: int) -> Any:
+def _cached_sdr_entry(record: bytes, constants: object, maker: int, product: int) -> Any:
     return pyghmi_sdr.SDREntry(bytearray(record), constants, False, maker, product)
 
 
-class _Forgetful(dict[object, object]):
+class _DisabledCache(dict[object, object]):
     """Replaces pyghmi's cache of sensor descriptions, which all BMCs with the same product and firmware share. One
     BMC must not describe another's sensors, nor fill the memory with invented products."""
 

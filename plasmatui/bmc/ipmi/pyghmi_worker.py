@@ -22,9 +22,9 @@ from pyghmi.ipmi.command import Command
 from pyghmi.ipmi.console import Console
 from pyghmi.ipmi.private import session
 
-KEY_WAIT, IDLE_WAIT = 0.03, 1.0
+CONSOLE_POLL_INTERVAL, IDLE_POLL_INTERVAL = 0.03, 1.0
 """Seconds that a request waits at most while a console is read, and that pyghmi's timers wait without one."""
-_NEVER = 3600.0
+_NO_RETRANSMIT_TIMEOUT = 3600.0
 
 
 def _send(**message: object) -> None:
@@ -42,13 +42,18 @@ class Worker:
 
     def idle(self) -> float:
         """Let pyghmi read the console and keep its session alive. Return how long it can wait for the next turn."""
-        Command.wait_for_rsp(0 if self._console is None else KEY_WAIT)
-        return IDLE_WAIT if self._console is None else 0.0
+        Command.wait_for_rsp(0 if self._console is None else CONSOLE_POLL_INTERVAL)
+        return IDLE_POLL_INTERVAL if self._console is None else 0.0
 
     def command(self, netfn: int, command: int, data: str, lun: int, bridge: object, retry: bool) -> dict[str, object]:
         # `timeout` is the time until pyghmi's first retransmission. With `retry=False` it would not wait at all.
         answer = self._command.raw_command(
-            netfn, command, bridge or (), list(bytes.fromhex(data)), timeout=None if retry else _NEVER, rslun=lun
+            netfn,
+            command,
+            bridge or (),
+            list(bytes.fromhex(data)),
+            timeout=None if retry else _NO_RETRANSMIT_TIMEOUT,
+            rslun=lun,
         )
         if answer is None or answer.get("code", 0xFFFF) > 0xFF:
             return {"error": "timeout"}
@@ -89,7 +94,7 @@ class Worker:
         self._command.ipmi_session.logout()
 
 
-def _requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
+def _read_requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
     """Yield the requests, and call `idle` between them: all of pyghmi runs in this one thread."""
     lines: queue.Queue[str] = queue.Queue(maxsize=16)
 
@@ -109,21 +114,21 @@ def _requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
         yield json.loads(line)
 
 
-def _wake_regularly() -> None:
+def _cap_pyghmi_wait() -> None:
     """Limit how long pyghmi waits. It sleeps through an answer that comes before it waits, until it would retransmit:
     for a power command, never. This is the one use of a private part of pyghmi."""
     wait = session._io_wait
-    session._io_wait = lambda timeout, *more, **named: wait(min(timeout, IDLE_WAIT), *more, **named)
+    session._io_wait = lambda timeout, *more, **named: wait(min(timeout, IDLE_POLL_INTERVAL), *more, **named)
 
 
 def main() -> None:
-    _wake_regularly()
+    _cap_pyghmi_wait()
     worker: Worker | None = None
 
     def idle() -> float:
-        return IDLE_WAIT if worker is None else worker.idle()
+        return IDLE_POLL_INTERVAL if worker is None else worker.idle()
 
-    for request in _requests(idle):
+    for request in _read_requests(idle):
         name = request.pop("do")
         try:
             if worker is None:

@@ -12,108 +12,120 @@ from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.bmc.ipmi import packets
-from plasmatui.bmc.ipmi.handshake import Logon
-from plasmatui.bmc.ipmi.packets import Answer
-from plasmatui.bmc.ipmi.rmcp import APP, BUSY, CHASSIS, INVALID_COMMAND, USER, LogonError, Reply, SessionLostError
-from plasmatui.bmc.ipmi.sockets import Sockaddr, channels
+from plasmatui.bmc.ipmi.handshake import LoginHandshake
+from plasmatui.bmc.ipmi.packets import ResponseMessage
+from plasmatui.bmc.ipmi.rmcp import (
+    INVALID_COMMAND_CODES,
+    NETFN_APP,
+    NETFN_CHASSIS,
+    NODE_BUSY,
+    USER,
+    LogonError,
+    Reply,
+    SessionLostError,
+)
+from plasmatui.bmc.ipmi.sockets import Sockaddr, current_socket_pool
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 
 log = logging.getLogger(__name__)
 
-SILENCE_LIMIT = 3.3
+NO_ANSWER_TIMEOUT = 3.3
 """Seconds without any answer after which a BMC counts as unreachable."""
-LOGON_LIMIT = 30.0
+LOGIN_TIMEOUT = 30.0
 """Seconds for a complete login to a BMC that answers slowly (RAKP on a small processor) or over a lossy network."""
-CLOSE_LIMIT = 1.0
+CLOSE_TIMEOUT = 1.0
 
-DEVICE_ID, _SET_PRIVILEGE, CLOSE_SESSION, SESSION_INFO = 0x01, 0x3B, 0x3C, 0x3D
-_CHASSIS_STATUS: Final = 0x01
-_FOR_EVERY_USER: Final = frozenset({(CHASSIS, _CHASSIS_STATUS), (APP, SESSION_INFO), (APP, DEVICE_ID)})
+GET_DEVICE_ID, _SET_PRIVILEGE, CLOSE_SESSION, GET_SESSION_INFO = 0x01, 0x3B, 0x3C, 0x3D
+_GET_CHASSIS_STATUS: Final = 0x01
+_USER_LEVEL_COMMANDS: Final = frozenset(
+    {(NETFN_CHASSIS, _GET_CHASSIS_STATUS), (NETFN_APP, GET_SESSION_INFO), (NETFN_APP, GET_DEVICE_ID)}
+)
 """Commands that need no more than the level with which each session begins. Reading the power is one of them."""
-_LATE_PACKETS: Final = 16
+_MAX_SEQUENCE_LAG: Final = 16
 """How far behind the newest packet an answer may be: networks change the order (section 6.12.13)."""
 
-_FIRST_WAIT, _RAKP_WAIT, _WAIT_GROWTH = 0.5, 1.5, 1.4
+_FIRST_RETRANSMIT_DELAY, _RAKP_RETRANSMIT_DELAY, _BACKOFF_FACTOR = 0.5, 1.5, 1.4
 """Seconds until the first repetition (at random up to twice as long), the same for RAKP, which takes a small BMC a
 second, and the factor for each further one."""
-_PROBE_WAIT: Final = 0.35
+_LOSS_PROBE_INTERVAL: Final = 0.35
 """Seconds between two tests whether a power command was lost."""
-_SPARE: Final = 1.5
+_RESPONSE_TIME_FACTOR: Final = 1.5
 """Factor for the wait during the login, relative to the BMC's last response time. A BMC that needs seconds per
 answer would otherwise get a new request before it can reply, and each request invalidates the one before."""
 
 
 @dataclass(slots=True)
-class _Request:
+class _PendingRequest:
     """The command that waits for its answer."""
 
     netfn: int
     command: int
-    number: int
+    sequence_number: int
     message: bytes
-    answer: asyncio.Future[Reply]
-    until: float
-    repeat_until: float
+    reply: asyncio.Future[Reply]
+    deadline: float
+    retransmit_until: float
     bridged: bool
-    again: bool = False
-    probe: int | None = None  # number of the harmless command that tests whether this one was lost
+    was_retransmitted: bool = False
+    probe_sequence_number: int | None = None  # number of the harmless command that tests whether this one was lost
 
 
 class Session:
-    """A session, created by `log_on`. It supports one `exchange` at a time; the owner must ensure this with a lock.
+    """A session, created by `open_session`. It supports one `exchange` at a time; the owner must ensure this with a
+    lock.
 
     Attributes:
         id: the BMC's number for this session.
         privilege: the level that it has now. It is raised before the first command that needs more.
-        heard_at: time of the BMC's last packet; 0 if there was none.
-        answered_at: time of its last answer to a command or to the login.
+        last_packet_at: time of the BMC's last packet; 0 if there was none.
+        last_answer_at: time of its last answer to a command or to the login.
         sol_handler: receives the payloads of the serial console.
     """
 
-    def __init__(self, family: int, peer: Sockaddr, logon: Logon, timeout: float = 0.0) -> None:
+    def __init__(self, family: int, peer: Sockaddr, handshake: LoginHandshake, timeout: float = 0.0) -> None:
         self._loop = asyncio.get_running_loop()
-        self._logon = logon
-        self._silence_limit = timeout or SILENCE_LIMIT
-        self._slow_limit = max(LOGON_LIMIT, 3 * timeout)
+        self._handshake = handshake
+        self._no_answer_timeout = timeout or NO_ANSWER_TIMEOUT
+        self._login_timeout = max(LOGIN_TIMEOUT, 3 * timeout)
         self.id = 0
         self.privilege = USER
-        self.heard_at = self.answered_at = 0.0
+        self.last_packet_at = self.last_answer_at = 0.0
         self.sol_handler: Callable[[bytes], None] | None = None
-        self._up = self._ended = False
-        self._opened: asyncio.Future[None] = self._loop.create_future()
-        self._request: _Request | None = None
-        self._number = 0
-        self._sent = 0  # sequence number of the last packet
-        self._received: int | None = None  # the same of the BMC's newest one
+        self._is_open = self._ended = False
+        self._login_result: asyncio.Future[None] = self._loop.create_future()
+        self._pending_request: _PendingRequest | None = None
+        self._request_sequence = 0
+        self._sent_sequence = 0  # sequence number of the last packet
+        self._received_sequence: int | None = None  # the same of the BMC's newest one
         self._send_error: OSError | None = None
         self._timer: asyncio.TimerHandle | None = None
-        self._due = 0.0
-        self._wait = _first_wait()
-        self._began = self._asked_at = self._loop.time()
+        self._timer_due_at = 0.0
+        self._retransmit_delay = _first_retransmit_delay()
+        self._started_at = self._login_packet_sent_at = self._loop.time()
         self._peer = peer
-        self._channels = channels()
-        self._channel = self._channels.join(self, family, peer)
-        self.local_port = self._channel.port
-        self._send_logon(logon.open())
+        self._socket_pool = current_socket_pool()
+        self._socket = self._socket_pool.attach(self, family, peer)
+        self.local_port = self._socket.port
+        self._send_login_packet(handshake.start())
 
     # --- for the owner -------------------------------------------------------------------------------------------
 
     @property
-    def up(self) -> bool:
-        return self._up
+    def is_open(self) -> bool:
+        return self._is_open
 
     @property
     def suite(self) -> int:
-        return self._logon.suite
+        return self._handshake.suite
 
-    async def wait_logon(self) -> None:
+    async def wait_for_login(self) -> None:
         """Wait until the session is open.
 
         Raises:
             LogonError: the login failed; the session is dropped.
         """
         try:
-            await self._opened
+            await self._login_result
         except BaseException:
             self.drop("logon failed")
             raise
@@ -124,33 +136,33 @@ class Session:
         command: int,
         data: bytes = b"",
         *,
-        limit: float,
+        timeout: float,
         lun: int = 0,
         bridge: dict[str, int] | None = None,
-        repeat: float = math.inf,
+        retransmit_for: float = math.inf,
     ) -> Reply:
-        """Send a command and wait for its answer. With `repeat`, it is retransmitted for at most so many seconds,
-        and only once a later command has been answered: a BMC that is merely slow would carry out every copy.
+        """Send a command and wait for its answer. With `retransmit_for`, it is retransmitted for at most so many
+        seconds, and only once a later command has been answered: a BMC that is merely slow would carry out every copy.
 
         Raises:
-            TimeoutError: no answer within `limit` seconds.
+            TimeoutError: no answer within `timeout` seconds.
             SessionLostError: the session has ended.
         """
-        if (netfn, command) not in _FOR_EVERY_USER and not await self.raise_privilege(limit):
-            return Reply(BUSY, b"")
-        reply = await self._ask(netfn, command, data, limit, lun, bridge, repeat)
-        if reply.code and self.privilege < self._logon.privilege:  # this BMC may want more
-            if not await self.raise_privilege(limit):
-                return Reply(BUSY, b"")
-            reply = await self._ask(netfn, command, data, limit, lun, bridge, repeat)
+        if (netfn, command) not in _USER_LEVEL_COMMANDS and not await self.raise_privilege(timeout):
+            return Reply(NODE_BUSY, b"")
+        reply = await self._send_and_wait(netfn, command, data, timeout, lun, bridge, retransmit_for)
+        if reply.code and self.privilege < self._handshake.privilege:  # this BMC may want more
+            if not await self.raise_privilege(timeout):
+                return Reply(NODE_BUSY, b"")
+            reply = await self._send_and_wait(netfn, command, data, timeout, lun, bridge, retransmit_for)
         return reply
 
-    async def raise_privilege(self, limit: float) -> bool:
+    async def raise_privilege(self, timeout: float) -> bool:
         """Set the level that was asked for in the login, or the highest one below that the BMC grants. Return False if
         the BMC is busy, which says nothing about the level."""
-        wanted = self._logon.privilege
+        wanted = self._handshake.privilege
         while self.privilege < wanted:
-            reply = await self._ask(APP, _SET_PRIVILEGE, bytes([wanted]), limit)
+            reply = await self._send_and_wait(NETFN_APP, _SET_PRIVILEGE, bytes([wanted]), timeout)
             if reply.code == 0:
                 self.privilege = wanted
             elif reply.code in TEMPORARY_CODES or reply.code == TIMED_OUT_CODE:
@@ -158,24 +170,24 @@ class Session:
             else:
                 # Most return 0x80 or 0x81 for a level that is too high, some another code. A BMC without this
                 # command leaves the session at its first level.
-                wanted = USER if reply.code in INVALID_COMMAND else wanted - 1
-        self._logon.privilege = wanted
+                wanted = USER if reply.code in INVALID_COMMAND_CODES else wanted - 1
+        self._handshake.privilege = wanted
         return True
 
     def send_sol(self, payload: bytes, *, encrypted: bool = True) -> None:
         """Send one SOL payload at once, without waiting for a running command and without retransmission."""
-        if self._up:
-            self._send(packets.SOL, payload, encrypted=encrypted)
+        if self._is_open:
+            self._send_payload(packets.SOL, payload, encrypted=encrypted)
 
     def interrupt(self) -> None:
         """Raise `SessionLostError` in a running `exchange`. The session stays open."""
-        self._fail(SessionLostError("the session is being closed"))
+        self._fail_pending_request(SessionLostError("the session is being closed"))
 
     async def close(self) -> bool:
         """Log out, to free the session's slot on the BMC. Return whether the BMC answered. Raises only cancellation."""
         try:
-            if self._up:
-                await self._ask(APP, CLOSE_SESSION, struct.pack("<I", self.id), CLOSE_LIMIT)
+            if self._is_open:
+                await self._send_and_wait(NETFN_APP, CLOSE_SESSION, struct.pack("<I", self.id), CLOSE_TIMEOUT)
                 return True
         except (TimeoutError, SessionLostError):
             log.debug("session with %s ended without an answer", self._peer[0])
@@ -187,201 +199,220 @@ class Session:
         """End the session without telling the BMC, because it is lost or the login failed."""
         if self._ended:
             return
-        self._ended, self._up = True, False
+        self._ended, self._is_open = True, False
         self.sol_handler = None
         if self._timer is not None:
             self._timer.cancel()
-        self._channels.leave(self._channel, self, self._peer)
-        self._fail(SessionLostError(why))
-        if not self._opened.done():
-            self._opened.set_exception(LogonError("bmc-unreachable", why))
-        if not self._opened.cancelled():
-            self._opened.exception()  # marks it as retrieved: its caller may be gone
+        self._socket_pool.detach(self._socket, self, self._peer)
+        self._fail_pending_request(SessionLostError(why))
+        if not self._login_result.done():
+            self._login_result.set_exception(LogonError("bmc-unreachable", why))
+        if not self._login_result.cancelled():
+            self._login_result.exception()  # marks it as retrieved: its caller may be gone
 
     # --- login ---------------------------------------------------------------------------------------------------
 
-    def _send_logon(self, packet: bytes) -> None:
-        self._transmit(packet)
-        self._wake_after(self._wait, self._logon_limit)
+    def _send_login_packet(self, packet: bytes) -> None:
+        self._send_packet(packet)
+        self._set_timer(self._retransmit_delay, self._login_deadline)
 
     @property
-    def _logon_limit(self) -> float:
-        return self._began + (self._slow_limit if self.heard_at else self._silence_limit)
+    def _login_deadline(self) -> float:
+        return self._started_at + (self._login_timeout if self.last_packet_at else self._no_answer_timeout)
 
-    def _answer_to_logon(self, data: bytes) -> None:
-        found = packets.read_plain(data)
-        if found is None or self._opened.done():
+    def _on_login_packet(self, data: bytes) -> None:
+        found = packets.unpack_sessionless(data)
+        if found is None or self._login_result.done():
             return
-        self.heard_at = now = self._loop.time()
-        self._wait = max(self._wait, (now - self._asked_at) * _SPARE)
+        self.last_packet_at = now = self._loop.time()
+        self._retransmit_delay = max(self._retransmit_delay, (now - self._login_packet_sent_at) * _RESPONSE_TIME_FACTOR)
         try:
-            packet = self._logon.answer(*found)
+            packet = self._handshake.process_answer(*found)
         except LogonError as error:
-            self._opened.set_exception(error)
+            self._login_result.set_exception(error)
             return
-        if self._logon.seal is not None:
-            self.id, self._up, self.answered_at = self._logon.bmc_id, True, now
-            self._opened.set_result(None)
+        if self._handshake.cipher is not None:
+            self.id, self._is_open, self.last_answer_at = self._handshake.bmc_session_id, True, now
+            self._login_result.set_result(None)
         elif packet is not None:
-            if not self._logon.opening:
-                self._wait = max(self._wait, _RAKP_WAIT)
-            self._asked_at = now
-            self._send_logon(packet)
+            if not self._handshake.awaits_open_response:
+                self._retransmit_delay = max(self._retransmit_delay, _RAKP_RETRANSMIT_DELAY)
+            self._login_packet_sent_at = now
+            self._send_login_packet(packet)
 
-    def _repeat_logon(self) -> None:
-        if self._loop.time() >= self._logon_limit:
-            self._opened.set_exception(self._no_answer())
+    def _retransmit_login(self) -> None:
+        if self._loop.time() >= self._login_deadline:
+            self._login_result.set_exception(self._login_timeout_error())
             return
-        self._wait *= _WAIT_GROWTH
-        if not self._logon.opening:
-            self._asked_at = self._loop.time()  # else it is unknown which request is answered: count from the first
-        self._send_logon(self._logon.again(bool(self.heard_at)))
+        self._retransmit_delay *= _BACKOFF_FACTOR
+        if not self._handshake.awaits_open_response:
+            # Else it is unknown which request is answered: count from the first.
+            self._login_packet_sent_at = self._loop.time()
+        self._send_login_packet(self._handshake.packet_after_timeout(bool(self.last_packet_at)))
 
-    def _no_answer(self) -> LogonError:
+    def _login_timeout_error(self) -> LogonError:
         if self._send_error is not None:
             return LogonError("bmc-unreachable", f"cannot be reached: {self._send_error.strerror}")
-        if self.heard_at:
-            ignored = f". plasmatui offered the cipher suites {self._logon.suites}. The BMC may speak IPMI 1.5 only"
-            why = ignored if self._logon.opening else ""
-            slow = f"began the logon, which timed out after {self._slow_limit:g} s"
-            return LogonError("bmc-unreachable", f"{slow}{why}", unclear=True)
-        return LogonError("bmc-unreachable", f"no answer within {self._silence_limit:g} s")
+        if self.last_packet_at:
+            ignored = (
+                ". plasmatui offered the cipher suites "
+                f"{self._handshake.offered_suites_text}. The BMC may speak IPMI 1.5 only"
+            )
+            why = ignored if self._handshake.awaits_open_response else ""
+            slow = f"began the logon, which timed out after {self._login_timeout:g} s"
+            return LogonError("bmc-unreachable", f"{slow}{why}", is_cause_unclear=True)
+        return LogonError("bmc-unreachable", f"no answer within {self._no_answer_timeout:g} s")
 
     # --- packets -------------------------------------------------------------------------------------------------
 
     def packet_received(self, data: bytes) -> None:
         """Process a packet from this BMC's address, which may be forged."""
-        if not self._up:
-            self._answer_to_logon(data)
+        if not self._is_open:
+            self._on_login_packet(data)
             return
-        assert self._logon.seal is not None
-        found = self._logon.seal.unpack(data)
+        assert self._handshake.cipher is not None
+        found = self._handshake.cipher.unpack(data)
         if found is None:
             return
         kind, sequence, payload = found
-        behind = 0 if self._received is None else (self._received - sequence) & 0xFFFFFFFF
-        if behind > 0x7FFFFFFF or self._received is None:
-            self._received = sequence
-        elif behind > (_LATE_PACKETS if kind == packets.MESSAGE else 0):
+        behind = 0 if self._received_sequence is None else (self._received_sequence - sequence) & 0xFFFFFFFF
+        if behind > 0x7FFFFFFF or self._received_sequence is None:
+            self._received_sequence = sequence
+        elif behind > (_MAX_SEQUENCE_LAG if kind == packets.IPMI_MESSAGE else 0):
             return
-        self.heard_at = self._loop.time()
+        self.last_packet_at = self._loop.time()
         if kind == packets.SOL and self.sol_handler is not None:
             self.sol_handler(payload)
-        elif kind == packets.MESSAGE and (answer := packets.read_answer(payload)) is not None:
-            self.answered_at = self.heard_at
-            self._answered(answer)
+        elif kind == packets.IPMI_MESSAGE and (answer := packets.parse_response(payload)) is not None:
+            self.last_answer_at = self.last_packet_at
+            self._on_response(answer)
 
-    def _answered(self, answer: Answer) -> None:
-        request = self._request
-        if request is None or request.answer.done():
+    def _on_response(self, answer: ResponseMessage) -> None:
+        request = self._pending_request
+        if request is None or request.reply.done():
             return
-        if request.probe is not None and answer.fits(APP, DEVICE_ID, request.probe):
-            request.probe = None
+        if request.probe_sequence_number is not None and answer.matches_request(
+            NETFN_APP, GET_DEVICE_ID, request.probe_sequence_number
+        ):
+            request.probe_sequence_number = None
             self._resend(request)
             return
-        if request.bridged and answer.number == request.number and answer.passed_on is not None:
-            if answer.passed_on:
+        if request.bridged and answer.sequence_number == request.sequence_number and answer.was_forwarded is not None:
+            if answer.was_forwarded:
                 return  # the receiver's own answer follows
-        elif not answer.fits(request.netfn, request.command, request.number):
+        elif not answer.matches_request(request.netfn, request.command, request.sequence_number):
             return
-        request.answer.set_result(Reply(answer.code, answer.data, request.again))
+        request.reply.set_result(Reply(answer.completion_code, answer.data, request.was_retransmitted))
 
-    async def _ask(
+    async def _send_and_wait(
         self,
         netfn: int,
         command: int,
         data: bytes,
-        limit: float,
+        timeout: float,
         lun: int = 0,
         bridge: dict[str, int] | None = None,
-        repeat: float = math.inf,
+        retransmit_for: float = math.inf,
     ) -> Reply:
-        if not self._up:
+        if not self._is_open:
             raise SessionLostError("the session has ended")
         # A late answer to an earlier command must not be mistaken for the answer to this one.
-        self._number = (self._number + 1) & 0x3F
-        message = packets.request(netfn, command, self._number, data, lun=lun, bridge=bridge)
+        self._request_sequence = (self._request_sequence + 1) & 0x3F
+        message = packets.build_request(netfn, command, self._request_sequence, data, lun=lun, bridge=bridge)
         now, answer = self._loop.time(), self._loop.create_future()
-        request = _Request(
-            netfn, command, self._number, message, answer, now + limit, now + repeat, bridged=bool(bridge)
+        request = _PendingRequest(
+            netfn,
+            command,
+            self._request_sequence,
+            message,
+            answer,
+            now + timeout,
+            now + retransmit_for,
+            bridged=bool(bridge),
         )
-        self._request, self._wait = request, _first_wait() if repeat == math.inf else _PROBE_WAIT
-        self._send(packets.MESSAGE, message)
-        self._wake_after(self._wait, request.until)
+        self._pending_request, self._retransmit_delay = (
+            request,
+            _first_retransmit_delay() if retransmit_for == math.inf else _LOSS_PROBE_INTERVAL,
+        )
+        self._send_payload(packets.IPMI_MESSAGE, message)
+        self._set_timer(self._retransmit_delay, request.deadline)
         try:
-            return await request.answer
+            return await request.reply
         finally:
-            self._request = None
+            self._pending_request = None
             if self._timer is not None:  # it would wake the engine for nothing
                 self._timer.cancel()
                 self._timer = None
 
-    def _repeat(self, request: _Request) -> None:
+    def _retry_or_time_out(self, request: _PendingRequest) -> None:
         now = self._loop.time()
-        if now >= request.until:
-            self._fail(TimeoutError())
+        if now >= request.deadline:
+            self._fail_pending_request(TimeoutError())
             return
-        if request.repeat_until == math.inf:
+        if request.retransmit_until == math.inf:
             self._resend(request)
-            self._wait *= _WAIT_GROWTH
-        elif now < request.repeat_until:
-            request.probe = self._number = (self._number + 1) & 0x3F
-            self._send(packets.MESSAGE, packets.request(APP, DEVICE_ID, request.probe, b""))
+            self._retransmit_delay *= _BACKOFF_FACTOR
+        elif now < request.retransmit_until:
+            request.probe_sequence_number = self._request_sequence = (self._request_sequence + 1) & 0x3F
+            self._send_payload(
+                packets.IPMI_MESSAGE,
+                packets.build_request(NETFN_APP, GET_DEVICE_ID, request.probe_sequence_number, b""),
+            )
         else:
-            self._wait = math.inf
-        self._wake_after(self._wait, request.until)
+            self._retransmit_delay = math.inf
+        self._set_timer(self._retransmit_delay, request.deadline)
 
-    def _resend(self, request: _Request) -> None:
-        if self._loop.time() < request.repeat_until:
-            request.again = True
-            self._send(packets.MESSAGE, request.message)
+    def _resend(self, request: _PendingRequest) -> None:
+        if self._loop.time() < request.retransmit_until:
+            request.was_retransmitted = True
+            self._send_payload(packets.IPMI_MESSAGE, request.message)
 
-    def _fail(self, error: Exception) -> None:
-        if self._request is not None and not self._request.answer.done():
-            self._request.answer.set_exception(error)
+    def _fail_pending_request(self, error: Exception) -> None:
+        if self._pending_request is not None and not self._pending_request.reply.done():
+            self._pending_request.reply.set_exception(error)
 
-    def _send(self, kind: int, payload: bytes, *, encrypted: bool = True) -> None:
-        assert self._logon.seal is not None
-        self._sent = self._sent % 0xFFFFFFFF + 1
-        self._transmit(self._logon.seal.pack(kind, self._sent, payload, encrypted=encrypted))
+    def _send_payload(self, kind: int, payload: bytes, *, encrypted: bool = True) -> None:
+        assert self._handshake.cipher is not None
+        self._sent_sequence = self._sent_sequence % 0xFFFFFFFF + 1
+        self._send_packet(self._handshake.cipher.pack(kind, self._sent_sequence, payload, encrypted=encrypted))
 
-    def _transmit(self, packet: bytes) -> None:
-        self._send_error = self._channel.send(packet, self._peer)
+    def _send_packet(self, packet: bytes) -> None:
+        self._send_error = self._socket.send(packet, self._peer)
 
     # --- the timer -----------------------------------------------------------------------------------------------
 
-    def _wake_after(self, seconds: float, latest: float) -> None:
+    def _set_timer(self, seconds: float, latest: float) -> None:
         """Act if there is no answer in `seconds`, or at the time `latest`. There is one timer, which is started again
         when it fires too early."""
-        self._due = min(self._loop.time() + seconds, latest)
-        if self._timer is not None and self._timer.when() > self._due:
+        self._timer_due_at = min(self._loop.time() + seconds, latest)
+        if self._timer is not None and self._timer.when() > self._timer_due_at:
             self._timer.cancel()
             self._timer = None
         if self._timer is None:
-            self._timer = self._loop.call_at(self._due, self._on_timer)
+            self._timer = self._loop.call_at(self._timer_due_at, self._on_timer)
 
     def _on_timer(self) -> None:
         self._timer = None
-        if self._up and self._request is None:
+        if self._is_open and self._pending_request is None:
             return
-        if self._loop.time() < self._due:
-            self._timer = self._loop.call_at(self._due, self._on_timer)
-        elif self._request is not None:
-            self._repeat(self._request)
-        elif not self._opened.done():
-            self._repeat_logon()
+        if self._loop.time() < self._timer_due_at:
+            self._timer = self._loop.call_at(self._timer_due_at, self._on_timer)
+        elif self._pending_request is not None:
+            self._retry_or_time_out(self._pending_request)
+        elif not self._login_result.done():
+            self._retransmit_login()
 
 
-async def log_on(family: int, peer: Sockaddr, logon: Logon, timeout: float = 0.0) -> Session:
+async def open_session(family: int, peer: Sockaddr, handshake: LoginHandshake, timeout: float = 0.0) -> Session:
     """Open a session with the BMC at `peer`. `timeout`: seconds for one answer, if not the usual ones.
 
     Raises:
         LogonError: "bmc-auth", "bmc-session-limit", "bmc-unreachable" or "unsupported".
     """
-    session = Session(family, peer, logon, timeout)
-    await session.wait_logon()
+    session = Session(family, peer, handshake, timeout)
+    await session.wait_for_login()
     return session
 
 
-def _first_wait() -> float:
-    return _FIRST_WAIT * (1 + random.random())  # noqa: S311 - spreads repetitions
+def _first_retransmit_delay() -> float:
+    return _FIRST_RETRANSMIT_DELAY * (1 + random.random())  # noqa: S311 - spreads repetitions

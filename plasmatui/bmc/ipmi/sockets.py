@@ -15,8 +15,8 @@ SESSIONS_PER_SOCKET: Final = 64
 PACKETS_PER_WAKEUP: Final = 64
 """Packets to read in one turn of the event loop, so that a flood on one socket does not block the others."""
 
-_LARGEST_PACKET: Final = 4096
-_RECEIVE_BUFFER: Final = 4 * 1024 * 1024
+_MAX_PACKET_BYTES: Final = 4096
+_RECEIVE_BUFFER_BYTES: Final = 4 * 1024 * 1024
 
 Sockaddr = tuple[Any, ...]
 
@@ -27,7 +27,7 @@ class Receiver(Protocol):
     def packet_received(self, data: bytes) -> None: ...
 
 
-class Channel:
+class SharedSocket:
     """One UDP socket, shared by up to `SESSIONS_PER_SOCKET` receivers with different peers."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, family: int) -> None:
@@ -37,12 +37,12 @@ class Channel:
         self._socket = socket.socket(family, socket.SOCK_DGRAM)
         self._socket.setblocking(False)
         with contextlib.suppress(OSError):
-            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
         self._socket.bind(("", 0))
         self.port = int(self._socket.getsockname()[1])
-        loop.add_reader(self._socket.fileno(), self._readable)
+        loop.add_reader(self._socket.fileno(), self._on_readable)
 
-    def takes(self, peer: Sockaddr) -> bool:
+    def can_add_peer(self, peer: Sockaddr) -> bool:
         return peer not in self.receivers and len(self.receivers) < SESSIONS_PER_SOCKET
 
     def send(self, packet: bytes, peer: Sockaddr) -> OSError | None:
@@ -54,10 +54,10 @@ class Channel:
             return error
         return None
 
-    def _readable(self) -> None:
+    def _on_readable(self) -> None:
         for _ in range(PACKETS_PER_WAKEUP):
             try:
-                data, peer = self._socket.recvfrom(_LARGEST_PACKET)
+                data, peer = self._socket.recvfrom(_MAX_PACKET_BYTES)
             except (BlockingIOError, InterruptedError):
                 return
             except OSError:
@@ -76,41 +76,41 @@ class Channel:
         self._socket.close()
 
 
-class Channels:
+class SocketPool:
     """The sockets of one event loop. A socket is closed when its last receiver is removed."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._channels: list[Channel] = []
+        self._sockets: list[SharedSocket] = []
 
-    def join(self, receiver: Receiver, family: int, peer: Sockaddr) -> Channel:
+    def attach(self, receiver: Receiver, family: int, peer: Sockaddr) -> SharedSocket:
         """Return a socket that no other receiver uses for `peer`, so that two sessions with one BMC never mix."""
-        channel = next((c for c in self._channels if c.family == family and c.takes(peer)), None)
+        channel = next((c for c in self._sockets if c.family == family and c.can_add_peer(peer)), None)
         if channel is None:
-            channel = Channel(self._loop, family)
-            self._channels.append(channel)
+            channel = SharedSocket(self._loop, family)
+            self._sockets.append(channel)
         channel.receivers[peer] = receiver
         return channel
 
-    def leave(self, channel: Channel, receiver: Receiver, peer: Sockaddr) -> None:
+    def detach(self, channel: SharedSocket, receiver: Receiver, peer: Sockaddr) -> None:
         if channel.receivers.get(peer) is not receiver:
             return
         del channel.receivers[peer]
         if not channel.receivers:
-            self._channels.remove(channel)
+            self._sockets.remove(channel)
             channel.close()
 
     def __len__(self) -> int:
-        return len(self._channels)
+        return len(self._sockets)
 
 
-_of_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, Channels] = weakref.WeakKeyDictionary()
+_pool_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, SocketPool] = weakref.WeakKeyDictionary()
 
 
-def channels() -> Channels:
+def current_socket_pool() -> SocketPool:
     """Return the sockets of the running event loop."""
     loop = asyncio.get_running_loop()
-    found = _of_loop.get(loop)
+    found = _pool_by_loop.get(loop)
     if found is None:
-        found = _of_loop[loop] = Channels(loop)
+        found = _pool_by_loop[loop] = SocketPool(loop)
     return found

@@ -10,45 +10,50 @@ import struct
 import time
 from typing import Final
 
-from plasmatui.bmc.ipmi.rmcp import APP, SessionLostError
-from plasmatui.bmc.ipmi.session import CLOSE_SESSION, SESSION_INFO, Session
+from plasmatui.bmc.ipmi.rmcp import NETFN_APP, SessionLostError
+from plasmatui.bmc.ipmi.session import CLOSE_SESSION, GET_SESSION_INFO, Session
 
-OURS_FOR: Final = 57.0
+MIN_SESSION_LIFETIME: Final = 57.0
 """Seconds after its last packet during which a session cannot time out, so its number still belongs to it."""
-LIMIT: Final = 1.5
+COMMAND_TIMEOUT: Final = 1.5
 
-_BY_ID: Final = 0xFF
+_LOOKUP_BY_SESSION_ID: Final = 0xFF
 
 
-class Leftover:
+class StaleSession:
     """Remembers the last lost session."""
 
     def __init__(self) -> None:
-        self._id = 0
-        self._port = 0
-        self._until = 0.0
+        self._session_id = 0
+        self._local_port = 0
+        self._expires_at = 0.0
 
     def remember(self, session: Session) -> None:
         """Remember `session`, which ended without being closed on the BMC."""
-        self._id, self._port = session.id, session.local_port
-        self._until = session.heard_at + OURS_FOR
+        self._session_id, self._local_port = session.id, session.local_port
+        self._expires_at = session.last_packet_at + MIN_SESSION_LIFETIME
 
-    async def end(self, session: Session) -> None:
+    async def close_through(self, session: Session) -> None:
         """Close the lost session through the new one, to free its slot and console. Raises only cancellation: if the
         BMC does not support this, it ends the session itself later."""
-        id_, self._id = self._id, 0
-        if not id_ or id_ == session.id or time.monotonic() >= self._until:
+        id_, self._session_id = self._session_id, 0
+        if not id_ or id_ == session.id or time.monotonic() >= self._expires_at:
             return
         try:
-            if await self._is_it(session, id_):
-                await session.exchange(APP, CLOSE_SESSION, struct.pack("<I", id_), limit=LIMIT)
+            if await self._is_our_lost_session(session, id_):
+                await session.exchange(NETFN_APP, CLOSE_SESSION, struct.pack("<I", id_), timeout=COMMAND_TIMEOUT)
         except (TimeoutError, SessionLostError):
             return
 
-    async def _is_it(self, session: Session, id_: int) -> bool:
+    async def _is_our_lost_session(self, session: Session, id_: int) -> bool:
         """Whether the session with that number comes from our old port (Get Session Info, IPMI 2.0, section 22.20).
         A restarted BMC may have given the number to another client."""
-        reply = await session.exchange(APP, SESSION_INFO, bytes([_BY_ID]) + struct.pack("<I", id_), limit=LIMIT)
+        reply = await session.exchange(
+            NETFN_APP,
+            GET_SESSION_INFO,
+            bytes([_LOOKUP_BY_SESSION_ID]) + struct.pack("<I", id_),
+            timeout=COMMAND_TIMEOUT,
+        )
         if reply.code or len(reply.data) < 18:
             return False
-        return int.from_bytes(reply.data[16:18], "little") == self._port
+        return int.from_bytes(reply.data[16:18], "little") == self._local_port

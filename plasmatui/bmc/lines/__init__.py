@@ -1,1 +1,1 @@
-"""Serial consoles from other sources than IPMI. Each module implements `bmc.consoles.Line`."""
+"""Serial consoles from other sources than IPMI. Each module implements `bmc.consoles.ConsoleSource`."""

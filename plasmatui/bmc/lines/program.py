@@ -19,40 +19,44 @@ from typing import Final
 from plasmatui.base.masking import mask
 from plasmatui.base.proxies import direct_environment
 from plasmatui.bmc.controller import BmcError, Console
-from plasmatui.bmc.lines.stream import Stream
+from plasmatui.bmc.lines.stream import ConsoleStream
 from plasmatui.trace import private
 
-END_LIMIT: Final = 2.0
+TERMINATE_TIMEOUT: Final = 2.0
 """Seconds for a program to end after it was asked to."""
-REST_LIMIT: Final = 0.2
+OUTPUT_DRAIN_TIMEOUT: Final = 0.2
 """Seconds to read the remaining output of a program that has ended."""
-STARTS: Final = 8
+MAX_PARALLEL_STARTS: Final = 8
 """Number of programs to start at the same time: each start blocks the event loop for some milliseconds."""
 _ROWS, _COLUMNS = 24, 80
-_AT_TERMINAL: Final = ("sh", "-c", 'exec 0<>"$0" 1>&0 2>&0 && exec "$@"')
+_CONTROLLING_TTY_ARGV: Final = ("sh", "-c", 'exec 0<>"$0" 1>&0 2>&0 && exec "$@"')
 """Reopens the terminal, which makes it the program's controlling terminal. The program then ends when the engine
 dies."""
 
 
-_starts: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = weakref.WeakKeyDictionary()
+_start_slots_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = (
+    weakref.WeakKeyDictionary()
+)
 
 
-class ProgramLine:
+class ProgramConsoleSource:
     def __init__(self, node: str, command: tuple[str, ...]) -> None:
-        self._where = f"{node}: console command {private.program_name(command)}"
+        self._message_prefix = f"{node}: console command {private.program_name(command)}"
         self._command = command
 
-    async def ready(self, waits: Callable[[str], None]) -> None:
+    async def wait_until_ready(self, on_waiting: Callable[[str], None]) -> None:
         """Return at once: only the program can say whether the console is available."""
 
     async def open(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
     ) -> Console:
-        console = _ProgramConsole(Stream(self._where, on_data, on_down))
+        console = _ProgramConsole(ConsoleStream(self._message_prefix, on_data, on_down))
         try:
-            async with _starts.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(STARTS)):
+            async with _start_slots_by_loop.setdefault(
+                asyncio.get_running_loop(), asyncio.Semaphore(MAX_PARALLEL_STARTS)
+            ):
                 await console.start(self._command)
-            await console.stream.settle()
+            await console.stream.wait_until_open()
         except BaseException:
             await console.close()
             raise
@@ -62,13 +66,13 @@ class ProgramLine:
 class _ProgramConsole:
     """A program that runs in a terminal: without one, many refuse to work or behave differently."""
 
-    def __init__(self, stream: Stream) -> None:
+    def __init__(self, stream: ConsoleStream) -> None:
         self.stream = stream
-        self.note = ""
+        self.notice = ""
         self._process: asyncio.subprocess.Process | None = None
         self._reader: asyncio.BaseTransport | None = None
         self._writer: asyncio.WriteTransport | None = None
-        self._watch: asyncio.Task[None] | None = None
+        self._exit_watcher: asyncio.Task[None] | None = None
 
     async def start(self, command: tuple[str, ...]) -> None:
         ours, theirs = pty.openpty()
@@ -76,7 +80,7 @@ class _ProgramConsole:
             tty.setraw(theirs)  # passes bytes unchanged, without an echo
             fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("4H", _ROWS, _COLUMNS, 0, 0))
             self._process = await asyncio.create_subprocess_exec(
-                *_AT_TERMINAL,
+                *_CONTROLLING_TTY_ARGV,
                 os.ttyname(theirs),
                 *command,
                 stdin=theirs,
@@ -87,62 +91,64 @@ class _ProgramConsole:
             )
         except (OSError, ValueError) as error:
             os.close(ours)
-            raise self.stream.refused(f"cannot be started: {getattr(error, 'strerror', '') or error}") from error
+            raise self.stream.open_error(f"cannot be started: {getattr(error, 'strerror', '') or error}") from error
         finally:
             os.close(theirs)
         loop = asyncio.get_running_loop()
-        heard = _Heard(self.stream)
+        output_protocol = _OutputProtocol(self.stream)
         self._writer, _ = await loop.connect_write_pipe(asyncio.BaseProtocol, FileIO(os.dup(ours), "w"))
-        self._reader, _ = await loop.connect_read_pipe(lambda: heard, FileIO(ours))
-        self._watch = asyncio.create_task(self._wait(self._process, heard.closed), name=self.stream.where)
+        self._reader, _ = await loop.connect_read_pipe(lambda: output_protocol, FileIO(ours))
+        self._exit_watcher = asyncio.create_task(
+            self._wait_for_exit(self._process, output_protocol.closed), name=self.stream.message_prefix
+        )
 
-    async def _wait(self, process: asyncio.subprocess.Process, closed: asyncio.Event) -> None:
+    async def _wait_for_exit(self, process: asyncio.subprocess.Process, closed: asyncio.Event) -> None:
         code = await process.wait()
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(REST_LIMIT):
+            async with asyncio.timeout(OUTPUT_DRAIN_TIMEOUT):
                 await closed.wait()
         why = f"ended with code {code}" if code >= 0 else f"was ended by signal {-code}"
-        self.stream.ended(why, is_private=True)
+        self.stream.report_end(why, is_private=True)
 
     def write(self, data: bytes) -> None:
-        if self._writer is not None and not self.stream.over:
-            self.stream.check_room(self._writer.get_write_buffer_size(), len(data))
+        if self._writer is not None and not self.stream.has_ended:
+            self.stream.check_queue_space(self._writer.get_write_buffer_size(), len(data))
             self._writer.write(data)
 
     def send_break(self) -> None:
         raise BmcError(
             "unsupported",
-            f"{self.stream.where}: a serial break cannot be sent to a program. Type that program's own keys for a "
-            "break",
+            f"{self.stream.message_prefix}: a serial break cannot be sent to a program. Type that program's own keys "
+            "for a break",
         )
 
     async def close(self) -> None:
-        self.stream.over = True
-        if self._watch is not None:
-            self._watch.cancel()
+        self.stream.has_ended = True
+        if self._exit_watcher is not None:
+            self._exit_watcher.cancel()
         for transport in (self._reader, self._writer):
             if transport is not None:
                 transport.close()
         if self._process is not None and self._process.returncode is None:
-            await self._end(self._process)
+            await self._terminate(self._process)
 
-    async def _end(self, process: asyncio.subprocess.Process) -> None:
+    async def _terminate(self, process: asyncio.subprocess.Process) -> None:
         for number in (signal.SIGHUP, signal.SIGKILL):
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, number)
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(END_LIMIT):
+                async with asyncio.timeout(TERMINATE_TIMEOUT):
                     await process.wait()
                     return
 
 
-class _Heard(asyncio.Protocol):
-    def __init__(self, stream: Stream) -> None:
+class _OutputProtocol(asyncio.Protocol):
+    def __init__(self, stream: ConsoleStream) -> None:
         self.closed = asyncio.Event()
         self._stream = stream
 
     def data_received(self, data: bytes) -> None:
-        self._stream.received(mask(data.decode(errors="surrogateescape")).encode(errors="surrogateescape"))
+        self._stream.on_output(mask(data.decode(errors="surrogateescape")).encode(errors="surrogateescape"))
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed.set()

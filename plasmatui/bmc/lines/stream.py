@@ -11,71 +11,76 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 
-GRACE: Final = 1.0
+MIN_OPEN_SECONDS: Final = 1.0
 """Seconds that a new stream must last to count as open. A server that refuses one usually prints why and closes it
 at once."""
-QUEUE_LIMIT: Final = 1024 * 1024
-_TAIL: Final = 400
-_HELD: Final = re.compile(rb"\bin use\b", re.IGNORECASE)
+MAX_QUEUED_BYTES: Final = 1024 * 1024
+_TAIL_BYTES: Final = 400
+_IN_USE_RE: Final = re.compile(rb"\bin use\b", re.IGNORECASE)
 
 
-class Stream:
-    """Passes on the received bytes, and reports once why the stream ended. `where` begins every message: "n01:
+class ConsoleStream:
+    """Passes on the received bytes, and reports once why the stream ended. `message_prefix` begins every message: "n01:
     console ts01:7001"."""
 
-    def __init__(self, where: str, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None]) -> None:
-        self.where = where
-        self.over = False
+    def __init__(
+        self, message_prefix: str, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None]
+    ) -> None:
+        self.message_prefix = message_prefix
+        self.has_ended = False
         self._on_data = on_data
         self._on_down = on_down
-        self._opening: asyncio.Future[BmcError] | None = asyncio.get_running_loop().create_future()
-        self._tail = b""
-        self._early = bytearray()  # received before it counts as open: may be a refusal, not the machine's output
+        self._early_failure: asyncio.Future[BmcError] | None = asyncio.get_running_loop().create_future()
+        self._output_tail = b""
+        # Received before it counts as open: may be a refusal, not the machine's output.
+        self._early_output = bytearray()
 
-    def received(self, data: bytes) -> None:
-        if data and not self.over:
-            self._tail = (self._tail + data)[-_TAIL:]
-            if self._opening is None:
+    def on_output(self, data: bytes) -> None:
+        if data and not self.has_ended:
+            self._output_tail = (self._output_tail + data)[-_TAIL_BYTES:]
+            if self._early_failure is None:
                 self._on_data(data)
             else:
-                self._early += data
+                self._early_output += data
 
-    def ended(self, why: str, *, is_private: bool = False) -> None:
+    def report_end(self, why: str, *, is_private: bool = False) -> None:
         """Report that the other side closed the stream, with its last line, which often gives the reason.
         `is_private`: a program of the user has printed that line."""
-        if self.over:
+        if self.has_ended:
             return
-        self.over = True
-        lines = [line for line in self._tail.decode(errors="replace").splitlines() if line.strip()]
-        said = clean_line(lines[-1], 200) if lines else ""
-        if said:
-            why = private.quote(f"{why}: ", said) if is_private else f"{why}: {said}"
-        message = f"{self.where} {why}"
-        held = _HELD.search(self._tail) is not None
-        if self._opening is not None:
-            self._opening.set_result(BmcError("sol-in-use" if held else "console-silent", message))
+        self.has_ended = True
+        lines = [line for line in self._output_tail.decode(errors="replace").splitlines() if line.strip()]
+        last_line = clean_line(lines[-1], 200) if lines else ""
+        if last_line:
+            why = private.quote(f"{why}: ", last_line) if is_private else f"{why}: {last_line}"
+        message = f"{self.message_prefix} {why}"
+        held = _IN_USE_RE.search(self._output_tail) is not None
+        if self._early_failure is not None:
+            self._early_failure.set_result(BmcError("sol-in-use" if held else "console-silent", message))
         else:
             self._on_down("sol-in-use" if held else "bmc-reset", message)
 
-    async def settle(self) -> None:
+    async def wait_until_open(self) -> None:
         """Wait until the stream counts as open.
 
         Raises:
             BmcError: it ended before that.
         """
-        assert self._opening is not None
-        done, _ = await asyncio.wait({self._opening}, timeout=GRACE)
+        assert self._early_failure is not None
+        done, _ = await asyncio.wait({self._early_failure}, timeout=MIN_OPEN_SECONDS)
         if done:
-            raise self._opening.result()
-        self._opening = None
-        if self._early:
-            self._on_data(bytes(self._early))
-            self._early.clear()
+            raise self._early_failure.result()
+        self._early_failure = None
+        if self._early_output:
+            self._on_data(bytes(self._early_output))
+            self._early_output.clear()
 
-    def refused(self, why: str) -> BmcError:
-        return BmcError("console-silent", f"{self.where} {why}")
+    def open_error(self, why: str) -> BmcError:
+        return BmcError("console-silent", f"{self.message_prefix} {why}")
 
-    def check_room(self, waiting: int, more: int) -> None:
+    def check_queue_space(self, waiting: int, more: int) -> None:
         """Raise `BmcError` if too many bytes wait to be written."""
-        if waiting + more > QUEUE_LIMIT:
-            raise BmcError("rejected", f"{self.where} accepts input too slowly, so the last input was not sent")
+        if waiting + more > MAX_QUEUED_BYTES:
+            raise BmcError(
+                "rejected", f"{self.message_prefix} accepts input too slowly, so the last input was not sent"
+            )

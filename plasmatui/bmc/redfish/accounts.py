@@ -11,27 +11,27 @@ from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.patching import patch
 from plasmatui.model.quirks import DELL_FIRST_LOGIN
 
-_ACCOUNT: Final = re.compile(r"/redfish/v1/AccountService/Accounts/[\w-]+")
-_DELL_ATTRIBUTES: Final = "/redfish/v1/Managers/iDRAC.Embedded.1/Oem/Dell/DellAttributes/iDRAC.Embedded.1"
+_ACCOUNT_PATH_RE: Final = re.compile(r"/redfish/v1/AccountService/Accounts/[\w-]+")
+_DELL_ATTRIBUTES_PATH: Final = "/redfish/v1/Managers/iDRAC.Embedded.1/Oem/Dell/DellAttributes/iDRAC.Embedded.1"
 
 
 async def change_password(http: RedfishHttp, user: str, password: str) -> None:
     """Change a user's own password. Raises `BmcError`."""
-    if not http.logged_on:
+    if not http.is_logged_in:
         try:
-            await http.log_on()
+            await http.log_in()
         except PasswordChangeError:
-            await http.go_without_session()
+            await http.use_basic_auth()
     try:
-        await patch(http, await own_account(http, user), {"Password": password})
+        await patch(http, await find_account_path(http, user), {"Password": password})
     except RefusedError as error:
-        if not error.has(DELL_FIRST_LOGIN):
+        if not error.has_message_id(DELL_FIRST_LOGIN):
             raise
         # Only the default user is asked for this, and that is user 2.
-        await patch(http, _DELL_ATTRIBUTES, {"Attributes": {"Users.2.Password": password}}, "")
+        await patch(http, _DELL_ATTRIBUTES_PATH, {"Attributes": {"Users.2.Password": password}}, "")
 
 
-async def own_account(http: RedfishHttp, user: str) -> str:
+async def find_account_path(http: RedfishHttp, user: str) -> str:
     """Return the path of a user's account. A new BMC that demands another password names it in each refusal (DSP0266,
     "Password change required handling").
 
@@ -39,15 +39,18 @@ async def own_account(http: RedfishHttp, user: str) -> str:
         BmcError: "unsupported": it lists no such account.
     """
     try:
-        service = (await http.get(parse.link(http.root, "AccountService") or "/redfish/v1/AccountService")).body
+        service = (
+            await http.get(parse.link_at(http.service_root, "AccountService") or "/redfish/v1/AccountService")
+        ).body
     except RefusedError as error:
-        named = _ACCOUNT.search(error.message)
-        if named is None or not error.has("PasswordChangeRequired"):
+        named = _ACCOUNT_PATH_RE.search(error.message)
+        if named is None or not error.has_message_id("PasswordChangeRequired"):
             raise
         return named[0]
-    for path, account in await resources.whole_members(http, parse.link(service, "Accounts")):
+    for path, account in await resources.read_members(http, parse.link_at(service, "Accounts")):
         if account.get("UserName") == user:
             return path
     raise BmcError(
-        "unsupported", f"{http.where}: it lists no account {user}, which may belong to a directory service such as LDAP"
+        "unsupported",
+        f"{http.message_prefix}: it lists no account {user}, which may belong to a directory service such as LDAP",
     )

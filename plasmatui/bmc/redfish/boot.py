@@ -12,19 +12,19 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish.http import RefusedError
-from plasmatui.bmc.redfish.parse import Json, strings, text
+from plasmatui.bmc.redfish.parse import Json, strings_at, text_at
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.text import clean_line
 
-Change = dict[str, dict[str, str]]
+BootPatch = dict[str, dict[str, str]]
 
-TARGET: Final = "BootSourceOverrideTarget"
-ENABLED: Final = "BootSourceOverrideEnabled"
-MODE: Final = "BootSourceOverrideMode"
+TARGET_PROPERTY: Final = "BootSourceOverrideTarget"
+ENABLED_PROPERTY: Final = "BootSourceOverrideEnabled"
+MODE_PROPERTY: Final = "BootSourceOverrideMode"
 
-URL: Final = "HttpBootUri"
+URL_PROPERTY: Final = "HttpBootUri"
 
-_TARGETS: Final = {
+_TARGETS_BY_DEVICE: Final = {
     Device.PXE: ("Pxe",),
     Device.DISK: ("Hdd",),
     Device.BIOS: ("BiosSetup",),
@@ -32,48 +32,59 @@ _TARGETS: Final = {
     Device.HTTP: ("UefiHttp",),
 }
 """Possible names of a device. If a BMC supports several, it boots a virtual CD by the first."""
-_DEVICES: Final = {target: device for device, targets in _TARGETS.items() for target in targets}
-_MODES: Final = {True: "UEFI", False: "Legacy"}
-_WORDS: Final = {True: "UEFI", False: "BIOS"}
+_DEVICE_BY_TARGET: Final = {target: device for device, targets in _TARGETS_BY_DEVICE.items() for target in targets}
+_REDFISH_MODE_NAMES: Final = {True: "UEFI", False: "Legacy"}
+_DISPLAY_MODE_NAMES: Final = {True: "UEFI", False: "BIOS"}
 
 
 @dataclass(frozen=True)
-class Override:
+class BootOverride:
     """A BMC's boot override.
 
     Attributes:
         device: None if the BMC does not report it. uefi: the firmware mode, None if the BMC does not report it.
-        has_mode: the mode can be set. has_url: so can the URL of UEFI HTTP boot.
-        targets, enabled, modes: the supported values, () if the BMC does not list them.
-        usb_cd: it boots a virtual CD by `UsbCd`, even if it also lists `Cd`.
+        can_set_mode: the mode can be set. can_set_url: so can the URL of UEFI HTTP boot.
+        allowed_targets, allowed_enabled_values, allowed_modes: the supported values, () if the BMC does not list them.
+        prefers_usb_cd: it boots a virtual CD by `UsbCd`, even if it also lists `Cd`.
     """
 
     device: BootDevice | None = None
     uefi: bool | None = None
-    has_mode: bool = True
-    has_url: bool = False
-    targets: tuple[str, ...] = ()
-    enabled: tuple[str, ...] = ()
-    modes: tuple[str, ...] = ()
-    usb_cd: bool = False
+    can_set_mode: bool = True
+    can_set_url: bool = False
+    allowed_targets: tuple[str, ...] = ()
+    allowed_enabled_values: tuple[str, ...] = ()
+    allowed_modes: tuple[str, ...] = ()
+    prefers_usb_cd: bool = False
 
 
-def override(system: Json, pending: Json) -> Override:
+def parse_override(system: Json, pending: Json) -> BootOverride:
     """Return the override from the system's `Boot`, and from its settings resource if there is one, which has
     priority."""
     boot = {**system, **{name: value for name, value in pending.items() if value is not None}}
-    target, enabled = text(boot, TARGET), text(boot, ENABLED)
-    uefi = {"UEFI": True, "Legacy": False}.get(text(boot, MODE))
+    target, enabled = text_at(boot, TARGET_PROPERTY), text_at(boot, ENABLED_PROPERTY)
+    uefi = {"UEFI": True, "Legacy": False}.get(text_at(boot, MODE_PROPERTY))
     device = None
     if enabled == "Disabled" or target == "None":
         device = BootDevice(Device.NONE, uefi=uefi)
     elif target:
-        device = BootDevice(_DEVICES.get(target, Device.OTHER), persistent=enabled == "Continuous", uefi=uefi)
-    allowed = {name: strings(boot, f"{name}@Redfish.AllowableValues") for name in (TARGET, ENABLED, MODE)}
-    return Override(device, uefi, MODE in boot, URL in boot, allowed[TARGET], allowed[ENABLED], allowed[MODE])
+        device = BootDevice(_DEVICE_BY_TARGET.get(target, Device.OTHER), persistent=enabled == "Continuous", uefi=uefi)
+    allowed = {
+        name: strings_at(boot, f"{name}@Redfish.AllowableValues")
+        for name in (TARGET_PROPERTY, ENABLED_PROPERTY, MODE_PROPERTY)
+    }
+    return BootOverride(
+        device,
+        uefi,
+        MODE_PROPERTY in boot,
+        URL_PROPERTY in boot,
+        allowed[TARGET_PROPERTY],
+        allowed[ENABLED_PROPERTY],
+        allowed[MODE_PROPERTY],
+    )
 
 
-def check(wanted: BootDevice, has: Override, where: str) -> None:
+def check_supported(wanted: BootDevice, current: BootOverride, where: str) -> None:
     """Check that the BMC supports the wanted override, as far as it lists its values.
 
     Raises:
@@ -81,70 +92,79 @@ def check(wanted: BootDevice, has: Override, where: str) -> None:
     """
     if wanted.device is Device.NONE:
         return
-    if not _target(wanted, has):
-        offered = clean_line(", ".join(has.targets), 200) or "pxe, disk, bios, cd"
+    if not _target_name(wanted, current):
+        offered = clean_line(", ".join(current.allowed_targets), 200) or "pxe, disk, bios, cd"
         raise BmcError("unsupported", f"{where}: it cannot boot from {wanted.device}, only from {offered}")
-    if wanted.device is Device.HTTP and wanted.image and not has.has_url:
+    if wanted.device is Device.HTTP and wanted.image and not current.can_set_url:
         raise BmcError(
             "unsupported", f"{where}: it does not accept a boot URL. Give the URL by DHCP, or in the firmware's setup"
         )
-    if wanted.persistent and has.enabled and "Continuous" not in has.enabled:
+    if wanted.persistent and current.allowed_enabled_values and "Continuous" not in current.allowed_enabled_values:
         raise BmcError("unsupported", f"{where}: it sets the boot device for the next boot only, not for every boot")
-    if wanted.uefi is not None and has.has_mode and has.modes and _MODES[wanted.uefi] not in has.modes:
-        offered = clean_line(", ".join(has.modes), 80)
-        raise BmcError("unsupported", f"{where}: it cannot boot in {_WORDS[wanted.uefi]} mode, only in {offered}")
+    if (
+        wanted.uefi is not None
+        and current.can_set_mode
+        and current.allowed_modes
+        and _REDFISH_MODE_NAMES[wanted.uefi] not in current.allowed_modes
+    ):
+        offered = clean_line(", ".join(current.allowed_modes), 80)
+        raise BmcError(
+            "unsupported", f"{where}: it cannot boot in {_DISPLAY_MODE_NAMES[wanted.uefi]} mode, only in {offered}"
+        )
 
 
-def _target(wanted: BootDevice, has: Override) -> str:
+def _target_name(wanted: BootDevice, current: BootOverride) -> str:
     """Return the BMC's name for the device, or "" if it does not support it."""
-    names = _TARGETS.get(wanted.device, ())
-    if has.usb_cd and wanted.device is Device.CD and "UsbCd" in has.targets:
+    names = _TARGETS_BY_DEVICE.get(wanted.device, ())
+    if current.prefers_usb_cd and wanted.device is Device.CD and "UsbCd" in current.allowed_targets:
         return "UsbCd"
-    return next((name for name in names if name in has.targets or not has.targets), "")
+    return next((name for name in names if name in current.allowed_targets or not current.allowed_targets), "")
 
 
-def changes(wanted: BootDevice, has: Override) -> list[Change]:
+def candidate_patches(wanted: BootDevice, current: BootOverride) -> list[BootPatch]:
     """Return the changes that set an override, best first. If the BMC refuses one, the next is tried."""
-    uefi = has.uefi if wanted.uefi is None else wanted.uefi
-    mode = {MODE: _MODES[uefi]} if uefi is not None and has.has_mode else {}
+    uefi = current.uefi if wanted.uefi is None else wanted.uefi
+    mode = {MODE_PROPERTY: _REDFISH_MODE_NAMES[uefi]} if uefi is not None and current.can_set_mode else {}
     if wanted.device is not Device.NONE:
         body = {
-            TARGET: _target(wanted, has) or str(wanted.device),
-            ENABLED: "Continuous" if wanted.persistent else "Once",
-            **({URL: wanted.image} if wanted.device is Device.HTTP and wanted.image else {}),
+            TARGET_PROPERTY: _target_name(wanted, current) or str(wanted.device),
+            ENABLED_PROPERTY: "Continuous" if wanted.persistent else "Once",
+            **({URL_PROPERTY: wanted.image} if wanted.device is Device.HTTP and wanted.image else {}),
         }
         # The firmware's setup is the same in both modes.
-        may_leave_out = uefi == has.uefi or wanted.device is Device.BIOS
-        return _different([{**body, **mode}, *([body] if may_leave_out else []), *_target_only(wanted, has, body)])
-    ways = [{TARGET: "None", ENABLED: "Disabled"}, {ENABLED: "Disabled"}]
-    if has.enabled and "Disabled" not in has.enabled:
+        may_leave_out = uefi == current.uefi or wanted.device is Device.BIOS
+        return _unique_patches(
+            [{**body, **mode}, *([body] if may_leave_out else []), *_patches_without_enabled(wanted, current, body)]
+        )
+    ways = [{TARGET_PROPERTY: "None", ENABLED_PROPERTY: "Disabled"}, {ENABLED_PROPERTY: "Disabled"}]
+    if current.allowed_enabled_values and "Disabled" not in current.allowed_enabled_values:
         ways = []
     # If the override cannot be disabled, a one-time override without a device has the same effect.
-    ways.append({TARGET: "None", ENABLED: "Once"})
-    return _different([each for way in ways for each in ({**way, **mode}, way)])
+    ways.append({TARGET_PROPERTY: "None", ENABLED_PROPERTY: "Once"})
+    return _unique_patches([each for way in ways for each in ({**way, **mode}, way)])
 
 
-def _target_only(wanted: BootDevice, has: Override, body: dict[str, str]) -> list[dict[str, str]]:
+def _patches_without_enabled(wanted: BootDevice, current: BootOverride, body: dict[str, str]) -> list[dict[str, str]]:
     """Return the change without `Enabled`, if that need not change. Some BMCs refuse to set `Enabled` to the value that
     it has (ironic, redfish/management.py, story 2007355)."""
-    now = has.device
+    now = current.device
     same = now is not None and now.device is not Device.NONE and now.persistent == wanted.persistent
-    if not same or wanted.uefi not in (None, has.uefi):
+    if not same or wanted.uefi not in (None, current.uefi):
         return []
-    return [{name: value for name, value in body.items() if name != ENABLED}]
+    return [{name: value for name, value in body.items() if name != ENABLED_PROPERTY}]
 
 
-def _different(bodies: list[dict[str, str]]) -> list[Change]:
+def _unique_patches(bodies: list[dict[str, str]]) -> list[BootPatch]:
     return [{"Boot": body} for place, body in enumerate(bodies) if body not in bodies[:place]]
 
 
-def refusal(wanted: BootDevice, has: Override, error: RefusedError, where: str) -> BmcError:
+def explain_refusal(wanted: BootDevice, current: BootOverride, error: RefusedError, where: str) -> BmcError:
     """Return the error if the BMC refused every change; `error` is its answer to the first."""
-    if wanted.uefi is None or wanted.uefi == has.uefi or MODE not in error.reason:
+    if wanted.uefi is None or wanted.uefi == current.uefi or MODE_PROPERTY not in error.reason:
         return error
-    now = f" is {_WORDS[has.uefi]} and" if has.uefi is not None else ""
+    now = f" is {_DISPLAY_MODE_NAMES[current.uefi]} and" if current.uefi is not None else ""
     return BmcError(
         "rejected",
-        f"{where}: its firmware mode{now} cannot be changed by the BMC. Choose {_WORDS[wanted.uefi]} in the "
-        "firmware's setup (`plasmatui bootdev bios` opens it), or run the command without a mode",
+        f"{where}: its firmware mode{now} cannot be changed by the BMC. Choose {_DISPLAY_MODE_NAMES[wanted.uefi]} in "
+        "the firmware's setup (`plasmatui bootdev bios` opens it), or run the command without a mode",
     )

@@ -10,14 +10,14 @@ from typing import Final
 from cryptography import x509
 
 from plasmatui.base.tls import fingerprint, verified
-from plasmatui.bmc.redfish.tls import shown_certificate
+from plasmatui.bmc.redfish.tls import presented_certificate
 from plasmatui.text import clean_line
 
-LIMIT: Final = 10.0
+HANDSHAKE_TIMEOUT: Final = 10.0
 
 
 @dataclass(frozen=True)
-class Shown:
+class PresentedCertificate:
     """The certificate that a BMC presents. `trusted`: this host's CAs accept it, so it needs no pin. `subject` and
     `expires` are "" if it is malformed."""
 
@@ -32,15 +32,15 @@ def _system_context() -> ssl.SSLContext:
     return verified()
 
 
-async def fetch(host: str, port: int, tunnel: str = "") -> Shown | None:
+async def fetch_certificate(host: str, port: int, tunnel: str = "") -> PresentedCertificate | None:
     """Return the certificate, or None if no TLS server answers. Nothing but handshakes is sent."""
-    data = await shown_certificate(host, port, LIMIT, tunnel)
+    data = await presented_certificate(host, port, HANDSHAKE_TIMEOUT, tunnel)
     if not data:
         return None
-    trusted = await shown_certificate(host, port, LIMIT, tunnel, _system_context()) == data
+    trusted = await presented_certificate(host, port, HANDSHAKE_TIMEOUT, tunnel, _system_context()) == data
     try:
         certificate = x509.load_der_x509_certificate(data)
         subject, expires = certificate.subject.rfc4514_string(), f"{certificate.not_valid_after_utc:%Y-%m-%d}"
     except (ValueError, x509.InvalidVersion):
         subject = expires = ""
-    return Shown(fingerprint(data), clean_line(subject, 60), expires, trusted)
+    return PresentedCertificate(fingerprint(data), clean_line(subject, 60), expires, trusted)

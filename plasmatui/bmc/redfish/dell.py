@@ -13,52 +13,59 @@ from xml.sax.saxutils import quoteattr
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish import parse, resources
 from plasmatui.bmc.redfish.http import RedfishHttp
-from plasmatui.bmc.redfish.tasks import task_done
+from plasmatui.bmc.redfish.tasks import wait_for_task
 
-_IMPORT: Final = "OemManager.ImportSystemConfiguration"
+_IMPORT_ACTION_SUFFIX: Final = "OemManager.ImportSystemConfiguration"
 """The end of the action's name, which begins with a version on older iDRACs."""
 
-_STANDARD_FIRMWARE: Final = ("6", "7")
+_FIRMWARE_WITH_CD_OVERRIDE: Final = ("6", "7")
 """Major versions of iDRAC 9 whose override reaches the virtual CD (ironic, drivers/modules/redfish/boot.py). iDRAC 10
 counts from 1 again."""
 
-_FIRST_IDRAC_10: Final = 17
+_FIRST_IDRAC_10_GENERATION: Final = 17
 """The first server generation with iDRAC 10. The manager's model begins with it: "17G Monolithic" (ironic,
 drivers/modules/drac)."""
 
-_ATTRIBUTES: Final = {"ServerBoot.1#BootOnce": "Enabled", "ServerBoot.1#FirstBootDevice": "VCD-DVD"}
+_BOOT_ONCE_ATTRIBUTES: Final = {"ServerBoot.1#BootOnce": "Enabled", "ServerBoot.1#FirstBootDevice": "VCD-DVD"}
 
 
 @dataclass(frozen=True)
 class Idrac:
-    """An iDRAC that needs Dell's own call. `target` is the URL of that call."""
+    """An iDRAC that needs Dell's own call. `import_action_path` is the URL of that call."""
 
     name: str
-    target: str
+    import_action_path: str
     is_idrac_10: bool
 
     @property
-    def drive(self) -> str:
+    def boot_drive_id(self) -> str:
         """The id of the only drive that it boots from, or "" for any."""
         return "1" if self.is_idrac_10 else ""
 
 
-def is_dell(system: parse.System) -> bool:
-    return "dell" in system.maker.lower().split()
+def is_dell(system: parse.ComputerSystem) -> bool:
+    return "dell" in system.manufacturer.lower().split()
 
 
-async def find_idrac(http: RedfishHttp, system: parse.System) -> Idrac | None:
+async def find_idrac(http: RedfishHttp, system: parse.ComputerSystem) -> Idrac | None:
     """Return the manager of a Dell server if it needs Dell's own call, and offers it."""
     if not is_dell(system):
         return None
-    for path in system.managers[: resources.CHASSIS_LIMIT]:
-        manager = await resources.resource(http, path)
-        actions = parse.part(manager, "Actions", "Oem")
-        targets = [parse.local(parse.part(actions, name).get("target")) for name in actions if name.endswith(_IMPORT)]
-        if any(targets) and parse.text(manager, "FirmwareVersion").partition(".")[0] not in _STANDARD_FIRMWARE:
-            generation = parse.text(manager, "Model")[:2]
-            newest = generation.isdecimal() and int(generation) >= _FIRST_IDRAC_10
-            return Idrac(parse.text(manager, "Id") or "iDRAC.Embedded.1", next(filter(None, targets)), newest)
+    for path in system.manager_paths[: resources.MAX_CHASSIS_OR_MANAGERS]:
+        manager = await resources.read_optional(http, path)
+        actions = parse.object_at(manager, "Actions", "Oem")
+        targets = [
+            parse.local_path(parse.object_at(actions, name).get("target"))
+            for name in actions
+            if name.endswith(_IMPORT_ACTION_SUFFIX)
+        ]
+        if (
+            any(targets)
+            and parse.text_at(manager, "FirmwareVersion").partition(".")[0] not in _FIRMWARE_WITH_CD_OVERRIDE
+        ):
+            generation = parse.text_at(manager, "Model")[:2]
+            newest = generation.isdecimal() and int(generation) >= _FIRST_IDRAC_10_GENERATION
+            return Idrac(parse.text_at(manager, "Id") or "iDRAC.Embedded.1", next(filter(None, targets)), newest)
     return None
 
 
@@ -69,15 +76,17 @@ async def boot_virtual_cd_once(http: RedfishHttp, idrac: Idrac) -> None:
         BmcError: the iDRAC refuses, for example while another job is pending, or the job fails.
     """
     # The job fails if there are blanks between the elements (sushy, oem/dell/resources/manager/manager.py).
-    attributes = "".join(f'<Attribute Name="{name}">{value}</Attribute>' for name, value in _ATTRIBUTES.items())
+    attributes = "".join(
+        f'<Attribute Name="{name}">{value}</Attribute>' for name, value in _BOOT_ONCE_ATTRIBUTES.items()
+    )
     component = f"<Component FQDD={quoteattr(idrac.name)}>{attributes}</Component>"
     body = {
         "ShareParameters": {"Target": ["ALL"] if idrac.is_idrac_10 else "ALL"},
         "ImportBuffer": f"<SystemConfiguration>{component}</SystemConfiguration>",
     }
-    answer = await http.call("POST", idrac.target, body)
+    answer = await http.call("POST", idrac.import_action_path, body)
     try:
-        await task_done(http, answer, "boot from the virtual CD")
+        await wait_for_task(http, answer, "boot from the virtual CD")
     except BmcError as error:
         if "No changes" not in error.message:  # Dell's script knows by these words that the device was set already
             raise

@@ -25,10 +25,10 @@ import httpx
 from plasmatui.base import masking
 from plasmatui.base.tls import causes
 from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeError
-from plasmatui.bmc.credentials import password_of
+from plasmatui.bmc.credentials import read_password
 from plasmatui.bmc.redfish import parse
-from plasmatui.bmc.redfish.sessions import Session, Sessions
-from plasmatui.bmc.redfish.tls import TlsContexts, shown_fingerprint, untrusted
+from plasmatui.bmc.redfish.sessions import Session, SharedSessions
+from plasmatui.bmc.redfish.tls import TlsContexts, presented_fingerprint, why_untrusted
 from plasmatui.bmc.retries import HTTP_TIMEOUT
 from plasmatui.model.command import CommandError
 from plasmatui.model.quirks import IN_POST_MESSAGE, PASSWORD_CHANGE_MESSAGES, TEMPORARY_MESSAGES, TEMPORARY_STATUS
@@ -36,33 +36,33 @@ from plasmatui.text import clean_line
 from plasmatui.trace import surprises, traced
 from plasmatui.trace.recording import Record, withheld
 
-PORT: Final = 443
-PLAIN_PORT: Final = 80
-ROOT: Final = "/redfish/v1/"
-SYSTEMS: Final = "/redfish/v1/Systems"
-SESSIONS: Final = "/redfish/v1/SessionService/Sessions"
+HTTPS_PORT: Final = 443
+HTTP_PORT: Final = 80
+SERVICE_ROOT_PATH: Final = "/redfish/v1/"
+SYSTEMS_PATH: Final = "/redfish/v1/Systems"
+SESSIONS_PATH: Final = "/redfish/v1/SessionService/Sessions"
 
-CONNECT_LIMIT: Final = 5.0
+CONNECT_TIMEOUT: Final = 5.0
 """Seconds for a connection with its handshake."""
-DEAD_LIMIT: Final = 10.0
+TCP_ACK_TIMEOUT: Final = 10.0
 """Seconds within which a BMC's kernel acknowledges a request, however long the answer takes. This tells a dead BMC
 from a slow one."""
-KEEP_ALIVE: Final = 600.0
-_MOST_REQUESTS: Final = 6
-BODY_LIMIT: Final = 4 * 1024 * 1024
+KEEP_ALIVE_SECONDS: Final = 600.0
+_MAX_REQUESTS_WITH_REDIRECTS: Final = 6
+MAX_BODY_BYTES: Final = 4 * 1024 * 1024
 """Maximum bytes of an answer. The longest real ones, event logs in one page, are below 2 MB."""
-_HEADER_LIMIT: Final = 4096
+_MAX_HEADER_CHARS: Final = 4096
 
 # Messages of h11 and httpcore for a closed connection. Their other protocol errors are real ones.
-_ENDED: Final = re.compile("Server disconnected|peer closed connection")
-_REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
-_NOT_OFFERED: Final = frozenset({404, 405, 501})
+_CONNECTION_CLOSED_RE: Final = re.compile("Server disconnected|peer closed connection")
+_REDIRECT_STATUSES: Final = frozenset({301, 302, 303, 307, 308})
+_UNSUPPORTED_STATUSES: Final = frozenset({404, 405, 501})
 # Message ids end with the same word in every registry and version. RAC0218 is from iDRAC.
-_LIMIT_IDS: Final = ("SessionLimitExceeded", "CreateLimitReachedForResource", "RAC0218")
-_LIMIT_WORDS: Final = ("maximum number of user sessions", "maximum number of sessions", "session limit")
-_AUTH_IDS: Final = ("UnauthorizedLoginAttempt", "ResourceAtUriUnauthorized")
+_SESSION_LIMIT_MESSAGE_IDS: Final = ("SessionLimitExceeded", "CreateLimitReachedForResource", "RAC0218")
+_SESSION_LIMIT_PHRASES: Final = ("maximum number of user sessions", "maximum number of sessions", "session limit")
+_UNAUTHORIZED_MESSAGE_IDS: Final = ("UnauthorizedLoginAttempt", "ResourceAtUriUnauthorized")
 
-Tunnel = Callable[[str, str, int], Awaitable[str]]
+OpenTunnel = Callable[[str, str, int], Awaitable[str]]
 """Takes a jump host, and a host and port behind it. Returns the path of a Unix socket that leads there, or raises
 `CommandError`."""
 
@@ -71,50 +71,53 @@ logging.getLogger("httpcore").setLevel(logging.INFO)
 
 
 @dataclass(frozen=True)
-class Answer:
-    """A response. `body` is {} if there was none; `etag` is "" if there is none that can be sent back."""
+class RedfishResponse:
+    """A response. `body` is {} if there was none; `etag_header` is "" if there is none that can be sent back."""
 
     status: int
     body: parse.Json
     headers: Mapping[str, str]
 
     @property
-    def etag(self) -> str:
+    def etag_header(self) -> str:
         return self.header("etag")
 
     @property
-    def match(self) -> str:
+    def if_match_etag(self) -> str:
         """The ETag for a conditional change of the resource. Some BMCs give it only in the body."""
-        return self.etag or _sendable(parse.text(self.body, "@odata.etag", limit=_HEADER_LIMIT))
+        return self.etag_header or _safe_header_value(
+            parse.text_at(self.body, "@odata.etag", max_chars=_MAX_HEADER_CHARS)
+        )
 
     def header(self, name: str) -> str:
         """Return a header that can safely be sent back to the BMC, or ""."""
-        return _sendable(self.headers.get(name, ""))
+        return _safe_header_value(self.headers.get(name, ""))
 
 
-def _sendable(value: str) -> str:
-    return value if len(value) <= _HEADER_LIMIT and value.isascii() and value.isprintable() else ""
+def _safe_header_value(value: str) -> str:
+    return value if len(value) <= _MAX_HEADER_CHARS and value.isascii() and value.isprintable() else ""
 
 
 class RefusedError(BmcError):
-    """The BMC answered with an error: the HTTP `status`, the `ids` of its messages, and their text as `reason`."""
+    """The BMC answered with an error: the HTTP `status`, the `message_ids` of its messages, and their text as
+    `reason`."""
 
     def __init__(
         self,
         id: str,  # noqa: A002 - as BmcError
         message: str,
         status: int,
-        ids: tuple[str, ...],
+        message_ids: tuple[str, ...],
         reason: str = "",
     ) -> None:
         super().__init__(id, message)
         self.status = status
-        self.ids = ids
+        self.message_ids = message_ids
         self.reason = reason
 
-    def has(self, *words: str) -> bool:
+    def has_message_id(self, *suffixes: str) -> bool:
         """Whether one of its messages has an id that ends in one of these suffixes."""
-        return any(each.endswith(words) for each in self.ids)
+        return any(each.endswith(suffixes) for each in self.message_ids)
 
 
 class _DroppedError(Exception):
@@ -122,7 +125,7 @@ class _DroppedError(Exception):
         super().__init__("the connection closed before the answer was complete")
 
 
-class _Login(dict[str, object]):
+class _LoginBody(dict[str, object]):
     """The body of the request that opens a session."""
 
 
@@ -131,36 +134,40 @@ class RedfishHttp:
     other.
 
     Attributes:
-        unread: why resources that the BMC links to could not be read. `resources.py` adds to it, the controller empties
-            it.
+        read_errors: why resources that the BMC links to could not be read. `resources.py` adds to it, the controller
+            empties it.
     """
 
     def __init__(
-        self, target: BmcTarget, tls: TlsContexts, sessions: Sessions | None = None, tunnel: Tunnel | None = None
+        self,
+        target: BmcTarget,
+        tls: TlsContexts,
+        sessions: SharedSessions | None = None,
+        tunnel: OpenTunnel | None = None,
     ) -> None:
-        self._tunnel = tunnel
-        self._socket = ""  # of the tunnel, if the BMC is behind a jump host
+        self._open_tunnel = tunnel
+        self._tunnel_socket_path = ""  # of the tunnel, if the BMC is behind a jump host
         self.host = f"[{target.address}]" if ":" in target.address else target.address
-        self.scheme, port = ("https", PORT) if target.tls else ("http", PLAIN_PORT)
+        self.scheme, port = ("https", HTTPS_PORT) if target.tls else ("http", HTTP_PORT)
         self.port = port if target.port is None else target.port
-        self.where = f"{target.node}: BMC {self.host}:{self.port}"
-        self.root: parse.Json = {}
-        self.unread: dict[str, str] = {}
+        self.message_prefix = f"{target.node}: BMC {self.host}:{self.port}"
+        self.service_root: parse.Json = {}
+        self.read_errors: dict[str, str] = {}
         self._timeout = target.timeout or HTTP_TIMEOUT
-        self._connect_timeout = max(CONNECT_LIMIT, target.timeout / 4)
+        self._connect_timeout = max(CONNECT_TIMEOUT, target.timeout / 4)
         self._target = target
-        self._tls = tls
+        self._tls_contexts = tls
         self._client: httpx.AsyncClient | None = None
-        self._auth: dict[str, str] = {}
-        self._sessions = sessions or Sessions()
+        self._auth_headers: dict[str, str] = {}
+        self._shared_sessions = sessions or SharedSessions()
         self._session: Session | None = None
-        self._answered = False
+        self._has_answered = False
 
     @property
-    def logged_on(self) -> bool:
-        return bool(self._auth)
+    def is_logged_in(self) -> bool:
+        return bool(self._auth_headers)
 
-    async def get(self, path: str) -> Answer:
+    async def get(self, path: str) -> RedfishResponse:
         """Read a resource.
 
         Raises:
@@ -170,7 +177,7 @@ class RedfishHttp:
 
     async def call(
         self, method: str, path: str, body: Mapping[str, object] | None = None, headers: Mapping[str, str] | None = None
-    ) -> Answer:
+    ) -> RedfishResponse:
         """Send one authenticated request. Log in first if there is no session, and again if it has expired.
 
         Raises:
@@ -178,57 +185,64 @@ class RedfishHttp:
             BmcError: "bmc-unreachable", "bmc-reset", "bmc-auth", "bmc-session-limit", "certificate-untrusted",
                 "rejected" if the answer is not Redfish.
         """
-        fresh = not self._auth and await self.log_on()
-        answer = await self._request(method, path, body, {**self._auth, **(headers or {})})
-        if answer.status == 401 and "X-Auth-Token" in self._auth and not fresh:
-            self._forget()
-            await self.log_on()
-            answer = await self._request(method, path, body, {**self._auth, **(headers or {})})
+        fresh = not self._auth_headers and await self.log_in()
+        answer = await self._request(method, path, body, {**self._auth_headers, **(headers or {})})
+        if answer.status == 401 and "X-Auth-Token" in self._auth_headers and not fresh:
+            self._forget_session()
+            await self.log_in()
+            answer = await self._request(method, path, body, {**self._auth_headers, **(headers or {})})
         if answer.status == 401:
-            self._forget()
+            self._forget_session()
         if answer.status >= 400:
-            raise self._refused(answer, f"{method} {clean_line(path, 120)}")
+            raise self._error_from_response(answer, f"{method} {clean_line(path, 120)}")
         return answer
 
-    async def log_on(self) -> bool:
+    async def log_in(self) -> bool:
         """Open a session, or join that of another machine with this BMC. If the service has no sessions, or they
         are broken, send HTTP Basic authentication with every request. Return whether the login is new.
 
         Raises:
             BmcError: as `call`.
         """
-        password = await password_of(self._target, self.where)
-        async with self._sessions.login(self._target, password, self.where):
-            return await self._log_on(self._target.username, password)
+        password = await read_password(self._target, self.message_prefix)
+        async with self._shared_sessions.exclusive_login(self._target, password, self.message_prefix):
+            return await self._log_in(self._target.username, password)
 
-    async def _log_on(self, username: str, password: str) -> bool:
-        root = await self._request("GET", ROOT, None, {})
-        if root.status in _NOT_OFFERED:
-            raise BmcError("rejected", f"{self.where}: there is no Redfish service ({ROOT} answers {root.status})")
+    async def _log_in(self, username: str, password: str) -> bool:
+        root = await self._request("GET", SERVICE_ROOT_PATH, None, {})
+        if root.status in _UNSUPPORTED_STATUSES:
+            raise BmcError(
+                "rejected",
+                f"{self.message_prefix}: there is no Redfish service ({SERVICE_ROOT_PATH} answers {root.status})",
+            )
         readable = root.status < 400
-        self.root = root.body if readable else {}
-        self._session = self._sessions.join(self._target)
+        self.service_root = root.body if readable else {}
+        self._session = self._shared_sessions.join(self._target)
         if self._session is not None:
-            self._auth = {"X-Auth-Token": self._session.token}
+            self._auth_headers = {"X-Auth-Token": self._session.token}
             return False
-        sessions = parse.link(self.root, "Links", "Sessions")
-        service = parse.link(self.root, "SessionService")
+        sessions = parse.link_at(self.service_root, "Links", "Sessions")
+        service = parse.link_at(self.service_root, "SessionService")
         if service and not sessions:
             sessions = f"{service.rstrip('/')}/Sessions"
         session_error: BmcError | None = None
         if sessions or not readable:
-            login = _Login(UserName=username, Password=password)
-            answer = await self._request("POST", sessions or SESSIONS, login, {})
-            if self._accept(answer):
+            login = _LoginBody(UserName=username, Password=password)
+            answer = await self._request("POST", sessions or SESSIONS_PATH, login, {})
+            if self._accept_session(answer):
                 return True
             # A service that accepts the login but returns no token (DMTF's mock-up) needs the password each time.
             # One that wants Basic authentication even for its root gives 401 before it has looked at this request.
-            if answer.status >= 400 and answer.status not in _NOT_OFFERED and (readable or answer.status != 401):
+            if (
+                answer.status >= 400
+                and answer.status not in _UNSUPPORTED_STATUSES
+                and (readable or answer.status != 401)
+            ):
                 session_error = self._login_error(answer)
                 if not _are_sessions_broken(answer, session_error):
                     raise session_error
-        auth = _basic(username, password)
-        systems = parse.link(self.root, "Systems") or SYSTEMS
+        auth = _basic_auth_header(username, password)
+        systems = parse.link_at(self.service_root, "Systems") or SYSTEMS_PATH
         answer = await self._request("GET", systems, None, auth)
         if answer.status >= 400:
             error = self._login_error(answer)
@@ -237,29 +251,31 @@ class RedfishHttp:
             if error.id != "bmc-auth":
                 raise session_error
             # It counts as a refused password, so that retries cannot lock the account.
-            also = session_error.message.removeprefix(f"{self.where}: ")
+            also = session_error.message.removeprefix(f"{self.message_prefix}: ")
             raise type(error)(
                 error.id, f"{error.message.removesuffix('.')}. Its session service has failed, too: {also}"
             )
-        self._auth = auth
+        self._auth_headers = auth
         return True
 
-    async def go_without_session(self) -> None:
+    async def use_basic_auth(self) -> None:
         """Send the password with each request, to a BMC that opens no session."""
-        self._auth = _basic(self._target.username, await password_of(self._target, self.where))
+        self._auth_headers = _basic_auth_header(
+            self._target.username, await read_password(self._target, self.message_prefix)
+        )
 
     async def close(self) -> None:
         """Close the session on the BMC, and the connection. Never raises, and takes a few seconds at most."""
-        client, session, auth = self._client, self._session, self._auth
+        client, session, auth = self._client, self._session, self._auth_headers
         self._client = None
-        last = self._forget(expired=False)
+        last = self._forget_session(expired=False)
         if client is None:
             return
         try:
-            async with asyncio.timeout(CONNECT_LIMIT):
+            async with asyncio.timeout(CONNECT_TIMEOUT):
                 if session and session.path and last:
                     with withheld("logout"):  # the path may contain the token
-                        await self._exchange(client, "DELETE", session.path, None, auth)
+                        await self._send_traced(client, "DELETE", session.path, None, auth)
         except (BmcError, _DroppedError, TimeoutError):
             pass  # the BMC is down or slow: it ends the idle session itself later
         finally:
@@ -269,44 +285,50 @@ class RedfishHttp:
 
     async def _request(
         self, method: str, path: str, body: Mapping[str, object] | None, headers: Mapping[str, str]
-    ) -> Answer:
+    ) -> RedfishResponse:
         """Send one request, and follow redirects on the same host. A read is repeated once if its connection
         closes."""
-        client = await self._open()
-        for _ in range(_MOST_REQUESTS):
+        client = await self._ensure_client()
+        for _ in range(_MAX_REQUESTS_WITH_REDIRECTS):
             try:
-                answer = await self._exchange(client, method, path, body, headers)
+                answer = await self._send_traced(client, method, path, body, headers)
             except _DroppedError:
-                if method != "GET" or not self._answered:
-                    raise self._dropped(method, path) from None
+                if method != "GET" or not self._has_answered:
+                    raise self._dropped_connection_error(method, path) from None
                 try:
-                    answer = await self._exchange(client, method, path, body, headers)
+                    answer = await self._send_traced(client, method, path, body, headers)
                 except (_DroppedError, BmcError) as error:
                     if isinstance(error, BmcError) and error.id != "bmc-unreachable":
                         raise
-                    raise self._dropped(method, path) from None
+                    raise self._dropped_connection_error(method, path) from None
             if answer.status == 406 and client.headers["Accept-Encoding"] == "identity":
                 client.headers["Accept-Encoding"] = "gzip"  # iLO 5 has resources that it gives only so
                 continue
-            if answer.status not in _REDIRECTS:
+            if answer.status not in _REDIRECT_STATUSES:
                 return answer
-            path = self._redirected(answer, method, path)
-        raise BmcError("rejected", f"{self.where}: {method} {clean_line(path, 120)}: redirected in a circle")
+            path = self._redirect_path(answer, method, path)
+        raise BmcError("rejected", f"{self.message_prefix}: {method} {clean_line(path, 120)}: redirected in a circle")
 
-    async def _open(self) -> httpx.AsyncClient:
-        if self._target.jump and self._tunnel is not None:
+    async def _ensure_client(self) -> httpx.AsyncClient:
+        if self._target.jump and self._open_tunnel is not None:
             try:
-                self._socket = await self._tunnel(self._target.jump, self._target.address, self.port)
+                self._tunnel_socket_path = await self._open_tunnel(self._target.jump, self._target.address, self.port)
             except CommandError as error:
-                raise BmcError("bmc-unreachable", f"{self.where}: its jump host fails: {error.message}") from error
+                raise BmcError(
+                    "bmc-unreachable", f"{self.message_prefix}: its jump host fails: {error.message}"
+                ) from error
         if self._client is None:
-            context = await self._tls.get(self._target.verify_tls, self.where, old=self._target.tls == "legacy")
+            context = await self._tls_contexts.get(
+                self._target.verify_tls, self.message_prefix, old=self._target.tls == "legacy"
+            )
             transport = httpx.AsyncHTTPTransport(
                 verify=context,
-                uds=self._socket or None,
-                limits=httpx.Limits(max_connections=1, max_keepalive_connections=1, keepalive_expiry=KEEP_ALIVE),
-                socket_options=[(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(DEAD_LIMIT * 1000))]
-                if hasattr(socket, "TCP_USER_TIMEOUT") and not self._socket
+                uds=self._tunnel_socket_path or None,
+                limits=httpx.Limits(
+                    max_connections=1, max_keepalive_connections=1, keepalive_expiry=KEEP_ALIVE_SECONDS
+                ),
+                socket_options=[(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(TCP_ACK_TIMEOUT * 1000))]
+                if hasattr(socket, "TCP_USER_TIMEOUT") and not self._tunnel_socket_path
                 else [],
             )
             self._client = httpx.AsyncClient(
@@ -317,18 +339,18 @@ class RedfishHttp:
                 headers={"Accept": "application/json", "Accept-Encoding": "identity", "OData-Version": "4.0"},
                 cookies=CookieJar(DefaultCookiePolicy(allowed_domains=[])),
             )
-            self._answered = False
+            self._has_answered = False
         return self._client
 
-    async def _exchange(
+    async def _send_traced(
         self,
         client: httpx.AsyncClient,
         method: str,
         path: str,
         body: Mapping[str, object] | None,
         headers: Mapping[str, str],
-    ) -> Answer:
-        if isinstance(body, _Login):
+    ) -> RedfishResponse:
+        if isinstance(body, _LoginBody):
             record = traced.redfish_login(self._target.node, path, self._target.username)
         else:
             record = traced.redfish(self._target.node, method, path, body)
@@ -344,69 +366,70 @@ class RedfishHttp:
         body: Mapping[str, object] | None,
         headers: Mapping[str, str],
         record: Record,
-    ) -> Answer:
-        what = f"{self.where}: {method} {clean_line(path, 120)}"
+    ) -> RedfishResponse:
+        what = f"{self.message_prefix}: {method} {clean_line(path, 120)}"
         try:
             async with asyncio.timeout(self._timeout):
                 url = f"{self.scheme}://{self.host}:{self.port}{path}"
                 async with client.stream(method, url, json=body, headers=dict(headers)) as response:
-                    data = await self._read(response, what, record)
+                    data = await self._read_body(response, what, record)
         except TimeoutError:
             slow = f"{what}: timed out after {self._timeout:g} s; a slow BMC needs a longer `timeout`"
             raise BmcError("bmc-unreachable", slow) from None
         except (httpx.HTTPError, httpx.InvalidURL, OSError, UnicodeError) as error:
             found = self._network_error(error, what)
             if any(isinstance(cause, ssl.SSLCertVerificationError) for cause in causes(error)):
-                shown = await self._shown()
-                found = BmcError("certificate-untrusted", f"{found}{f' (it shows {shown})' if shown else ''}")
-            elif self._may_be_old(error) and await self._shown():
+                presented = await self._presented_fingerprint()
+                found = BmcError("certificate-untrusted", f"{found}{f' (it shows {presented})' if presented else ''}")
+            elif self._may_need_legacy_tls(error) and await self._presented_fingerprint():
                 found = BmcError(
                     "bmc-old-tls",
-                    f"{self.where}: its TLS is too old ({_reason(error)}): use driver ipmi, or tls: legacy",
+                    f"{self.message_prefix}: its TLS is too old "
+                    f"({_system_error_text(error)}): use driver ipmi, or tls: legacy",
                 )
             raise found from error
-        self._answered = True
-        answer = Answer(response.status_code, {}, response.headers)
+        self._has_answered = True
+        answer = RedfishResponse(response.status_code, {}, response.headers)
         if not data or response.status_code in (204, 304):
             return answer
         try:
-            decoded = parse.decode(data)
+            decoded = parse.decode_json(data)
         except (ValueError, RecursionError) as error:
             if response.status_code >= 300 or method != "GET":  # the status is enough
                 return answer
-            raise self._not_understood(
+            raise self._not_understood_error(
                 f"{what}: the answer is not valid JSON ({error}): {surprises.excerpt(data)}"
             ) from error
-        return Answer(response.status_code, parse.part(decoded), response.headers)
+        return RedfishResponse(response.status_code, parse.object_at(decoded), response.headers)
 
-    async def _shown(self) -> str:
-        return await shown_fingerprint(self._target.address, self.port, CONNECT_LIMIT, self._socket)
+    async def _presented_fingerprint(self) -> str:
+        return await presented_fingerprint(self._target.address, self.port, CONNECT_TIMEOUT, self._tunnel_socket_path)
 
-    async def _read(self, response: httpx.Response, what: str, record: Record) -> bytes:
+    async def _read_body(self, response: httpx.Response, what: str, record: Record) -> bytes:
         """Return the body. Whatever has arrived is recorded, even if it is incomplete."""
         data = bytearray()
         record.is_cut = True
         try:
-            record.is_cut = not await self._read_into(data, response, what)
+            record.is_cut = not await self._read_body_into(data, response, what)
         finally:
             record.answered(response.status_code, bytes(data))
             if record.keeps_output:
                 record.headers = traced.headers(response.headers)
         return bytes(data)
 
-    async def _read_into(self, data: bytearray, response: httpx.Response, what: str) -> bool:
+    async def _read_body_into(self, data: bytearray, response: httpx.Response, what: str) -> bool:
         """Read the body into `data`. Return whether it is complete."""
         encoding = response.headers.get("content-encoding", "identity").lower()
         if encoding not in ("identity", "gzip"):
-            raise self._not_understood(f"{what}: the answer is compressed with {clean_line(encoding, 40)}")
+            raise self._not_understood_error(f"{what}: the answer is compressed with {clean_line(encoding, 40)}")
         unpacker = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16) if encoding == "gzip" else None
         try:
             async for chunk in response.aiter_raw():
-                data += unpacker.decompress(chunk, BODY_LIMIT + 1 - len(data)) if unpacker else chunk
-                if len(data) > BODY_LIMIT:
-                    raise BmcError("rejected", f"{what}: the answer is longer than {BODY_LIMIT // 1024**2} MB")
+                data += unpacker.decompress(chunk, MAX_BODY_BYTES + 1 - len(data)) if unpacker else chunk
+                if len(data) > MAX_BODY_BYTES:
+                    raise BmcError("rejected", f"{what}: the answer is longer than {MAX_BODY_BYTES // 1024**2} MB")
         except zlib.error as error:
-            raise self._not_understood(f"{what}: the answer is damaged: {error}") from None
+            raise self._not_understood_error(f"{what}: the answer is damaged: {error}") from None
         except (httpx.RemoteProtocolError, httpx.NetworkError):
             # The status of an error is enough. iDRAC 8 cuts off its answer to an expired token (check_redfish 90).
             if response.status_code < 400:
@@ -416,53 +439,56 @@ class RedfishHttp:
 
     # --- what went wrong ---------------------------------------------------------------------------------------
 
-    def tolerate(self, path: str, problem: str) -> None:
+    def report_not_understood(self, path: str, problem: str) -> None:
         """Report that a part of the resource which was just read is not understood."""
-        message = self._not_understood(f"{self.where}: GET {clean_line(path, 120)}: {problem}").message
+        message = self._not_understood_error(f"{self.message_prefix}: GET {clean_line(path, 120)}: {problem}").message
         surprises.tolerated(self._target.node, f"GET {path}", message)
 
-    def _not_understood(self, message: str) -> BmcError:
+    def _not_understood_error(self, message: str) -> BmcError:
         return BmcError("rejected", f"{message}. Try `driver: ipmi`. {surprises.how_to_report(self._target.node)}")
 
     def _network_error(self, error: BaseException, what: str) -> BmcError | _DroppedError:
         """Return the error for a request that failed in the network, from the exception or the system error behind
         it."""
         for cause in causes(error):
-            if reason := untrusted(cause):
-                return BmcError("certificate-untrusted", f"{self.where}: {reason}")
+            if reason := why_untrusted(cause):
+                return BmcError("certificate-untrusted", f"{self.message_prefix}: {reason}")
             if isinstance(cause, ssl.SSLError) and isinstance(error, httpx.ConnectError | ssl.SSLError):
                 reason = clean_line(cause.reason or cause.strerror or "handshake ended", 80)
                 return BmcError("bmc-unreachable", f"{what}: TLS fails: {reason}")
         if isinstance(error, httpx.ConnectTimeout):
-            return BmcError("bmc-unreachable", f"{self.where}: no connection within {self._connect_timeout:.0f} s")
+            return BmcError(
+                "bmc-unreachable", f"{self.message_prefix}: no connection within {self._connect_timeout:.0f} s"
+            )
         if isinstance(error, httpx.TimeoutException):
-            return BmcError("bmc-unreachable", f"{what}: no answer within {DEAD_LIMIT:.0f} s")
+            return BmcError("bmc-unreachable", f"{what}: no answer within {TCP_ACK_TIMEOUT:.0f} s")
         if isinstance(error, httpx.ConnectError | OSError | UnicodeError | httpx.InvalidURL):
-            return BmcError("bmc-unreachable", f"{self.where}: no connection: {_reason(error)}")
-        ended = isinstance(error, httpx.RemoteProtocolError) and _ENDED.search(str(error))
+            return BmcError("bmc-unreachable", f"{self.message_prefix}: no connection: {_system_error_text(error)}")
+        ended = isinstance(error, httpx.RemoteProtocolError) and _CONNECTION_CLOSED_RE.search(str(error))
         if ended or isinstance(error, httpx.NetworkError):
             return _DroppedError()
-        return self._not_understood(f"{what}: the answer is not valid HTTP: {clean_line(str(error), 120)}")
+        return self._not_understood_error(f"{what}: the answer is not valid HTTP: {clean_line(str(error), 120)}")
 
-    def _may_be_old(self, error: BaseException) -> bool:
+    def _may_need_legacy_tls(self, error: BaseException) -> bool:
         """Whether a handshake failed that may succeed with `tls: legacy`. Some old servers just close the
         connection."""
         if self._target.tls == "legacy" or self.scheme != "https" or not isinstance(error, httpx.ConnectError):
             return False
         failed = causes(error)
-        return not any(map(untrusted, failed)) and any(
+        return not any(map(why_untrusted, failed)) and any(
             isinstance(cause, ssl.SSLError | ConnectionResetError) for cause in failed
         )
 
-    def _dropped(self, method: str, path: str) -> BmcError:
-        if not self._answered:
-            return BmcError("bmc-unreachable", f"{self.where}: it closes the connection without an answer")
+    def _dropped_connection_error(self, method: str, path: str) -> BmcError:
+        if not self._has_answered:
+            return BmcError("bmc-unreachable", f"{self.message_prefix}: it closes the connection without an answer")
         unknown = "" if method == "GET" else "; whether it took effect is unknown"
         return BmcError(
-            "bmc-reset", f"{self.where}: the connection dropped during {method} {clean_line(path, 120)}{unknown}"
+            "bmc-reset",
+            f"{self.message_prefix}: the connection dropped during {method} {clean_line(path, 120)}{unknown}",
         )
 
-    def _redirected(self, answer: Answer, method: str, path: str) -> str:
+    def _redirect_path(self, answer: RedfishResponse, method: str, path: str) -> str:
         """Return the new path. Changes are sent on only if nothing but the last slash differs, as on iLOs."""
         place = answer.header("location")
         try:
@@ -470,25 +496,25 @@ class RedfishHttp:
         except (httpx.InvalidURL, ValueError):
             place = ""
         here = (self.scheme, self.host.strip("[]"), self.port)
-        port = url.port or (PORT if url.scheme == "https" else PLAIN_PORT)
+        port = url.port or (HTTPS_PORT if url.scheme == "https" else HTTP_PORT)
         same = answer.status in (307, 308) and url.path.rstrip("/") == path.rstrip("/")
         if not (method == "GET" or same) or not place or (url.scheme, url.host, port) != here:
-            raise BmcError("rejected", f"{self.where}: it redirects to {clean_line(place, 120) or 'nowhere'}")
+            raise BmcError("rejected", f"{self.message_prefix}: it redirects to {clean_line(place, 120) or 'nowhere'}")
         return url.raw_path.decode()
 
-    def _refused(self, answer: Answer, what: str) -> BmcError:
-        ids, told = parse.extended_info(answer.body)
-        message = f"{self.where}: {what}: HTTP {answer.status}{f': {told}' if told else ''}"
+    def _error_from_response(self, answer: RedfishResponse, what: str) -> BmcError:
+        ids, reason = parse.extended_info(answer.body)
+        message = f"{self.message_prefix}: {what}: HTTP {answer.status}{f': {reason}' if reason else ''}"
         if answer.status == 401:
             return BmcError("bmc-auth", message)
         words = {one.rpartition(".")[2] for one in ids}
         if IN_POST_MESSAGE in words:
             advice = "the machine is in its power-on self-test; wait for it to finish, or switch the machine off"
             return InPostError("rejected", f"{message} ({advice})")
-        id_ = "unsupported" if answer.status in _NOT_OFFERED else "rejected"
+        id_ = "unsupported" if answer.status in _UNSUPPORTED_STATUSES else "rejected"
         if answer.status == 503:
             id_, message = "bmc-unreachable", f"{message} (starting or overloaded)"
-        error = RefusedError(id_, message, answer.status, ids, told)
+        error = RefusedError(id_, message, answer.status, ids, reason)
         # sushy repeats a read after any error of the server (note get-retry).
         failed_read = answer.status in (500, 502, 504) and what.startswith("GET ")
         error.temporary = failed_read or answer.status in TEMPORARY_STATUS or not words.isdisjoint(TEMPORARY_MESSAGES)
@@ -497,58 +523,64 @@ class RedfishHttp:
 
     # --- session -----------------------------------------------------------------------------------------------
 
-    def _accept(self, answer: Answer) -> bool:
+    def _accept_session(self, answer: RedfishResponse) -> bool:
         token = answer.header("x-auth-token")
         if answer.status not in (200, 201, 202) or not token:
             return False
-        self._auth = {"X-Auth-Token": token}
-        self._session = Session(token, parse.local(answer.header("location")) or parse.link(answer.body))
-        self._sessions.add(self._target, self._session)
+        self._auth_headers = {"X-Auth-Token": token}
+        self._session = Session(token, parse.local_path(answer.header("location")) or parse.link_at(answer.body))
+        self._shared_sessions.add(self._target, self._session)
         return True
 
-    def _login_error(self, answer: Answer) -> BmcError:
-        ids, told = parse.extended_info(answer.body)
-        text = f": {told}" if told else ""
-        if any(one.endswith(_LIMIT_IDS) for one in ids) or any(words in told.lower() for words in _LIMIT_WORDS):
+    def _login_error(self, answer: RedfishResponse) -> BmcError:
+        ids, explanation = parse.extended_info(answer.body)
+        text = f": {explanation}" if explanation else ""
+        if any(one.endswith(_SESSION_LIMIT_MESSAGE_IDS) for one in ids) or any(
+            words in explanation.lower() for words in _SESSION_LIMIT_PHRASES
+        ):
             return BmcError(
-                "bmc-session-limit", f"{self.where}: it has no free session. Close the sessions of other tools{text}"
+                "bmc-session-limit",
+                f"{self.message_prefix}: it has no free session. Close the sessions of other tools{text}",
             )
         if any(one.endswith(PASSWORD_CHANGE_MESSAGES) for one in ids):
             cure = f"it demands a new password. Run `plasmatui set-bmc-password {self._target.node}`"
-            return PasswordChangeError("bmc-auth", f"{self.where}: {cure}{text}")
+            return PasswordChangeError("bmc-auth", f"{self.message_prefix}: {cure}{text}")
         # Supermicro's X10 boards refuse all of Redfish without a licence, whatever the password.
-        unlicensed = answer.status == 403 and "licen" in f"{ids} {told}".lower()
-        if (answer.status in (401, 403) and not unlicensed) or any(one.endswith(_AUTH_IDS) for one in ids):
+        unlicensed = answer.status == 403 and "licen" in f"{ids} {explanation}".lower()
+        if (answer.status in (401, 403) and not unlicensed) or any(
+            one.endswith(_UNAUTHORIZED_MESSAGE_IDS) for one in ids
+        ):
             user = clean_line(self._target.username, 40)
-            reason = f' ("{told}")' if told else ""  # after a colon, the trace would mask it as a password
-            return BmcError("bmc-auth", f"{self.where}: it refuses user {user} or the password{reason}")
-        return self._refused(answer, "login")
+            # After a colon, the trace would mask it as a password.
+            reason = f' ("{explanation}")' if explanation else ""
+            return BmcError("bmc-auth", f"{self.message_prefix}: it refuses user {user} or the password{reason}")
+        return self._error_from_response(answer, "login")
 
-    def _forget(self, *, expired: bool = True) -> bool:
+    def _forget_session(self, *, expired: bool = True) -> bool:
         """Forget the session. Return whether no other machine uses it."""
-        session, self._session, self._auth = self._session, None, {}
-        return session is not None and self._sessions.leave(self._target, session, expired=expired)
+        session, self._session, self._auth_headers = self._session, None, {}
+        return session is not None and self._shared_sessions.leave(self._target, session, expired=expired)
 
 
-def _are_sessions_broken(answer: Answer, error: BmcError) -> bool:
+def _are_sessions_broken(answer: RedfishResponse, error: BmcError) -> bool:
     """Whether a login has failed for a reason other than the password or a busy BMC. After 401 or 403, Basic
     authentication would double the tries of a wrong password."""
     return answer.status not in (401, 403) and isinstance(error, RefusedError) and not error.temporary
 
 
-def _basic(username: str, password: str) -> dict[str, str]:
+def _basic_auth_header(username: str, password: str) -> dict[str, str]:
     encoded = base64.b64encode(f"{username}:{password}".encode()).decode()
     masking.add(encoded)  # a refusal may quote the header
     return {"Authorization": f"Basic {encoded}"}
 
 
-def _retry_after(answer: Answer) -> float:
+def _retry_after(answer: RedfishResponse) -> float:
     """Return the seconds to wait, or 0.0 if the BMC gives none."""
     text = answer.header("retry-after")
     return float(text) if text.isdigit() and len(text) < 6 else 0.0
 
 
-def _reason(error: BaseException) -> str:
+def _system_error_text(error: BaseException) -> str:
     """Return the system's error text ("Connection refused") instead of the library's ("All connection attempts
     failed")."""
     for cause in reversed(causes(error)):

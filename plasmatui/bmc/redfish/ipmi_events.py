@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-_TYPES: Final = (
+_SENSOR_TYPES: Final = (
     "Temperature",
     "Voltage",
     "Current",
@@ -52,24 +52,28 @@ _TYPES: Final = (
     "FRUState",
 )
 """Values of `SensorType` (DMTF DSP0268, LogEntry) in the order of IPMI's codes, which begin at 1."""
-_THRESHOLDS: Final = 4
+_LAST_THRESHOLD_SENSOR_TYPE: Final = 4
 """The last type whose events are thresholds."""
 
 
-def type_number(sensor_type: str) -> int | None:
+def sensor_type_code(sensor_type: str) -> int | None:
     """Return IPMI's code for a `SensorType`."""
-    return _TYPES.index(sensor_type) + 1 if sensor_type in _TYPES else None
+    return _SENSOR_TYPES.index(sensor_type) + 1 if sensor_type in _SENSOR_TYPES else None
 
 
-def described(sensor_type: str, message: str, *, deasserted: bool) -> tuple[str, str]:
+def describe_event_data(sensor_type: str, message: str, *, deasserted: bool) -> tuple[str, str]:
     """Return the event in words and its severity, or "" for both if the message is not event data, or the event is
     unknown."""
-    if not re.fullmatch("0x[0-9A-Fa-f]{6}", message) or sensor_type not in _TYPES:
+    if not re.fullmatch("0x[0-9A-Fa-f]{6}", message) or sensor_type not in _SENSOR_TYPES:
         return "", ""
     from pyghmi.ipmi.private import constants
 
-    code, offset = _TYPES.index(sensor_type) + 1, int(message[3], 16)
-    table = constants.generic_type_offsets[1] if code <= _THRESHOLDS else constants.sensor_type_offsets.get(code, {})
+    code, offset = _SENSOR_TYPES.index(sensor_type) + 1, int(message[3], 16)
+    table = (
+        constants.generic_type_offsets[1]
+        if code <= _LAST_THRESHOLD_SENSOR_TYPE
+        else constants.sensor_type_offsets.get(code, {})
+    )
     event = table.get(offset)
     if event is None:
         return "", ""

@@ -9,56 +9,56 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.parse import Json
-from plasmatui.bmc.redfish.resources import CHASSIS_LIMIT, broken, resource, whole_members
+from plasmatui.bmc.redfish.resources import MAX_CHASSIS_OR_MANAGERS, is_internal_error, read_members, read_optional
 from plasmatui.model.bmc import SelEntry
 
-PAGE_LIMIT: Final = 200
-LOG_LIMIT: Final = 1000
+MAX_PAGES: Final = 200
+MAX_ENTRIES: Final = 1000
 """Maximum number of event log entries to keep, newest first."""
-SINGLE_LIMIT: Final = 100
+MAX_ENTRIES_READ_SINGLY: Final = 100
 """Maximum number of entries to read one by one, if a BMC returns only links to them."""
 
 # Names of hardware event logs, best first. If a BMC has one of the first kind, the others are not better.
-_NAMES: Final = ("sel", "iml", "eventlog", "event", "platform", "log")
-_OF_OTHERS: Final = ("audit", "security", "lifecycle", "lclog")
+_HARDWARE_LOG_NAMES: Final = ("sel", "iml", "eventlog", "event", "platform", "log")
+_AUDIT_LOG_NAMES: Final = ("audit", "security", "lifecycle", "lclog")
 """Logs of actions by users, read only if the others contain nothing."""
-_OF_PROGRAMS: Final = ("dump", "journal", "debug", "diagnostic", "postcode", "hostlogger")
+_DEBUG_LOG_NAMES: Final = ("dump", "journal", "debug", "diagnostic", "postcode", "hostlogger")
 """Logs of programs, read only if there is no other log."""
-_LAST: Final = len(_NAMES) + 2
+_WORST_RANK: Final = len(_HARDWARE_LOG_NAMES) + 2
 
 
-class Logged(NamedTuple):
+class LogRecord(NamedTuple):
     """An entry with its resource, and a time to sort it by."""
 
-    order: float
+    sort_time: float
     entry: SelEntry
     body: Json
 
 
-async def sel(http: RedfishHttp, system: parse.System) -> tuple[SelEntry, ...]:
-    return tuple(each.entry for each in await newest_entries(http, system))
+async def read_sel(http: RedfishHttp, system: parse.ComputerSystem) -> tuple[SelEntry, ...]:
+    return tuple(each.entry for each in await read_newest_entries(http, system))
 
 
-async def newest_entries(http: RedfishHttp, system: parse.System) -> list[Logged]:
+async def read_newest_entries(http: RedfishHttp, system: parse.ComputerSystem) -> list[LogRecord]:
     """Return the newest entries of the system's event log, oldest first. Several hardware event logs are merged.
 
     Raises:
         BmcError: "unsupported": there is no log.
     """
-    logs = await _logs(http, system)
+    logs = await _find_ranked_logs(http, system)
     if not logs:
-        raise BmcError("unsupported", f"{http.where}: it offers no event log over Redfish")
-    found: list[Logged] = []
+        raise BmcError("unsupported", f"{http.message_prefix}: it offers no event log over Redfish")
+    found: list[LogRecord] = []
     read = 0
     failed: BmcError | None = None
     for rank in sorted(set(logs.values())):
-        if rank == _LAST and failed is None and min(logs.values()) < _LAST:
+        if rank == _WORST_RANK and failed is None and min(logs.values()) < _WORST_RANK:
             break
         for path in (path for path, its in logs.items() if its == rank):
             try:
-                entries = _timed(await _entries(http, path))
+                entries = _with_sort_times(await _read_entries(http, path))
             except BmcError as error:
-                if error.id not in ("unsupported", "rejected") or (error.temporary and not broken(error)):
+                if error.id not in ("unsupported", "rejected") or (error.temporary and not is_internal_error(error)):
                     raise
                 failed = error
                 continue
@@ -71,41 +71,41 @@ async def newest_entries(http: RedfishHttp, system: parse.System) -> list[Logged
     if not found and failed is not None:
         raise failed
     if read > 1:  # a single log keeps its order: the BMC's clock may have been set back
-        found.sort(key=lambda one: one.order)
-    return found[-LOG_LIMIT:]
+        found.sort(key=lambda one: one.sort_time)
+    return found[-MAX_ENTRIES:]
 
 
-async def _logs(http: RedfishHttp, system: parse.System) -> dict[str, int]:
+async def _find_ranked_logs(http: RedfishHttp, system: parse.ComputerSystem) -> dict[str, int]:
     """Return the paths to the entries of all logs of the system, its managers and chassis, with their rank: 0 is
     best."""
-    services = [system.log_services]
-    for path in (*system.managers[:CHASSIS_LIMIT], *system.chassis[:CHASSIS_LIMIT]):
-        services.append(parse.link(await resource(http, path), "LogServices"))
+    services = [system.log_services_path]
+    for path in (*system.manager_paths[:MAX_CHASSIS_OR_MANAGERS], *system.chassis_paths[:MAX_CHASSIS_OR_MANAGERS]):
+        services.append(parse.link_at(await read_optional(http, path), "LogServices"))
     found: dict[str, int] = {}
     for service in dict.fromkeys(services):
-        for place, body in await whole_members(http, service, 16):
-            if entries := parse.link(body, "Entries"):
-                found.setdefault(entries, _rank(place, body))
+        for place, body in await read_members(http, service, 16):
+            if entries := parse.link_at(body, "Entries"):
+                found.setdefault(entries, _rank_log(place, body))
     return found
 
 
-def _rank(path: str, body: Json) -> int:
-    if parse.text(body, "LogEntryType") == "SEL":
+def _rank_log(path: str, body: Json) -> int:
+    if parse.text_at(body, "LogEntryType") == "SEL":
         return 0
-    name = (parse.text(body, "Id") or path.rstrip("/").rsplit("/", 1)[-1]).lower()
-    if any(word in name for word in _OF_PROGRAMS):
-        return _LAST
-    if any(word in name for word in _OF_OTHERS):
-        return len(_NAMES) + 1
-    return next((rank for rank, word in enumerate(_NAMES) if word in name), len(_NAMES))
+    name = (parse.text_at(body, "Id") or path.rstrip("/").rsplit("/", 1)[-1]).lower()
+    if any(word in name for word in _DEBUG_LOG_NAMES):
+        return _WORST_RANK
+    if any(word in name for word in _AUDIT_LOG_NAMES):
+        return len(_HARDWARE_LOG_NAMES) + 1
+    return next((rank for rank, word in enumerate(_HARDWARE_LOG_NAMES) if word in name), len(_HARDWARE_LOG_NAMES))
 
 
-def _timed(items: list[Json]) -> list[Logged]:
+def _with_sort_times(items: list[Json]) -> list[LogRecord]:
     """Return the entries of one log, oldest first, each with a time to sort by. An entry without a time gets that of
     the one before it, so that it keeps its position."""
     entries = [(parse.sel_entry(item, place), item) for place, item in enumerate(items, 1) if item]
     times = [entry.time for entry, _ in entries if entry.time is not None]
-    if all(parse.text(item, "Id").isdigit() for item in items):
+    if all(parse.text_at(item, "Id").isdigit() for item in items):
         entries.sort(key=lambda pair: pair[0].record)
     elif times and times[0] > times[-1]:
         entries.reverse()
@@ -113,43 +113,45 @@ def _timed(items: list[Json]) -> list[Logged]:
     found = []
     for entry, item in entries:
         last = last if entry.time is None else entry.time
-        found.append(Logged(last, entry, item))
+        found.append(LogRecord(last, entry, item))
     return found
 
 
-async def _entries(http: RedfishHttp, path: str) -> list[Json]:
+async def _read_entries(http: RedfishHttp, path: str) -> list[Json]:
     """Return the newest entries of a log as resources."""
-    entries = await _newest(http, path)
-    bare = [place for place in (parse.link(item) for item in entries if len(item) <= 1) if place]
-    return [item for item in entries if len(item) > 1] + [await resource(http, each) for each in bare[-SINGLE_LIMIT:]]
+    entries = await _read_newest_members(http, path)
+    bare = [place for place in (parse.link_at(item) for item in entries if len(item) <= 1) if place]
+    return [item for item in entries if len(item) > 1] + [
+        await read_optional(http, each) for each in bare[-MAX_ENTRIES_READ_SINGLY:]
+    ]
 
 
-async def _newest(http: RedfishHttp, path: str) -> list[Json]:
+async def _read_newest_members(http: RedfishHttp, path: str) -> list[Json]:
     """Return the newest members of a log, whether its pages start with the newest or the oldest.
 
     If the newest come first, pages are read until there are enough. If the oldest come first, reading starts near the
     end if the service supports $skip (DSP0266); otherwise all pages are read.
     """
     page = (await http.get(path)).body
-    found = parse.parts(page, "Members")
-    following = parse.local(page.get("Members@odata.nextLink"))
+    found = parse.objects_at(page, "Members")
+    following = parse.local_path(page.get("Members@odata.nextLink"))
     newest_first = len(found) > 1 and parse.sel_entry(found[0], 0).record > parse.sel_entry(found[-1], 0).record
-    total = int(parse.number(page, "Members@odata.count") or 0)
-    if following and not newest_first and total > LOG_LIMIT + len(found) and _can_skip(http):
-        found, following = [], f"{path}?$skip={total - LOG_LIMIT}"
+    total = int(parse.number_at(page, "Members@odata.count") or 0)
+    if following and not newest_first and total > MAX_ENTRIES + len(found) and _supports_skip_query(http):
+        found, following = [], f"{path}?$skip={total - MAX_ENTRIES}"
     seen: set[str] = set()
-    while following and following not in seen and len(seen) < PAGE_LIMIT:
-        if newest_first and len(found) >= LOG_LIMIT:
+    while following and following not in seen and len(seen) < MAX_PAGES:
+        if newest_first and len(found) >= MAX_ENTRIES:
             break
         seen.add(following)
         page = (await http.get(following)).body
-        members = parse.parts(page, "Members")
+        members = parse.objects_at(page, "Members")
         if members and members[-1] in found:  # the BMC ignores the page's number, and begins again
             break
         found += members
-        following = parse.local(page.get("Members@odata.nextLink"))
-    return found[:LOG_LIMIT] if newest_first else found[-LOG_LIMIT:]
+        following = parse.local_path(page.get("Members@odata.nextLink"))
+    return found[:MAX_ENTRIES] if newest_first else found[-MAX_ENTRIES:]
 
 
-def _can_skip(http: RedfishHttp) -> bool:
-    return parse.part(http.root, "ProtocolFeaturesSupported").get("TopSkipQuery") is True
+def _supports_skip_query(http: RedfishHttp) -> bool:
+    return parse.object_at(http.service_root, "ProtocolFeaturesSupported").get("TopSkipQuery") is True

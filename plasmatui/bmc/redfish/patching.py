@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from plasmatui.bmc.redfish.http import Answer, RedfishHttp, RefusedError
-from plasmatui.bmc.redfish.tasks import task_done
+from plasmatui.bmc.redfish.http import RedfishHttp, RedfishResponse, RefusedError
+from plasmatui.bmc.redfish.tasks import wait_for_task
 
-_FAILED, _REQUIRED = 412, 428
-_PRECONDITION: Final = (_FAILED, _REQUIRED)
+_PRECONDITION_FAILED, _PRECONDITION_REQUIRED = 412, 428
+_PRECONDITION_STATUSES: Final = (_PRECONDITION_FAILED, _PRECONDITION_REQUIRED)
 
 
-async def etag(http: RedfishHttp, path: str) -> str:
+async def read_etag(http: RedfishHttp, path: str) -> str:
     """Return the tag of a resource. "" if it cannot be read, which does not forbid a change: AMI's settings exist only
     while something is pending."""
     try:
-        return (await http.get(path)).match
+        return (await http.get(path)).if_match_etag
     except RefusedError as error:
         if error.temporary:
             raise
@@ -24,28 +24,32 @@ async def etag(http: RedfishHttp, path: str) -> str:
 
 
 async def patch(
-    http: RedfishHttp, path: str, body: Mapping[str, object], match: str | None = None, wait: float | None = None
-) -> Answer:
+    http: RedfishHttp,
+    path: str,
+    body: Mapping[str, object],
+    match: str | None = None,
+    task_timeout: float | None = None,
+) -> RedfishResponse:
     """Make a change, and follow its task. If the resource has changed, or the BMC expects another tag, try others.
 
     A weak tag never matches (RFC 9110, section 13.1.1), but some BMCs return one and accept it only without its prefix.
 
     Args:
-        match: the tag; None reads it. wait: see `task_done`.
+        match: the tag; None reads it. task_timeout: see `wait_for_task`.
     """
-    tags = [await etag(http, path) if match is None else match]
+    tags = [await read_etag(http, path) if match is None else match]
     for tag in tags:
         try:
             answer = await http.call("PATCH", path, body, {"If-Match": tag} if tag else None)
         except RefusedError as error:
-            if error.status not in _PRECONDITION:
+            if error.status not in _PRECONDITION_STATUSES:
                 raise
-            refused, more = error, ["*"] if error.status == _REQUIRED else []
+            refused, more = error, ["*"] if error.status == _PRECONDITION_REQUIRED else []
             if len(tags) == 1:
-                fresh = await etag(http, path)
+                fresh = await read_etag(http, path)
                 more = [fresh, fresh.removeprefix("W/"), "", *more]
             tags += [each for each in dict.fromkeys(more) if each not in tags]
         else:
-            await task_done(http, answer, f"PATCH {path}", wait)
+            await wait_for_task(http, answer, f"PATCH {path}", task_timeout)
             return answer
     raise refused

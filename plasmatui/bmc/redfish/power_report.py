@@ -6,24 +6,29 @@ import re
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.power_events import SENSOR_SPECIFIC, TEMPERATURE, THRESHOLD, power_event
+from plasmatui.bmc.power_events import (
+    SENSOR_SPECIFIC_EVENT_TYPE,
+    TEMPERATURE_SENSOR_TYPE,
+    THRESHOLD_EVENT_TYPE,
+    classify_power_event,
+)
 from plasmatui.bmc.redfish import ipmi_events, logs, parse, readings
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.parse import Json
-from plasmatui.bmc.redfish.resources import resource
+from plasmatui.bmc.redfish.resources import read_optional
 from plasmatui.model.bmc import SelEntry
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport, RestorePolicy
 from plasmatui.text import clean_line
 
-_EVENT_DATA: Final = re.compile(r"0[xX](?P<type>[0-9A-Fa-f]{2})?[0-9A-Fa-f](?P<offset>[0-9A-Fa-f])[0-9A-Fa-f]{4}")
+_EVENT_DATA_RE: Final = re.compile(r"0[xX](?P<type>[0-9A-Fa-f]{2})?[0-9A-Fa-f](?P<offset>[0-9A-Fa-f])[0-9A-Fa-f]{4}")
 """IPMI's three bytes of event data, perhaps after the byte with direction and type (DSP0268, LogEntry.MessageId)."""
 
-_RESTORE_SETTING: Final = re.compile(r"AcPwrRcvry|RestoreonACPowerLoss(?:[_#][0-9A-F]{4})?")
+_RESTORE_SETTING_RE: Final = re.compile(r"AcPwrRcvry|RestoreonACPowerLoss(?:[_#][0-9A-F]{4})?")
 
-_TOO_HOT: Final = ("Upper Critical - going high", "Upper Non-recoverable - going high")
+_OVERHEATING_ENTRY_CODES: Final = ("Upper Critical - going high", "Upper Non-recoverable - going high")
 
 # The vendors' own messages. None about a single power supply is among them: the others may have carried on.
-_MESSAGES: Final = {
+_EVENT_BY_VENDOR_MESSAGE: Final = {
     re.compile(pattern, re.IGNORECASE): event
     for pattern, event in (
         (r"^\[PWR-0020\] First AC Power on", PowerEvent.MAINS_LOST),  # Supermicro
@@ -42,54 +47,58 @@ _MESSAGES: Final = {
 }
 
 
-async def read(http: RedfishHttp, system: parse.System) -> PowerReport:
+async def read_power_report(http: RedfishHttp, system: parse.ComputerSystem) -> PowerReport:
     """Return the system's `PowerReport`. Raises `BmcError` if a log exists and cannot be read."""
-    chassis = await readings.own_chassis(http, system)
+    chassis = await readings.read_first_chassis(http, system)
     try:
-        entries = await logs.newest_entries(http, system)
+        entries = await logs.read_newest_entries(http, system)
     except BmcError as error:
         if error.id != "unsupported":
             raise
         entries = []
     records = tuple(
-        PowerRecord(event, each.entry.time, _describe(each.entry)) for each in entries if (event := event_of(each.body))
+        PowerRecord(event, each.entry.time, _describe_entry(each.entry))
+        for each in entries
+        if (event := power_event_of(each.body))
     )
-    manager = await resource(http, system.managers[0]) if system.managers else {}
-    clock = parse.when(parse.text(manager, "DateTime"))
+    manager = await read_optional(http, system.manager_paths[0]) if system.manager_paths else {}
+    clock = parse.timestamp(parse.text_at(manager, "DateTime"))
     stays_off = system.restore_policy is RestorePolicy.ALWAYS_OFF
     return PowerReport(parse.chassis_flags(chassis), stays_off, records, clock)
 
 
-def _describe(entry: SelEntry) -> str:
+def _describe_entry(entry: SelEntry) -> str:
     return clean_line(": ".join(filter(None, (entry.sensor, entry.event))), 200)
 
 
-async def restore_policy(http: RedfishHttp, system: parse.System) -> RestorePolicy | None:
+async def read_restore_policy(http: RedfishHttp, system: parse.ComputerSystem) -> RestorePolicy | None:
     """Return the power restore policy. Where the system lacks the policy, Dell and Supermicro have it in the BIOS, and
     Lenovo in the chassis."""
     if system.restore_policy is not None:
         return system.restore_policy
-    settings = parse.part(await resource(http, system.bios), "Attributes")
-    if name := next(filter(_RESTORE_SETTING.fullmatch, settings), ""):
-        return parse.restore_policy(parse.text(settings, name))
-    power = await resource(http, parse.link(await readings.own_chassis(http, system), "Power"))
-    return parse.restore_policy(parse.text(power, "Oem", "Lenovo", "PowerRestorePolicy"))
+    settings = parse.object_at(await read_optional(http, system.bios_path), "Attributes")
+    if name := next(filter(_RESTORE_SETTING_RE.fullmatch, settings), ""):
+        return parse.restore_policy(parse.text_at(settings, name))
+    power = await read_optional(http, parse.link_at(await readings.read_first_chassis(http, system), "Power"))
+    return parse.restore_policy(parse.text_at(power, "Oem", "Lenovo", "PowerRestorePolicy"))
 
 
-def event_of(entry: Json) -> PowerEvent | None:
+def power_event_of(entry: Json) -> PowerEvent | None:
     """Return what a LogEntry says about the power. IPMI's event data outranks the vendor's words."""
-    message, code = parse.text(entry, "Message"), parse.text(entry, "EntryCode")
+    message, code = parse.text_at(entry, "Message"), parse.text_at(entry, "EntryCode")
     is_deasserted = code.startswith("Deassert")
-    sensor_type = ipmi_events.type_number(parse.text(entry, "SensorType"))
-    data = _EVENT_DATA.fullmatch(parse.text(entry, "MessageId")) or _EVENT_DATA.fullmatch(message)
+    sensor_type = ipmi_events.sensor_type_code(parse.text_at(entry, "SensorType"))
+    data = _EVENT_DATA_RE.fullmatch(parse.text_at(entry, "MessageId")) or _EVENT_DATA_RE.fullmatch(message)
     if sensor_type is not None and data is not None:
-        usual_type = THRESHOLD if sensor_type == TEMPERATURE else SENSOR_SPECIFIC
+        usual_type = THRESHOLD_EVENT_TYPE if sensor_type == TEMPERATURE_SENSOR_TYPE else SENSOR_SPECIFIC_EVENT_TYPE
         event_type = int(data["type"], 16) if data["type"] else usual_type
         is_deasserted |= bool(event_type & 0x80)
-        event = power_event(sensor_type, event_type & 0x7F, int(data["offset"], 16), is_deasserted=is_deasserted)
+        event = classify_power_event(
+            sensor_type, event_type & 0x7F, int(data["offset"], 16), is_deasserted=is_deasserted
+        )
         if event is not None:
             return event
-    if sensor_type == TEMPERATURE and code in _TOO_HOT:
+    if sensor_type == TEMPERATURE_SENSOR_TYPE and code in _OVERHEATING_ENTRY_CODES:
         return PowerEvent.OVERHEATED
-    event = next((event for pattern, event in _MESSAGES.items() if pattern.search(message)), None)
+    event = next((event for pattern, event in _EVENT_BY_VENDOR_MESSAGE.items() if pattern.search(message)), None)
     return None if is_deasserted and event is not PowerEvent.LID_CLOSED else event

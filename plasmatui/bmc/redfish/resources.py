@@ -1,7 +1,7 @@
 """Reads Redfish resources and collections, all with size limits.
 
 Resources that a BMC lists but does not have (404 or 501) are skipped. Those that it fails to return are skipped too,
-and named in `RedfishHttp.unread`. If the BMC is busy or stops answering, that is an error.
+and named in `RedfishHttp.read_errors`. If the BMC is busy or stops answering, that is an error.
 """
 
 from __future__ import annotations
@@ -13,31 +13,33 @@ from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
 
-CHASSIS_LIMIT: Final = 4
-MEMBER_LIMIT: Final = 256
+MAX_CHASSIS_OR_MANAGERS: Final = 4
+MAX_MEMBERS: Final = 256
 
 
-async def resource(http: RedfishHttp, path: str) -> Json:
+async def read_optional(http: RedfishHttp, path: str) -> Json:
     """Return an optional resource, or {} if there is no path to it or the BMC does not return it."""
     if not path:
         return {}
     try:
         return (await http.get(path)).body
     except BmcError as error:
-        if error.id not in ("unsupported", "rejected") or (error.temporary and not broken(error)):
+        if error.id not in ("unsupported", "rejected") or (error.temporary and not is_internal_error(error)):
             raise
         if error.id == "rejected":
-            http.unread[path] = error.message.removeprefix(f"{http.where}: ")
+            http.read_errors[path] = error.message.removeprefix(f"{http.message_prefix}: ")
         return {}
 
 
-def broken(error: BmcError) -> bool:
+def is_internal_error(error: BmcError) -> bool:
     """Whether the BMC had an internal error. For an optional resource that is often permanent, and not worth a wait."""
     return isinstance(error, RefusedError) and error.status == 500
 
 
-async def members(http: RedfishHttp, path: str, limit: int = MEMBER_LIMIT, first: Json | None = None) -> list[Json]:
-    """Return at most `limit` members of a collection from all its pages: links, or whole resources.
+async def list_members(
+    http: RedfishHttp, path: str, max_members: int = MAX_MEMBERS, first: Json | None = None
+) -> list[Json]:
+    """Return at most `max_members` members of a collection from all its pages: links, or whole resources.
 
     `first` is its first page, if that was already read.
     """
@@ -45,31 +47,32 @@ async def members(http: RedfishHttp, path: str, limit: int = MEMBER_LIMIT, first
     seen: set[str] = set()
     if first is not None:
         seen.add(path)
-        found += parse.parts(first, "Members")
-        path = parse.local(first.get("Members@odata.nextLink"))
-    while path and path not in seen and len(found) < limit:
+        found += parse.objects_at(first, "Members")
+        path = parse.local_path(first.get("Members@odata.nextLink"))
+    while path and path not in seen and len(found) < max_members:
         seen.add(path)
-        page = await resource(http, path)
-        found += parse.parts(page, "Members")
-        path = parse.local(page.get("Members@odata.nextLink"))
-    return found[:limit]
+        page = await read_optional(http, path)
+        found += parse.objects_at(page, "Members")
+        path = parse.local_path(page.get("Members@odata.nextLink"))
+    return found[:max_members]
 
 
-async def whole_members(http: RedfishHttp, path: str, limit: int = MEMBER_LIMIT) -> list[tuple[str, Json]]:
+async def read_members(http: RedfishHttp, path: str, max_members: int = MAX_MEMBERS) -> list[tuple[str, Json]]:
     """Return the members of a collection as resources, each with its path."""
     found = []
-    expanded = _expanded(http, path)
-    first = await resource(http, expanded) if expanded != path else {}
-    http.unread.pop(expanded, None)  # an iRMC offers $expand and refuses it for some collections (check_redfish 20)
-    for member in await members(http, path, limit, first or None):
-        place = parse.link(member)
-        found.append((place, member if len(member) > 1 else await resource(http, place)))
+    expanded = _with_expand_query(http, path)
+    first = await read_optional(http, expanded) if expanded != path else {}
+    # An iRMC offers $expand and refuses it for some collections (check_redfish 20).
+    http.read_errors.pop(expanded, None)
+    for member in await list_members(http, path, max_members, first or None):
+        place = parse.link_at(member)
+        found.append((place, member if len(member) > 1 else await read_optional(http, place)))
     return found
 
 
-def _expanded(http: RedfishHttp, path: str) -> str:
+def _with_expand_query(http: RedfishHttp, path: str) -> str:
     """Return the path that returns a collection with its members, if the service supports it (DSP0266, $expand)."""
-    expand = parse.part(http.root, "ProtocolFeaturesSupported", "ExpandQuery")
+    expand = parse.object_at(http.service_root, "ProtocolFeaturesSupported", "ExpandQuery")
     if not path or "?" in path:
         return path
     if expand.get("NoLinks") is True:

@@ -11,11 +11,11 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError, BmcTarget
 
-REFUSAL_SHARED: Final = 30.0
+SHARED_REFUSAL_SECONDS: Final = 30.0
 """Seconds for which a refused login also counts for the other machines of a BMC. Their polls are closer together, and
-the first retry (`retries.RELOGIN_PAUSES`) comes later."""
+the first retry (`retries.RELOGIN_DELAYS`) comes later."""
 
-_Key = tuple[object, ...]
+_SessionKey = tuple[object, ...]
 
 
 @dataclass(eq=False)
@@ -24,70 +24,72 @@ class Session:
 
     token: str
     path: str
-    users: int = 1
+    use_count: int = 1
 
 
 @dataclass(frozen=True)
-class _Refusal:
+class _RefusedLogin:
     node: str
     password: str = field(repr=False)
-    until: float
+    expires_at: float
 
 
-class Sessions:
+class SharedSessions:
     """The open sessions of all machines. Those with the same BMC, user and settings share one."""
 
     def __init__(self) -> None:
-        self._open: dict[_Key, Session] = {}
-        self._refusals: dict[_Key, _Refusal] = {}
-        self._locks: defaultdict[_Key, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._open_sessions: dict[_SessionKey, Session] = {}
+        self._refused_logins: dict[_SessionKey, _RefusedLogin] = {}
+        self._login_locks: defaultdict[_SessionKey, asyncio.Lock] = defaultdict(asyncio.Lock)
 
-    def lock(self, target: BmcTarget) -> asyncio.Lock:
-        """Return the lock that `login` holds."""
-        return self._locks[_bmc(target)]
+    def login_lock(self, target: BmcTarget) -> asyncio.Lock:
+        """Return the lock that `exclusive_login` holds."""
+        return self._login_locks[_session_key(target)]
 
     def join(self, target: BmcTarget) -> Session | None:
         """Return the open session of the target's BMC, if there is one. Call `leave` after use."""
-        session = self._open.get(_bmc(target))
+        session = self._open_sessions.get(_session_key(target))
         if session is not None:
-            session.users += 1
+            session.use_count += 1
         return session
 
     def add(self, target: BmcTarget, session: Session) -> None:
         """Share a new session."""
-        self._open[_bmc(target)] = session
+        self._open_sessions[_session_key(target)] = session
 
     @contextlib.asynccontextmanager
-    async def login(self, target: BmcTarget, password: str, where: str) -> AsyncIterator[None]:
+    async def exclusive_login(self, target: BmcTarget, password: str, where: str) -> AsyncIterator[None]:
         """Let one machine at a time log in, so that two do not open two sessions. A wrong password is tried by one of
         them only: eight blades would lock the account at once.
 
         Raises:
             BmcError: "bmc-auth": the BMC has just refused this password to another machine.
         """
-        key, loop = _bmc(target), asyncio.get_running_loop()
-        async with self.lock(target):
-            last = self._refusals.get(key)
-            if last and last.node != target.node and last.password == password and loop.time() < last.until:
+        key, loop = _session_key(target), asyncio.get_running_loop()
+        async with self.login_lock(target):
+            last = self._refused_logins.get(key)
+            if last and last.node != target.node and last.password == password and loop.time() < last.expires_at:
                 raise BmcError(
                     "bmc-auth", f"{where} was not asked, because it has just refused the same login for {last.node}"
                 )
-            self._refusals.pop(key, None)
+            self._refused_logins.pop(key, None)
             try:
                 yield
             except BmcError as error:
                 if error.id == "bmc-auth":
-                    self._refusals[key] = _Refusal(target.node, password, loop.time() + REFUSAL_SHARED)
+                    self._refused_logins[key] = _RefusedLogin(
+                        target.node, password, loop.time() + SHARED_REFUSAL_SECONDS
+                    )
                 raise
 
     def leave(self, target: BmcTarget, session: Session, *, expired: bool) -> bool:
         """End the use of a session. Return whether it was the last one, so that the session can be deleted."""
-        session.users -= 1
-        last = session.users == 0 and not expired
-        if (expired or last) and self._open.get(_bmc(target)) is session:
-            del self._open[_bmc(target)]
+        session.use_count -= 1
+        last = session.use_count == 0 and not expired
+        if (expired or last) and self._open_sessions.get(_session_key(target)) is session:
+            del self._open_sessions[_session_key(target)]
         return last
 
 
-def _bmc(target: BmcTarget) -> _Key:
+def _session_key(target: BmcTarget) -> _SessionKey:
     return target.address, target.port, target.tls, target.verify_tls, target.username, target.password

@@ -7,56 +7,65 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish import parse
-from plasmatui.bmc.redfish.http import Answer, RedfishHttp, RefusedError
+from plasmatui.bmc.redfish.http import RedfishHttp, RedfishResponse, RefusedError
 from plasmatui.text import clean_line
 
-TASK_LIMIT: Final = 20.0
+QUEUED_TASK_TIMEOUT: Final = 20.0
 """Seconds to wait for a task that has not begun to run. Some are queued until the machine's next start."""
-TASK_POLL: Final = 0.5
-APPEAR_LIMIT: Final = 3.0
+TASK_POLL_INTERVAL: Final = 0.5
+TASK_APPEAR_TIMEOUT: Final = 3.0
 """Seconds during which a task may not exist yet: an iDRAC answers 404 at first (sushy, note
 fix-dell-bmc-404-race-condition)."""
 
-_FAILED: Final = frozenset({"Exception", "Killed", "Cancelled"})
-_QUEUED: Final = frozenset({"New", "Pending", "Suspended", "Scheduled"})
-_GONE: Final = (404, 405, 410)
+_FAILED_STATES: Final = frozenset({"Exception", "Killed", "Cancelled"})
+_QUEUED_STATES: Final = frozenset({"New", "Pending", "Suspended", "Scheduled"})
+_TASK_GONE_STATUSES: Final = (404, 405, 410)
 
 
-async def task_done(http: RedfishHttp, answer: Answer, what: str, limit: float | None = None) -> None:
+async def wait_for_task(http: RedfishHttp, answer: RedfishResponse, what: str, timeout: float | None = None) -> None:
     """Wait until the accepted request is done, or is queued for later. Only the caller's timeout ends the wait for a
-    task that runs, unless `limit` is given: it is left running after so many seconds.
+    task that runs, unless `timeout` is given: it is left running after so many seconds.
 
     Raises:
         BmcError: "rejected": the task failed, with the BMC's message. Never a temporary one: the request was accepted.
     """
-    place = parse.local(answer.header("location")) or parse.link(answer.body)
+    place = parse.local_path(answer.header("location")) or parse.link_at(answer.body)
     if answer.status != 202 or not place:
         return
     loop = asyncio.get_running_loop()
     began, existed = loop.time(), False
-    while limit is None or loop.time() - began < limit:
+    while timeout is None or loop.time() - began < timeout:
         try:
             seen = await http.get(place)
         except BmcError as error:
             status = error.status if isinstance(error, RefusedError) else 0
-            if status in _GONE:  # a task monitor disappears after it has reported the end
-                if existed or loop.time() - began >= APPEAR_LIMIT:
+            if status in _TASK_GONE_STATUSES:  # a task monitor disappears after it has reported the end
+                if existed or loop.time() - began >= TASK_APPEAR_TIMEOUT:
                     return
             elif status == 403:  # this user may not read tasks; the caller reads the result back
                 return
-            elif status == 500 or not (error.temporary or error.lost):  # a monitor answers with the request's error
+            # A monitor answers with the request's error.
+            elif status == 500 or not (error.temporary or error.is_answer_lost):
                 raise BmcError(error.id, f"{error.message} (the task of {what})") from error
         else:
-            existed, state = True, parse.text(seen.body, "TaskState")
-            if state in _FAILED or (state == "Completed" and parse.text(seen.body, "TaskStatus") == "Critical"):
-                raise BmcError("rejected", f"{http.where}: {what}: the BMC's task failed: {_told(seen.body) or state}")
+            existed, state = True, parse.text_at(seen.body, "TaskState")
+            if state in _FAILED_STATES or (
+                state == "Completed" and parse.text_at(seen.body, "TaskStatus") == "Critical"
+            ):
+                raise BmcError(
+                    "rejected",
+                    f"{http.message_prefix}: {what}: the BMC's task failed: {_task_messages(seen.body) or state}",
+                )
             if state == "Completed" or (seen.status != 202 and not state):
                 return
-            if state in _QUEUED and loop.time() - began >= TASK_LIMIT:
+            if state in _QUEUED_STATES and loop.time() - began >= QUEUED_TASK_TIMEOUT:
                 return
-        await asyncio.sleep(TASK_POLL)
+        await asyncio.sleep(TASK_POLL_INTERVAL)
 
 
-def _told(body: parse.Json) -> str:
-    told = (parse.text(message, "Message", limit=parse.TEXT_LIMIT) for message in parse.parts(body, "Messages"))
-    return clean_line(" ".join(text for text in told if text), parse.TEXT_LIMIT)
+def _task_messages(body: parse.Json) -> str:
+    messages = (
+        parse.text_at(message, "Message", max_chars=parse.MAX_TEXT_CHARS)
+        for message in parse.objects_at(body, "Messages")
+    )
+    return clean_line(" ".join(text for text in messages if text), parse.MAX_TEXT_CHARS)

@@ -14,7 +14,7 @@ from typing import Final
 from plasmatui.base.tls import REASONS, FingerprintError, allow_old, fingerprint, is_pin, pinned, unverified, verified
 from plasmatui.bmc.controller import BmcError
 
-_WRONG: Final = frozenset({9, 10, 62, 64})
+_INVALID_CERTIFICATE_CODES: Final = frozenset({9, 10, 62, 64})
 """OpenSSL's verification errors that another CA file does not solve."""
 
 
@@ -37,24 +37,26 @@ class TlsContexts:
             try:
                 return await asyncio.to_thread(self._get, verify, old)
             except (OSError, ValueError) as error:
-                raise BmcError("certificate-untrusted", f"{where}: verify_tls: {_cause(verify, error)}") from error
+                raise BmcError(
+                    "certificate-untrusted", f"{where}: verify_tls: {_describe_context_error(verify, error)}"
+                ) from error
 
     def _get(self, verify: bool | str, old: bool) -> ssl.SSLContext:
         pin = is_pin(verify)
         changed = Path(os.path.expanduser(verify)).stat().st_mtime_ns if isinstance(verify, str) and not pin else 0
         held = self._contexts.get((verify, old))
         if held is None or held[0] != changed:
-            context = pinned(str(verify)) if pin else _verified(verify)
+            context = pinned(str(verify)) if pin else _make_context(verify)
             if old:
                 allow_old(context)
             held = self._contexts[verify, old] = changed, context
         return held[1]
 
 
-async def shown_certificate(
-    host: str, port: int, limit: float, tunnel: str = "", context: ssl.SSLContext | None = None
+async def presented_certificate(
+    host: str, port: int, timeout: float, tunnel: str = "", context: ssl.SSLContext | None = None
 ) -> bytes:
-    """Return the certificate that a port presents, as DER, or b"" after `limit` seconds. Sends no data.
+    """Return the certificate that a port presents, as DER, or b"" after `timeout` seconds. Sends no data.
 
     Args:
         tunnel: a Unix socket that leads there.
@@ -64,7 +66,7 @@ async def shown_certificate(
         context = unverified()
         allow_old(context)
     try:
-        async with asyncio.timeout(limit):
+        async with asyncio.timeout(timeout):
             if tunnel:
                 _, writer = await asyncio.open_unix_connection(tunnel, ssl=context, server_hostname=host)
             else:
@@ -76,13 +78,13 @@ async def shown_certificate(
     return certificate or b""
 
 
-async def shown_fingerprint(host: str, port: int, limit: float, tunnel: str = "") -> str:
-    """Return the fingerprint of `shown_certificate`, or ""."""
-    certificate = await shown_certificate(host, port, limit, tunnel)
+async def presented_fingerprint(host: str, port: int, timeout: float, tunnel: str = "") -> str:
+    """Return the fingerprint of `presented_certificate`, or ""."""
+    certificate = await presented_certificate(host, port, timeout, tunnel)
     return fingerprint(certificate) if certificate else ""
 
 
-def untrusted(error: BaseException) -> str:
+def why_untrusted(error: BaseException) -> str:
     """Return why a handshake failed if the certificate is not trusted, otherwise ""."""
     if isinstance(error, FingerprintError):
         return (
@@ -91,20 +93,24 @@ def untrusted(error: BaseException) -> str:
         )
     if isinstance(error, ssl.SSLCertVerificationError):
         reason = REASONS.get(error.verify_code, error.verify_message)
-        remedy = "install one that is right" if error.verify_code in _WRONG else "give its CA's file as verify_tls"
+        remedy = (
+            "install one that is right"
+            if error.verify_code in _INVALID_CERTIFICATE_CODES
+            else "give its CA's file as verify_tls"
+        )
         return (
             f"its certificate is not trusted: {reason}; {remedy}, or pin its fingerprint as verify_tls: plasmatui pin"
         )
     return ""
 
 
-def _verified(verify: bool | str) -> ssl.SSLContext:
+def _make_context(verify: bool | str) -> ssl.SSLContext:
     if verify is False:
         return unverified()
     return verified(os.path.expanduser(verify) if isinstance(verify, str) else None)
 
 
-def _cause(verify: bool | str, error: OSError | ValueError) -> str:
+def _describe_context_error(verify: bool | str, error: OSError | ValueError) -> str:
     if isinstance(error, ssl.SSLError):
         return f"{verify} holds no certificate that can be used"
     if isinstance(error, OSError):

@@ -12,7 +12,7 @@ from plasmatui.cli.output import clean, note, result, table
 from plasmatui.cli.settings import Settings
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
-from plasmatui.report.images import version_words
+from plasmatui.report.images import image_version_cells
 
 if TYPE_CHECKING:
     from plasmatui.pxe.images.check import Check, Image
@@ -66,14 +66,16 @@ def print_versions(versions: Sequence[Version], booted: Booted | None, nodes: in
     header = ["VERSION", "ACTIVE", "KERNEL", "INITRD", *plan, "AGE", "REVISION", "BOOTED BY"]
     rows = []
     for version in versions:
-        words = version_words(describe(version, users, {}, ""), time.time())
+        words = image_version_cells(describe(version, users, {}, ""), time.time())
         manifest = version.manifest
         if manifest is None:
             rows.append([version.name, words.active, f"! {version.problem}", *("" for _ in header[3:])])
             continue
         seconds = [] if nodes is None else [_seconds(nodes * manifest.boot_size, rate)]
         by = "unknown" if booted is None else words.nodes or "-"
-        rows.append([version.name, words.active, words.kernel, words.initrd, *seconds, words.age, words.revision, by])
+        rows.append(
+            [version.name, words.active, words.kernel_size, words.initrd_size, *seconds, words.age, words.revision, by]
+        )
     result(table(header, rows))
     if "" in users:
         note(f"plasmatui: cannot tell which image these nodes booted last: {fold(users[''])}")

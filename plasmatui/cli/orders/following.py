@@ -15,8 +15,8 @@ from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import OperationState
-from plasmatui.report.operation import doing, foremost, shown_state
-from plasmatui.report.pipeline import time_left
+from plasmatui.report.operation import displayed_state, representative_node, step_progress_text
+from plasmatui.report.pipeline import progress_and_time_left
 
 REDRAW_INTERVAL = 0.02
 """Seconds between two live lines for each 100 nodes, because the time left is calculated from all nodes."""
@@ -119,7 +119,7 @@ def progress(record: OperationRecord) -> str:
     working one. Changing parts come first, because the terminal may be narrow."""
     ended = [node for node in record.nodes if node.state.ended]
     failed = sum(node.state is not OperationState.DONE for node in ended)
-    running = [node for node in record.nodes if shown_state(node) is OperationState.RUNNING]
+    running = [node for node in record.nodes if displayed_state(node) is OperationState.RUNNING]
     held = [node for node in record.nodes if node.state is OperationState.HELD]
     counts = [f"{len(ended) - failed} of {len(record.nodes)} done"]
     if failed:
@@ -128,9 +128,9 @@ def progress(record: OperationRecord) -> str:
         counts.append(f"{len(held)} HELD" if held else "HELD")
     if len(running) > 1:
         counts.append(f"{len(running)} running")
-    if left := time_left(record, time.time())[1]:
+    if left := progress_and_time_left(record, time.time())[1]:
         counts.append(left)
-    if (first := foremost(record)) is not None and first.state is OperationState.RUNNING:
+    if (first := representative_node(record)) is not None and first.state is OperationState.RUNNING:
         counts.append(_doing(first))
     return f"operation {record.number}, {units.duration(time.time() - record.begin)}: {', '.join(counts)}"
 
@@ -142,4 +142,7 @@ def _doing(node: NodeRecord) -> str:
     phases = [each.phase for each in node.phases]
     at = f" {step.phase.label} [{phases.index(step.phase) + 1}/{len(phases)}]" if step.phase in phases else ""
     usual = f" (usually {units.duration(step.usual)})" if step.usual else ""
-    return f"{node.node}{at} {units.duration(time.time() - step.begin)}{usual}: {clean(doing(step) or step.text)}"
+    return (
+        f"{node.node}{at} {units.duration(time.time() - step.begin)}{usual}: "
+        f"{clean(step_progress_text(step) or step.text)}"
+    )

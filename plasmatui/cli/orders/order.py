@@ -25,8 +25,8 @@ from plasmatui.model.access import role_of_order
 from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder, UpdateOrder
 from plasmatui.model.starting import start_request, taken_back
 from plasmatui.model.words import OperationState, Role
-from plasmatui.report.next_steps import Situation
-from plasmatui.report.plan_steps import refusal
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.plan_steps import refusal_reason
 
 if TYPE_CHECKING:
     from plasmatui.client import EngineClient
@@ -149,7 +149,7 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
         why = "\n".join(plan.verdict.lines) or plan.refused
         raise Failure(REFUSED, f"refused: {why}", "to see what it would do, run the same command with --plan")
     if options.override_quorum:
-        why = f". Without the override, it would refuse: {refusal(plan)}" if plan.refused else ""
+        why = f". Without the override, it would refuse: {refusal_reason(plan)}" if plan.refused else ""
         note(f"plasmatui: the quorum guard is overridden{why}")
     elif options.override:
         note(f"plasmatui: skipping the {clean(' and '.join(options.override))} check")
@@ -262,7 +262,7 @@ async def _start(
 
 async def follow_on(
     settings: Settings, watcher: Watcher, record: OperationRecord, *, unattended: bool = False
-) -> tuple[OperationRecord, Situation]:
+) -> tuple[OperationRecord, NextStepAdvisor]:
     """As `follow`, with the site's situation. If the engine stops, wait for the next one, which continues the
     operation. After a crash, start it."""
     async with contextlib.AsyncExitStack() as stack:

@@ -24,10 +24,10 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.system import Disk
 from plasmatui.report import plan_steps as report
-from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.plan_details import detail_lines, further_lines, labelled
-from plasmatui.report.plan_summary import brief_lines, warning_rows
+from plasmatui.report.plan_details import detail_lines, labelled_lines, lines_beyond_summary
+from plasmatui.report.plan_summary import plan_summary_lines, warning_rows
 
 SCREEN = 40
 """Lines up to which a plan is printed whole."""
@@ -112,14 +112,19 @@ def _disk_json(disk: Disk) -> dict[str, Any]:
 def plan_lines(plan: Plan, *, steps: bool = False) -> list[TextLine]:
     """Return the lines of the screen's dialog, what they do not say, and the steps. Unless `steps` asks for all of it,
     a plan that would fill more than a screen has only these lines and what changes."""
-    body = [*further_lines(plan, whole=True), *_targets(plan), *detail_lines(plan), *report.whole_steps(plan)]
-    summary = brief_lines(PLAIN, plan, every_disk=True, every_reason=True, whole=steps)
-    whole = _lines(plan, summary, body)
-    if steps or len(whole) <= SCREEN or not report.targets(plan):
-        return whole
-    has_many = len(report.targets(plan)) > FEW_NODES
     body = [
-        *further_lines(plan, whole=False),
+        *lines_beyond_summary(plan, whole=True),
+        *_targets(plan),
+        *detail_lines(plan),
+        *report.full_step_lines(plan),
+    ]
+    summary = plan_summary_lines(PLAIN_GLYPHS, plan, every_disk=True, every_reason=True, whole=steps)
+    whole = _lines(plan, summary, body)
+    if steps or len(whole) <= SCREEN or not report.affected_nodes(plan):
+        return whole
+    has_many = len(report.affected_nodes(plan)) > FEW_NODES
+    body = [
+        *lines_beyond_summary(plan, whole=False),
         *([] if has_many else _targets(plan)),
         *detail_lines(plan, short=has_many),
     ]
@@ -129,8 +134,8 @@ def plan_lines(plan: Plan, *, steps: bool = False) -> list[TextLine]:
 
 def _lines(plan: Plan, summary: list[TextLine], body: list[TextLine]) -> list[TextLine]:
     lines = [*summary, *_refusals(plan)]
-    lines += [text_line(), text_line((clean(plan.cli), "")), *body, *report.inventory_changes(plan)]
-    if not report.targets(plan):
+    lines += [text_line(), text_line((clean(plan.cli), "")), *body, *report.inventory_diff_lines(plan)]
+    if not report.affected_nodes(plan):
         lines.append(text_line((f"nothing to do: {_left_out(plan)}", "")))
     elif plan.confirm >= 3:
         lines.append(text_line((f"to confirm: --confirm {_quoted(plan.phrase)}, or type it when asked", "")))
@@ -140,24 +145,24 @@ def _lines(plan: Plan, summary: list[TextLine], body: list[TextLine]) -> list[Te
 def _refusals(plan: Plan) -> list[TextLine]:
     why, *advice = plan.verdict.lines or (plan.refused,)
     refusals = filter(None, (plan.locked, why and f"Quorum guard refuses: {why}"))
-    lines = [text_line((f"{PLAIN['error']} {text}", "bold role-error")) for text in refusals]
+    lines = [text_line((f"{PLAIN_GLYPHS['error']} {text}", "bold role-error")) for text in refusals]
     return [*lines, *(text_line((f"  {text}", "")) for text in advice)]
 
 
 def _targets(plan: Plan) -> list[TextLine]:
     """Name every node that is disturbed, because a range is easily misread."""
-    names = report.targets(plan)
-    return labelled({"Targets": [[(" ".join(names), "bold")]]}) if plan.confirm >= 2 and names[1:] else []
+    names = report.affected_nodes(plan)
+    return labelled_lines({"Targets": [[(" ".join(names), "bold")]]}) if plan.confirm >= 2 and names[1:] else []
 
 
 def _asked(plan: Plan) -> list[TextLine]:
     """Return the plan in short. What will happen stands last, next to the question; a wipe names every disk."""
     if isinstance(plan.order, UpdateOrder | RollbackOrder):  # their steps are always the same, and many
-        body = detail_lines(plan, short=len(report.targets(plan)) > FEW_NODES)
+        body = detail_lines(plan, short=len(report.affected_nodes(plan)) > FEW_NODES)
     else:
-        body = report.short_steps(plan)
-    body += [*report.inventory_changes(plan), *_targets(plan)]
-    return [*body, *brief_lines(PLAIN, plan, every_disk=True), *_refusals(plan)]
+        body = report.short_step_lines(plan)
+    body += [*report.inventory_diff_lines(plan), *_targets(plan)]
+    return [*body, *plan_summary_lines(PLAIN_GLYPHS, plan, every_disk=True), *_refusals(plan)]
 
 
 def _left_out(plan: Plan) -> str:
@@ -184,7 +189,7 @@ def warn_of_skipped(plan: Plan, as_json: bool) -> None:
     Raises:
         Failure: all nodes are skipped.
     """
-    for nodes, why in grouped({node.node: report.skipped(node) for node in plan.nodes if node.skipped}):
+    for nodes, why in grouped({node.node: report.skip_reason_text(node) for node in plan.nodes if node.skipped}):
         note(f"plasmatui: {fold(nodes)} {'is' if len(nodes) == 1 else 'are'} {why}")
     if all(node.skipped for node in plan.nodes):
         if as_json:
@@ -267,5 +272,5 @@ def _require_terminal(plan: Plan, hint: str) -> None:
 
 
 def _count(plan: Plan) -> str:
-    count = len(report.targets(plan))
+    count = len(report.affected_nodes(plan))
     return f"{count} node" if count == 1 else f"{count} nodes"

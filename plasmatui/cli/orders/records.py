@@ -23,10 +23,10 @@ from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import operation as report
 from plasmatui.report import pipeline
 from plasmatui.report.failure_cause import is_advised_by_diagnosis
-from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.next_steps import Situation
-from plasmatui.report.plan_steps import pace_text
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.plan_steps import describe_pace
 
 SKIPPED = "skipped"
 """Error of a node that the plan left out for a reason without an id."""
@@ -44,7 +44,7 @@ NodeJson = Callable[[NodeRecord, "NodeState | None"], dict[str, Any]]
 def print_outcome(
     record: OperationRecord,
     plan: Plan | None,
-    situation: Situation,
+    situation: NextStepAdvisor,
     node_json: NodeJson,
     as_json: bool,
 ) -> int:
@@ -70,7 +70,7 @@ def print_outcome(
         nodes = {
             name: {
                 "ok": node.state is OperationState.DONE,
-                **node_json(node, situation.states.get(name)),
+                **node_json(node, situation.state_by_node.get(name)),
                 "error": error_json(node),
             }
             for name, node in records.items()
@@ -96,24 +96,26 @@ def print_outcome(
     return code_of_results(failed, len(records))
 
 
-def _print_remedies(record: OperationRecord, situation: Situation) -> None:
+def _print_remedies(record: OperationRecord, situation: NextStepAdvisor) -> None:
     def is_advised(node: NodeRecord) -> bool:
-        state = situation.states.get(node.node)
+        state = situation.state_by_node.get(node.node)
         return state is not None and is_advised_by_diagnosis(state, node, record.end)
 
     failed = (node for node in record.nodes if node.state is OperationState.FAILED and node.remedy)
-    for group in group_messages((node.node, report.remedy(record, node)) for node in failed if not is_advised(node)):
+    for group in group_messages(
+        (node.node, report.node_remedy(record, node)) for node in failed if not is_advised(node)
+    ):
         note(f"to fix {fold(group.nodes)}: {clean(group.text)}")
 
 
-def _print_steps(number: int, nodes: Collection[NodeRecord], situation: Situation) -> None:
+def _print_steps(number: int, nodes: Collection[NodeRecord], situation: NextStepAdvisor) -> None:
     """Below a single failure, its step does not repeat the machine's fault or the rollback."""
     missed = [node.node for node in nodes if node.state is not OperationState.DONE]
     failed = [node for node in nodes if node.state is OperationState.FAILED]
     if len(failed) != 1:
         print_next_steps(situation, missed)
         return
-    has_rolled_back = any(each.number == number and each.went_back for each in situation.failed)
+    has_rolled_back = any(each.number == number and each.went_back for each in situation.failed_operations)
     is_explained = has_rolled_back or failed[0].machine_fault
     print_next_steps(situation, missed, (failed[0].machine_fault,), (number,) if is_explained else ())
 
@@ -166,12 +168,12 @@ def error_json(node: NodeRecord) -> dict[str, str] | None:
 
 def describe(node: NodeRecord) -> str:
     """Describe a node's result: `off -> on`, or the error."""
-    result = "".join(text for text, _ in report.outcome(PLAIN, node))
+    result = "".join(text for text, _ in report.outcome_parts(PLAIN_GLYPHS, node))
     if node.state is OperationState.DONE:
         return result or "done"
     if node.error == SKIPPED:
         return f"skipped: {without_node(clean(node.message), node.node)}"
-    state = report.shown_state(node)
+    state = report.displayed_state(node)
     return f"{state}: {result}" if result else str(state)
 
 
@@ -233,12 +235,12 @@ def operation_lines(record: OperationRecord) -> list[TextLine]:
     now = time.time()
     failed = code_of_results(sum(n.state is not OperationState.DONE for n in record.nodes), len(record.nodes))
     took = units.duration((record.end or now) - record.begin)
-    left = "" if record.end else pipeline.time_left(record, now)[1]
+    left = "" if record.end else pipeline.progress_and_time_left(record, now)[1]
     shown = [
         f"operation {record.number}: {record.state}{', not all nodes done' if failed and record.end else ''}",
         f"command: {record.cli}",
         f"started {units.moment(record.begin)} by {_who(record)}, {'took' if record.end else 'for'} {took}",
-        *filter(None, (left, pace_text(record.pace, record.order))),
+        *filter(None, (left, describe_pace(record.pace, record.order))),
     ]
     if (flake := flake_of(record.order)) is not None:
         shown += [f"flake: {flake}", *flake.warnings]
@@ -256,7 +258,10 @@ def operation_lines(record: OperationRecord) -> list[TextLine]:
         lines += [text_line(), *phases, text_line()]
     for node in record.nodes:
         lines.append(text_line((f"{node.node}: {describe(node)}", "")))
-        lines += [*report.steps(PLAIN, now, node, 2), *report.help_lines(PLAIN, record, node, 2)]
+        lines += [
+            *report.step_record_lines(PLAIN_GLYPHS, now, node, 2),
+            *report.remedy_and_evidence_lines(PLAIN_GLYPHS, record, node, 2),
+        ]
     # This record may be old, and what helps follows from where the nodes are now.
     if record.end and (left_over := fold(node.node for node in failed_nodes(record))):
         lines.append(text_line((f"for the next step, see: plasmatui nodes {shlex.quote(left_over)}", "")))
@@ -267,8 +272,8 @@ def phase_lines(record: OperationRecord) -> list[TextLine]:
     """Return the pipeline of the screen's Operations view, empty if the operation's phases are not known."""
     if not any(node.phases for node in record.nodes):
         return []
-    rows = pipeline.rows(record.nodes, PIPELINE_ROWS)
-    return pipeline.pipeline_lines(PLAIN, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
+    rows = pipeline.group_into_rows(record.nodes, PIPELINE_ROWS)
+    return pipeline.pipeline_lines(PLAIN_GLYPHS, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
 
 
 def holds(record: OperationRecord) -> dict[str, str]:

@@ -14,8 +14,8 @@ from plasmatui.cli.sets import pick
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.words import without_node
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.hardware import answer_lines
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.hardware import hardware_lines
 
 Answers = dict[str, wire.NodeAnswer]
 
@@ -61,7 +61,7 @@ def _ask_and_print(settings: Settings, what: str, node_set: str, as_json: bool) 
                 note(f"{name}: {clean(answer.problem.id)}: {reason}")
                 continue
             result(f"{name}:")
-            result(coloured(answer_lines(PLAIN, answer)))
+            result(coloured(hardware_lines(PLAIN_GLYPHS, answer)))
     return code_of_results(len(failed), len(answers))
 
 

@@ -42,7 +42,7 @@ from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Power
 from plasmatui.report import health as report
-from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.glyphs import PLAIN_GLYPHS
 
 if TYPE_CHECKING:
     from plasmatui.client import EngineClient
@@ -215,7 +215,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
         result(shown)
         if seen.whole:
             asked = [seen.systems[name] for name in names if name in seen.systems]
-            result(f"\n{coloured(report.systems_lines(PLAIN, asked)) or NO_SYSTEM}")
+            result(f"\n{coloured(report.system_status_lines(PLAIN_GLYPHS, asked)) or NO_SYSTEM}")
         if wanted.replication and not seen.replications:
             result("\nNo profile runs a raft group, so replication cannot be tested.")
         listed = {each.id for name in names for each in listed_findings(seen.states[name], seen.findings(name))}
@@ -270,7 +270,7 @@ def _text(seen: _Seen, names: tuple[str, ...]) -> str:
         parts.append("\n".join(clusters))
     if seen.groups:
         found = {each.group: (seen.written, each) for each in seen.replications}
-        parts.append(coloured(report.group_lines(PLAIN, seen.groups, found)))
+        parts.append(coloured(report.raft_group_lines(PLAIN_GLYPHS, seen.groups, found)))
     return "\n\n".join(parts)
 
 
@@ -290,7 +290,7 @@ def _matrix(seen: _Seen, nodes: Sequence[NodeServices]) -> str:
             word = _VERDICT_WORDS.get(judge(state).verdict, word)
         cells = (word, *(_word(node.service(name), state) for name in services))
         alike.setdefault(cells, []).append(node.node)
-        urgency[cells] = _OUT if cells[0] in ON_PURPOSE else report.URGENCY[health]
+        urgency[cells] = _OUT if cells[0] in ON_PURPOSE else report.SORT_KEY_BY_HEALTH[health]
     rows = sorted(alike.items(), key=lambda row: urgency[row[0]])
     header = ("NODE", "HEALTH", *(name.upper() for name in services))
     return table(header, [(fold(names), *cells) for cells, names in rows])
@@ -311,7 +311,7 @@ def _troubles(node: NodeServices, state: NodeState, counted: Sequence[Finding]) 
         return lines
     lines += cordon_lines(state)
     if word == "not booted":
-        lines.append((node.node, f"{report.not_booted(state)} -> plasmatui timeline {node.node}"))
+        lines.append((node.node, f"{report.describe_stopped_boot(state)} -> plasmatui timeline {node.node}"))
     for each in node.services:
         if each.askable and each.status is not Health.OK and service_of(each, state) != "-":
             remedy = f" -> {each.remedy}" if each.remedy else ""

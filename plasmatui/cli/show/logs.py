@@ -19,7 +19,7 @@ from plasmatui.cli.times import moment_of
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.boot import LogFilter, LogLine
-from plasmatui.report.log_fields import field_parts
+from plasmatui.report.log_fields import colour_log_fields
 
 if TYPE_CHECKING:
     import asyncio
@@ -166,6 +166,6 @@ def _text(line: LogLine) -> str:
         (
             (f"{units.clock(line.wall, millis=True)}  {line.kind:<7}  ", "role-muted"),
             (f"{clean(line.node or '-'):<10}  ", ""),
-            *([(text, role)] if role else field_parts(text)),
+            *([(text, role)] if role else colour_log_fields(text)),
         )
     )

@@ -10,59 +10,65 @@ from plasmatui.cli.output import clean, note
 from plasmatui.cli.sets import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
-from plasmatui.report.failure_cause import aftermaths
-from plasmatui.report.fault_text import below_fault, fault_text, with_evidence
+from plasmatui.report.failure_cause import aftermaths_of_finding
+from plasmatui.report.fault_text import build_fault_text, fact_with_evidence, without_shown_facts
 from plasmatui.report.faults import faults_to_show
-from plasmatui.report.lost_majority import QUORUM_LOST, site_problems
-from plasmatui.report.next_step_text import command_of, step_json, step_text
-from plasmatui.report.next_steps import Situation
-from plasmatui.report.problems import Problem, Source
+from plasmatui.report.lost_majority import QUORUM_LOST, list_site_problems
+from plasmatui.report.next_step_text import command_line_of, describe_next_step, next_step_json
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.problems import ListedProblem, ProblemSource
 
 MOST_SHOWN: Final = 8
 
 
 def print_next_steps(
-    situation: Situation, nodes: Iterable[str], findings: Collection[str] = (), operations: Collection[int] = ()
+    situation: NextStepAdvisor, nodes: Iterable[str], findings: Collection[str] = (), operations: Collection[int] = ()
 ) -> None:
     """They go to standard error, so that a script which reads the result gets no new lines. They do not repeat the
     `findings` and `operations` that the command has already explained."""
-    _print([step_text(below_fault(step, findings, operations)) for step in situation.steps(nodes)])
+    _print(
+        [describe_next_step(without_shown_facts(step, findings, operations)) for step in situation.next_steps(nodes)]
+    )
 
 
-def print_problems(situation: Situation, nodes: Iterable[str], quoted: Collection[str] = ()) -> None:
+def print_problems(situation: NextStepAdvisor, nodes: Iterable[str], quoted: Collection[str] = ()) -> None:
     """As `print_next_steps`, each with the worst problem of its nodes, and in the order of the screen's list.
     `quoted`: the ids of the findings whose evidence the command has already printed."""
     waiting = dict.fromkeys(nodes)
-    running = situation.running.values()
+    running = situation.running_operations.values()
     lines = []
-    for problem in site_problems(situation.states, situation.groups, running, situation.failed, (), situation.now):
+    for problem in list_site_problems(
+        situation.state_by_node, situation.raft_groups, running, situation.failed_operations, (), situation.now
+    ):
         own = [name for name in problem.nodes if name in waiting]
-        lines += [_line(situation, problem, own, step, quoted) for step in situation.steps(own)]
+        lines += [_line(situation, problem, own, step, quoted) for step in situation.next_steps(own)]
         for name in own:
             del waiting[name]
-    _print([*lines, *map(step_text, situation.steps(waiting))])
+    _print([*lines, *map(describe_next_step, situation.next_steps(waiting))])
 
 
-def _line(situation: Situation, problem: Problem, nodes: list[str], step: NextStep, quoted: Collection[str]) -> str:
+def _line(
+    situation: NextStepAdvisor, problem: ListedProblem, nodes: list[str], step: NextStep, quoted: Collection[str]
+) -> str:
     subject = problem.subject
     stopped: list[str] = []
     evidence: tuple[str, ...] = (problem.detail,) if problem.detail else ()
-    if problem.source is Source.NODE and problem.key != QUORUM_LOST:
+    if problem.source is ProblemSource.NODE and problem.key != QUORUM_LOST:
         concerned = () if isinstance(step, Wait) else step.nodes
         nodes = [name for name in nodes if name in concerned] or nodes
         subject = fold(nodes)
-        state = situation.states[nodes[0]]
+        state = situation.state_by_node[nodes[0]]
         faults = [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]
         if faults and len(nodes) == 1:
-            evidence = fault_text(state, faults, situation.now).details
+            evidence = build_fault_text(state, faults, situation.now).details
         if len(nodes) == 1:
-            stopped = aftermaths(state, situation.failed, problem.finding.id)
-    rest = below_fault(step, (problem.finding.id,), (problem.operation,))
+            stopped = aftermaths_of_finding(state, situation.failed_operations, problem.finding.id)
+    rest = without_shown_facts(step, (problem.finding.id,), (problem.operation,))
     if isinstance(step, ByHand) and rest is not step and (problem.operation or not evidence):
         evidence = step.basis.evidence or evidence
-    if problem.source is Source.NODE and problem.finding.id in quoted:
+    if problem.source is ProblemSource.NODE and problem.finding.id in quoted:
         evidence = ()
-    return " ".join((with_evidence(f"{subject}: {problem.fact}.", evidence), *stopped, step_text(rest)))
+    return " ".join((fact_with_evidence(f"{subject}: {problem.fact}.", evidence), *stopped, describe_next_step(rest)))
 
 
 def _print(lines: list[str]) -> None:
@@ -72,19 +78,19 @@ def _print(lines: list[str]) -> None:
         note(f"{MOST_SHOWN} of {len(lines)} steps are shown. `plasmatui nodes --json` lists all.")
 
 
-def remedy_with_step(situation: Situation, node: str, finding: Finding) -> str:
+def remedy_with_step(situation: NextStepAdvisor, node: str, finding: Finding) -> str:
     """Programs that pass a finding's `remedy` on to a person rely on it to name the command that helps."""
     step = situation.next_step(node, finding.id)
     if not isinstance(step, Run):
         return finding.remedy
-    return f"{finding.remedy} Next: run `{pasteable(command_of(step))}`."
+    return f"{finding.remedy} Next: run `{pasteable(command_line_of(step))}`."
 
 
-def with_next_steps(document: dict[str, Any], situation: Situation) -> dict[str, Any]:
+def with_next_steps(document: dict[str, Any], situation: NextStepAdvisor) -> dict[str, Any]:
     """Add `next_step` to each entry of `nodes`, and `next_steps` for all of them together."""
     nodes = {
-        name: {**entry, "next_step": step_json(situation.next_step(name), pasteable)}
+        name: {**entry, "next_step": next_step_json(situation.next_step(name), pasteable)}
         for name, entry in document["nodes"].items()
     }
-    steps = [step_json(step, pasteable) for step in situation.steps(nodes)]
+    steps = [next_step_json(step, pasteable) for step in situation.next_steps(nodes)]
     return {**document, "nodes": nodes, "next_steps": steps}

@@ -28,9 +28,9 @@ from plasmatui.model.health import GroupState
 from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import BmcStatus
-from plasmatui.report.conditions import works
-from plasmatui.report.next_steps import Situation
-from plasmatui.report.node import HEADER, row
+from plasmatui.report.conditions import activity_by_node
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.node import NODE_TABLE_HEADER, node_table_row
 from plasmatui.report.switch_ports import ports_json
 
 _DISPENSABLE = ("WORKLOADS", "GEN", "ROLE", "LOAD", "TIME", "SYSTEM", "FINDINGS", "DETAIL")
@@ -104,9 +104,9 @@ def _table(
     now: float,
 ) -> str:
     """Return the table, without the columns in which no node has anything."""
-    by_name, work = {node.name: node for node in nodes}, works(operations)
-    rows = [row(by_name[state.name], state, now, work.get(state.name), groups) for state in states]
-    *first, detail = zip(HEADER, *rows, strict=True)
+    by_name, work = {node.name: node for node in nodes}, activity_by_node(operations)
+    rows = [node_table_row(by_name[state.name], state, now, work.get(state.name), groups) for state in states]
+    *first, detail = zip(NODE_TABLE_HEADER, *rows, strict=True)
     columns = [*first, ("WORKLOADS", *map(workload_words, states)), detail]
     shown = [column for column in columns if any(column[1:]) or column is first[0]]
     if sys.stdout.isatty():
@@ -170,7 +170,7 @@ def _stage_json(stage: StageState | None) -> dict[str, Any] | None:
     }
 
 
-def node_json(state: NodeState, situation: Situation | None = None) -> dict[str, Any]:
+def node_json(state: NodeState, situation: NextStepAdvisor | None = None) -> dict[str, Any]:
     """Return a node's state for `--json`. `ok` is false if its BMC cannot be reached; `error` says why."""
     reached = state.bmc.status in (BmcStatus.UP, BmcStatus.NONE)
     error = (

@@ -77,8 +77,8 @@ async def _list(settings: Settings, limit: int, as_json: bool) -> int:
     for plan in reply.pending:
         note(
             clean(
-                f"The plan of {plan.by}, {pending_plan.title(plan)}, "
-                f"{pending_plan.state(plan, time.time())} (see the TUI)"
+                f"The plan of {plan.by}, {pending_plan.pending_plan_title(plan)}, "
+                f"{pending_plan.pending_plan_status(plan, time.time())} (see the TUI)"
             )
         )
     if not own and not others:

@@ -19,7 +19,7 @@ from plasmatui.model.operation import OperationRecord, Plan
 from plasmatui.model.retries import failed_nodes, order_again, plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState
-from plasmatui.report.operation import shown_state
+from plasmatui.report.operation import displayed_state
 
 _JSON = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 _NUMBER = click.argument("number", type=click.IntRange(1))
@@ -74,7 +74,7 @@ def hold(settings: Settings, number: int, as_json: bool) -> int:
         print_json({"operation": operation_json(record)})
         return DONE
     result(f"operation {record.number}: held")
-    running = [node.node for node in record.nodes if shown_state(node) is OperationState.RUNNING]
+    running = [node.node for node in record.nodes if displayed_state(node) is OperationState.RUNNING]
     if running:
         note(f"these nodes have started, and will finish first: {fold(running)}")
     note(f"resume with: plasmatui ops release {number}")

@@ -22,8 +22,8 @@ from plasmatui.client.errors import NOBODY, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.event import AuditLine
 from plasmatui.model.node import NodeNote
-from plasmatui.report.audit import audit_line
-from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.audit import format_audit_line
+from plasmatui.report.glyphs import PLAIN_GLYPHS
 
 _JSON = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 
@@ -96,7 +96,7 @@ def audit(
     if not lines:
         say("the audit log has no entries" + (" that match" if node_set or since or until or user else " yet"))
     if lines:
-        verbatim(coloured(audit_line(PLAIN, time.time(), line) for line in lines))
+        verbatim(coloured(format_audit_line(PLAIN_GLYPHS, time.time(), line) for line in lines))
     return DONE
 
 

@@ -12,8 +12,8 @@ from plasmatui.cli.output import clean
 from plasmatui.model.health import POWER_LOST, NodeServices, NodeSystem, Replication
 from plasmatui.model.judgement import Fault, describe, judge
 from plasmatui.model.node import Finding, NodeState
-from plasmatui.report.fault_text import fault_text
-from plasmatui.report.health import short_word
+from plasmatui.report.fault_text import build_fault_text
+from plasmatui.report.health import short_finding_word
 
 
 def node_troubles(state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
@@ -22,13 +22,13 @@ def node_troubles(state: NodeState, counted: Sequence[Finding]) -> list[tuple[st
 
 
 def listed_findings(state: NodeState, counted: Sequence[Finding]) -> list[Finding]:
-    return [each for each in state.findings if short_word(each.id) or each in counted]
+    return [each for each in state.findings if short_finding_word(each.id) or each in counted]
 
 
 def _evidence(state: NodeState, finding: Finding) -> str:
     if finding.id != POWER_LOST:
         return describe(finding, time.time())
-    text = fault_text(state, [each for each in judge(state).faults if each.finding is finding])
+    text = build_fault_text(state, [each for each in judge(state).faults if each.finding is finding])
     return "; ".join(text.evidence) or text.fact
 
 

@@ -18,7 +18,7 @@ from plasmatui.cli.times import at_option, past_of
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
 from plasmatui.report import boot as report
-from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import TextLine, text_line
 
 
@@ -66,5 +66,5 @@ def as_data(boot: BootTimeline) -> dict[str, Any]:
 
 def as_text(boot: BootTimeline, now: float, write: Callable[[Iterable[TextLine]], str] = coloured) -> str:
     """Return a boot as text. `write`: `coloured`, or `plain` to save time where colours are not shown."""
-    lines = [text_line(*report.head(boot)), *report.findings(PLAIN, boot, evidence=False)]
-    return f"{clean(boot.node)}{write([*lines, *report.stages(PLAIN, now, boot, evidence=False)])}"
+    lines = [text_line(*report.boot_headline(boot)), *report.boot_finding_lines(PLAIN_GLYPHS, boot, evidence=False)]
+    return f"{clean(boot.node)}{write([*lines, *report.stage_lines(PLAIN_GLYPHS, now, boot, evidence=False)])}"

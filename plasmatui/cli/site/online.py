@@ -13,8 +13,8 @@ from plasmatui.cli.output import LiveLine, clean, coloured, print_json, result
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.checks import CHECKS, DHCP_SERVERS, ON_REQUEST, Check, CheckAnswer, CheckState
-from plasmatui.report.checks import WORST_FIRST, answers_lines
-from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.checks import STATES_WORST_FIRST, checklist_lines
+from plasmatui.report.glyphs import PLAIN_GLYPHS
 
 
 def check_online(settings: Settings, only: Sequence[str], interface: str | None, as_json: bool) -> int:
@@ -33,7 +33,7 @@ def check_online(settings: Settings, only: Sequence[str], interface: str | None,
     if as_json:
         print_json(_json(answers))
     else:
-        result(coloured(answers_lines(PLAIN, answers)))
+        result(coloured(checklist_lines(PLAIN_GLYPHS, answers)))
     return exit_code(answers)
 
 
@@ -123,7 +123,7 @@ def _json(answers: Sequence[CheckAnswer]) -> dict[str, Any]:
     counts = Counter(answer.state.value for answer in answers)
     return {
         "ok": exit_code(answers) == DONE,
-        "counts": {state.value: counts[state.value] for state in WORST_FIRST},
+        "counts": {state.value: counts[state.value] for state in STATES_WORST_FIRST},
         "results": [
             {
                 "id": answer.id,

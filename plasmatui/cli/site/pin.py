@@ -17,7 +17,7 @@ from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Inventory
-    from plasmatui.offline.discovery import Shown
+    from plasmatui.offline.discovery import PresentedCertificate
 
 NEW, CHANGED, SILENT = "to pin", "CHANGED", "no answer"
 
@@ -64,7 +64,7 @@ def pin(settings: Settings, node_set: str, write_it: bool, replace: bool) -> int
     return code_of_results(len(changed) + len(nodes) - len(shown), len(nodes))
 
 
-def _state(verify: bool | str, shown: Shown | None) -> str:
+def _state(verify: bool | str, shown: PresentedCertificate | None) -> str:
     from plasmatui.base.tls import is_pin
 
     if shown is None:
@@ -78,7 +78,7 @@ def _state(verify: bool | str, shown: Shown | None) -> str:
     return "trusted" if verify and shown.trusted else NEW
 
 
-async def _fetch(inventory: Inventory, nodes: list[str]) -> dict[str, Shown]:
+async def _fetch(inventory: Inventory, nodes: list[str]) -> dict[str, PresentedCertificate]:
     from plasmatui.offline.discovery import certificates
 
     line = LiveLine()

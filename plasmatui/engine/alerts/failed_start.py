@@ -16,12 +16,12 @@ from plasmatui.base.files import write_atomic
 from plasmatui.decoding import prepare_decoding
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import EnginePaths
-from plasmatui.report.alert_message import MAX_EVIDENCE, message
+from plasmatui.report.alert_message import MAX_EVIDENCE_LINES, format_alert_message
 
 log = logging.getLogger(__name__)
 
 
-class _Hook(msgspec.Struct, frozen=True):
+class _StoredHook(msgspec.Struct, frozen=True):
     """The hook `notify` as the file stores it. `told`: it was alerted that the engine does not run."""
 
     cluster: str
@@ -30,21 +30,21 @@ class _Hook(msgspec.Struct, frozen=True):
     told: bool = False
 
 
-prepare_decoding(_Hook)
+prepare_decoding(_StoredHook)
 
 
-class LastHook:
+class FailedStartHook:
     """The hook of the last inventory with which an engine ran."""
 
     def __init__(self, paths: EnginePaths) -> None:
         self._path = paths.state / "notify.json"
 
-    def keep(self, inventory: Inventory) -> bool:
+    def save_hook(self, inventory: Inventory) -> bool:
         """Store the hook of a running engine. Return whether a failed start has raised an alert, so that its end needs
         one too."""
         before = self._read()
         command = inventory.hooks.get("notify")
-        hook = None if command is None else _Hook(inventory.cluster, tuple(command.command), command.limit)
+        hook = None if command is None else _StoredHook(inventory.cluster, tuple(command.command), command.limit)
         if hook != before:
             self._write(hook)
         return before is not None and before.told
@@ -58,29 +58,29 @@ class LastHook:
             "",
             "PROBLEM engine: cannot start",
             f"  No node is monitored, because the engine on {socket.gethostname()} cannot start.",
-            *(f"  {line}" for line in reason.splitlines()[:MAX_EVIDENCE]),
+            *(f"  {line}" for line in reason.splitlines()[:MAX_EVIDENCE_LINES]),
             "  Correct that, and start the engine again. `plasmatui check` tests the inventory.",
         ]
-        text = message(hook.cluster, time.time(), lines)
+        text = format_alert_message(hook.cluster, time.time(), lines)
         why = await process.failure_of(hook.command, timeout=hook.timeout, stdin=text)
         if why:
             log.error("the hook `notify` failed, so no alert was sent that the engine cannot start")
         else:
             await asyncio.to_thread(self._write, replace(hook, told=True))
 
-    def _read(self) -> _Hook | None:
+    def _read(self) -> _StoredHook | None:
         try:
             with self._path.open("rb") as file:
                 # The start may have failed because others can write to this folder. Their command must not run.
                 status = os.fstat(file.fileno())
                 if status.st_uid != os.geteuid() or status.st_mode & 0o022:
                     return None
-                hook = msgspec.json.decode(file.read(), type=_Hook)
+                hook = msgspec.json.decode(file.read(), type=_StoredHook)
         except (OSError, msgspec.DecodeError):
             return None
         return hook if hook.command else None
 
-    def _write(self, hook: _Hook | None) -> None:
+    def _write(self, hook: _StoredHook | None) -> None:
         try:
             if hook is None:
                 self._path.unlink(missing_ok=True)

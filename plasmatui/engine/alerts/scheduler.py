@@ -10,9 +10,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from plasmatui.engine.alerts.same_disk import repeats
+from plasmatui.engine.alerts.same_disk import find_duplicate_faults
 from plasmatui.engine.health.expected_state import Expected
-from plasmatui.engine.health.machine_monitor import Machines
+from plasmatui.engine.health.machine_monitor import MachineMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.evidence import NETWORK_ATTEMPT
@@ -34,42 +34,43 @@ from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, Health, Severity
-from plasmatui.report.alert_message import Ending, Subject
-from plasmatui.report.problems import Source, problems
+from plasmatui.report.alert_message import AlertSubject, FaultEnding
+from plasmatui.report.problems import ProblemSource, list_problems
 
-NOTIFIED: Final = "notified:"
+NOTIFIED_KEY_PREFIX: Final = "notified:"
 """Journal key prefix, before a node's name."""
 
-QUIET: Final = 25.0
-LONGEST_WAIT: Final = 90.0
-"""A message waits until nothing was added for `QUIET` seconds, which is longer than a poll of all BMCs takes."""
-PATIENCE: Final = 120.0
+BATCH_QUIET_PERIOD: Final = 25.0
+MAX_BATCH_DELAY: Final = 90.0
+"""A message waits until nothing was added for `BATCH_QUIET_PERIOD` seconds, which is longer than a poll of all BMCs
+takes."""
+OUTAGE_GRACE_PERIOD: Final = 120.0
 """Seconds for which an unreachable node may only be restarting, which the nodes of one outage get to come back
 together, and which a new engine gets to find the known faults again."""
-STEADY: Final = (0.0, 3600.0, 6 * 3600.0)
-REMEMBERED: Final = 86400.0
-"""Seconds for which a fault must be gone to count as ended, by how often it has come back within `REMEMBERED`."""
-BRIEF_FAULT: Final = 120.0
-BRIEF_REPAIR: Final = 45.0
+RESOLVE_DELAYS_BY_RELAPSES: Final = (0.0, 3600.0, 6 * 3600.0)
+RELAPSE_WINDOW: Final = 86400.0
+"""Seconds for which a fault must be gone to count as ended, by how often it has come back within `RELAPSE_WINDOW`."""
+MIN_STORAGE_FAULT_SECONDS: Final = 120.0
+MIN_REPAIR_SECONDS: Final = 45.0
 """Seconds that a fault of storage, and the end of one, must last after a change. The change probe also shows the
 transient states of somebody's work, such as a remount. Failed units have a grace period of their own."""
 
-_OF_STORAGE: Final = (STORAGE_MISSING, DISK_FULL, FILE_SYSTEM_FAILED, MIRROR_DEGRADED)
-_SILENCES: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
-_OF_BMC: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-unusable", "bmc-old-tls")
-_OF_SERVICES: Final = ("service-silent", "service-unhealthy")
-_OUTAGES: Final = (*_SILENCES, NODE_DOWN, LOGIN_LOST)
-_OF_MACHINE: Final = (NODE_DOWN, POWER_LOST, LOGIN_LOST)
-_EXPLAINS: Final = {
-    NODE_DOWN: ("bmc-unreachable", LOGIN_LOST, *_OF_SERVICES),
-    POWER_LOST: _OF_SERVICES,
-    IN_INSTALLER: _OF_SERVICES,
+_STORAGE_FINDINGS: Final = (STORAGE_MISSING, DISK_FULL, FILE_SYSTEM_FAILED, MIRROR_DEGRADED)
+_UNREACHABLE_FINDINGS: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
+_BMC_FINDINGS: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-unusable", "bmc-old-tls")
+_SERVICE_FINDINGS: Final = ("service-silent", "service-unhealthy")
+_OUTAGE_FINDINGS: Final = (*_UNREACHABLE_FINDINGS, NODE_DOWN, LOGIN_LOST)
+_MACHINE_DOWN_FINDINGS: Final = (NODE_DOWN, POWER_LOST, LOGIN_LOST)
+_SYMPTOMS_BY_CAUSE: Final = {
+    NODE_DOWN: ("bmc-unreachable", LOGIN_LOST, *_SERVICE_FINDINGS),
+    POWER_LOST: _SERVICE_FINDINGS,
+    IN_INSTALLER: _SERVICE_FINDINGS,
     "quorum-lost": ("service-unhealthy",),
 }
 """The lesser faults that follow from a worse one. They raise an alert only if they outlast it."""
 
 
-class _Notified(msgspec.Struct, frozen=True):
+class _LastAlert(msgspec.Struct, frozen=True):
     """The last message about a fault. `at`: its Unix seconds. `level`: see `Part`; None in records of version 0.7.0."""
 
     at: float
@@ -78,146 +79,160 @@ class _Notified(msgspec.Struct, frozen=True):
     level: int | None = None
 
 
-_DECODER: Final = msgspec.msgpack.Decoder(dict[tuple[str, str, int], _Notified])
+_LAST_ALERTS_DECODER: Final = msgspec.msgpack.Decoder(dict[tuple[str, str, int], _LastAlert])
 
 
 @dataclass(frozen=True)
-class News:
+class DueAlerts:
     """The content of one message: faults that are new or worse, and those that have ended.
 
     `restarts`: the unclean restart that came with an outage, by that outage.
     """
 
-    faults: dict[Subject, Fault]
-    endings: dict[Subject, Ending]
-    restarts: dict[Subject, Fault]
+    faults: dict[AlertSubject, Fault]
+    endings: dict[AlertSubject, FaultEnding]
+    restarts: dict[AlertSubject, Fault]
 
 
-def _level(fault: Fault) -> int | None:
+def _fault_level(fault: Fault) -> int | None:
     return 1 if fault.part is None else fault.part.level
 
 
-class NewsDesk:
+class AlertScheduler:
     """Decides which new, worsened and ended faults are due for an alert, and remembers the alerts that were sent."""
 
-    def __init__(self, store: Store, memory: Memory, machines: Machines) -> None:
+    def __init__(self, store: Store, memory: Memory, machines: MachineMonitor) -> None:
         self._store = store
         self._memory = memory
-        self._machines = machines
-        self._started = time.monotonic()
+        self._machine_monitor = machines
+        self._started_at = time.monotonic()
         # Monotonic seconds since which a fault has been in each state, without a message about it.
-        self._worse: dict[Subject, float] = {}
-        self._better: dict[Subject, float] = {}
-        self._gone: dict[Subject, float] = {}
-        self._ripe: dict[Subject, float] = {}
+        self._worse_since: dict[AlertSubject, float] = {}
+        self._better_since: dict[AlertSubject, float] = {}
+        self._gone_since: dict[AlertSubject, float] = {}
+        self._ready_since: dict[AlertSubject, float] = {}
 
-    def take(self, hook_since: float) -> News | None:
+    def pop_due_alerts(self, hook_since: float) -> DueAlerts | None:
         """Return the alerts that are due, and count them as sent. Operations that failed before `hook_since` raise
         none."""
-        stored = self._load()
-        faults = dict((*self._of_nodes(), *self._of_operations(hook_since)))
-        notified = _with_parts(stored, faults)
-        self._lower_levels(notified, faults)
-        standing = {subject: last for subject, last in notified.items() if not last.ended}
-        endings = self._ripe_endings(faults, standing)
-        restarts = _restarts_in_outages(faults, standing)
+        stored = self._load_last_alerts()
+        faults = dict((*self._node_faults(), *self._operation_faults(hook_since)))
+        notified = _upgrade_old_records(stored, faults)
+        self._lower_improved_levels(notified, faults)
+        open_alerts = {subject: last for subject, last in notified.items() if not last.ended}
+        endings = self._endings_ready_to_send(faults, open_alerts)
+        restarts = _restarts_in_outages(faults, open_alerts)
         for outage in restarts:
-            del faults[Subject(outage.node, RESTARTED)]
+            del faults[AlertSubject(outage.node, RESTARTED)]
         of_endings = {outage: restart for outage, restart in restarts.items() if outage in endings}
-        news = News(self._ripe_faults(faults, standing), endings, of_endings)
-        self._ripe = _still(self._ripe, [*news.faults, *news.endings])
-        is_due = self._is_due()
+        alerts = DueAlerts(self._faults_ready_to_send(faults, open_alerts), endings, of_endings)
+        self._ready_since = _listed_since(self._ready_since, [*alerts.faults, *alerts.endings])
+        is_due = self._is_message_due()
         if is_due:
-            notified = _after(notified, news)
-            self._ripe = {}
+            notified = _records_after_message(notified, alerts)
+            self._ready_since = {}
         if notified != stored:
-            self._save(notified)
-        return news if is_due else None
+            self._save_last_alerts(notified)
+        return alerts if is_due else None
 
-    def _load(self) -> dict[Subject, _Notified]:
-        stored = self._memory.read(NOTIFIED, _DECODER, {})
-        return {Subject(node, *key): last for node, each in stored.items() for key, last in each.items()}
+    def _load_last_alerts(self) -> dict[AlertSubject, _LastAlert]:
+        stored = self._memory.read(NOTIFIED_KEY_PREFIX, _LAST_ALERTS_DECODER, {})
+        return {AlertSubject(node, *key): last for node, each in stored.items() for key, last in each.items()}
 
-    def _save(self, notified: Mapping[Subject, _Notified]) -> None:
-        by_node: dict[str, dict[tuple[str, str, int], _Notified]] = {node: {} for node in self._memory.under(NOTIFIED)}
+    def _save_last_alerts(self, notified: Mapping[AlertSubject, _LastAlert]) -> None:
+        by_node: dict[str, dict[tuple[str, str, int], _LastAlert]] = {
+            node: {} for node in self._memory.under(NOTIFIED_KEY_PREFIX)
+        }
         for subject, last in notified.items():
             by_node.setdefault(subject.node, {})[subject.id, subject.part, subject.operation] = last
         for node, each in by_node.items():
-            self._memory.put(NOTIFIED + node, msgspec.msgpack.encode(each))
+            self._memory.put(NOTIFIED_KEY_PREFIX + node, msgspec.msgpack.encode(each))
 
-    def _of_nodes(self) -> Iterator[tuple[Subject, Fault]]:
+    def _node_faults(self) -> Iterator[tuple[AlertSubject, Fault]]:
         for node, state in self._store.states.items():
             for fault in judge(state).faults:
                 if fault.finding.severity is Severity.ERROR:
-                    yield Subject(node, fault.finding.id, fault.part.name if fault.part else ""), fault
+                    yield AlertSubject(node, fault.finding.id, fault.part.name if fault.part else ""), fault
                 elif fault.finding.id == RESTARTED:
-                    yield Subject(node, RESTARTED), fault
+                    yield AlertSubject(node, RESTARTED), fault
 
-    def _of_operations(self, hook_since: float) -> Iterator[tuple[Subject, Fault]]:
+    def _operation_faults(self, hook_since: float) -> Iterator[tuple[AlertSubject, Fault]]:
         operations = self._store.operations
         running = [operations[number] for number in operations if not operations.header(number).state.ended]
-        failed = [each for each in self._store.failed if each.end >= hook_since]
+        failed = [each for each in self._store.failed_operations if each.end >= hook_since]
         if not (running or failed):
             return
         states = {node: NodeState(node) for node in self._store.nodes}  # a node's finding would hide its operation
-        for problem in problems(states, (), running, failed, (), time.time()):
-            if problem.source is Source.HELD or problem.finding.severity is Severity.ERROR:
-                state = "held" if problem.source is Source.HELD else "failed"
+        for problem in list_problems(states, (), running, failed, (), time.time()):
+            if problem.source is ProblemSource.HELD_OPERATION or problem.finding.severity is Severity.ERROR:
+                state = "held" if problem.source is ProblemSource.HELD_OPERATION else "failed"
                 evidence = () if problem.finding.id in ERRORS_WITH_JOURNAL else problem.finding.evidence
                 fault = Fault(Verdict.FAILED, problem.finding, evidence)
                 for node in problem.nodes or ("",):
-                    yield Subject(node, state, operation=problem.operation), fault
+                    yield AlertSubject(node, state, operation=problem.operation), fault
 
-    def _lower_levels(self, notified: dict[Subject, _Notified], faults: Mapping[Subject, Fault]) -> None:
+    def _lower_improved_levels(
+        self, notified: dict[AlertSubject, _LastAlert], faults: Mapping[AlertSubject, Fault]
+    ) -> None:
         """Lower the stored level of a fault that has steadily become less bad, so that it raises an alert again when it
         gets worse."""
         common = notified.keys() & faults.keys()
-        self._better = _still(self._better, [each for each in common if _change(faults[each], notified[each]) < 0])
-        for subject, since in self._better.items():
-            if time.monotonic() - since >= STEADY[1]:
-                notified[subject] = replace(notified[subject], level=_level(faults[subject]))
+        self._better_since = _listed_since(
+            self._better_since, [each for each in common if _level_increase(faults[each], notified[each]) < 0]
+        )
+        for subject, since in self._better_since.items():
+            if time.monotonic() - since >= RESOLVE_DELAYS_BY_RELAPSES[1]:
+                notified[subject] = replace(notified[subject], level=_fault_level(faults[subject]))
 
-    def _ripe_faults(
-        self, faults: Mapping[Subject, Fault], standing: Mapping[Subject, _Notified]
-    ) -> dict[Subject, Fault]:
-        untold = [each for each in faults if each not in standing or _change(faults[each], standing[each]) > 0]
-        of_same_disk = repeats(faults, standing) if untold else set()
-        worse = [each for each in untold if self._is_certain(each) and not self._is_explained(each)]
+    def _faults_ready_to_send(
+        self, faults: Mapping[AlertSubject, Fault], open_alerts: Mapping[AlertSubject, _LastAlert]
+    ) -> dict[AlertSubject, Fault]:
+        unreported = [
+            each for each in faults if each not in open_alerts or _level_increase(faults[each], open_alerts[each]) > 0
+        ]
+        of_same_disk = find_duplicate_faults(faults, open_alerts) if unreported else set()
+        worse = [
+            each for each in unreported if self._is_status_reliable(each) and not self._is_symptom_of_other_fault(each)
+        ]
         worse = [each for each in worse if each not in of_same_disk]
-        self._worse = _still(self._worse, worse)
+        self._worse_since = _listed_since(self._worse_since, worse)
         now = time.monotonic()
-        return {each: faults[each] for each, since in self._worse.items() if now - since >= self._patience(each)}
+        return {
+            each: faults[each]
+            for each, since in self._worse_since.items()
+            if now - since >= self._grace_period_of(each)
+        }
 
-    def _patience(self, subject: Subject) -> float:
-        if subject.id in _SILENCES:
-            return PATIENCE
+    def _grace_period_of(self, subject: AlertSubject) -> float:
+        if subject.id in _UNREACHABLE_FINDINGS:
+            return OUTAGE_GRACE_PERIOD
         state = self._store.states.get(subject.node)
         if state is None or subject.operation:
             return 0.0
-        if subject.id in _OF_STORAGE and self._machines.probes.has_changed_recently(subject.node):
-            return BRIEF_FAULT
-        if subject.id in _OF_SERVICES:
+        if subject.id in _STORAGE_FINDINGS and self._machine_monitor.change_probes.has_changed_recently(subject.node):
+            return MIN_STORAGE_FAULT_SECONDS
+        if subject.id in _SERVICE_FINDINGS:
             # Kubernetes misses a node before we know that its machine is down.
-            is_cut_off = state.bmc.finding in _SILENCES
-            return PATIENCE if is_cut_off or self._may_elect_leader(subject.node) else 0.0
+            is_cut_off = state.bmc.finding in _UNREACHABLE_FINDINGS
+            return OUTAGE_GRACE_PERIOD if is_cut_off or self._may_elect_leader(subject.node) else 0.0
         is_of_boot = (fault := boot_fault(state)) is not None and fault.finding.id == subject.id
         return NETWORK_ATTEMPT if is_of_boot and state.may_go_on_to_disk else 0.0
 
     def _may_elect_leader(self, node: str) -> bool:
         """Whether another voter is gone, so that this one's service may only lack a leader for a moment."""
-        members = (member for group in self._store.groups for member in group.members)
+        members = (member for group in self._store.raft_group_states for member in group.members)
         is_other_gone = any(member.voter and not member.healthy and member.node != node for member in members)
         return self._store.nodes[node].voter and is_other_gone
 
-    def _is_explained(self, subject: Subject) -> bool:
+    def _is_symptom_of_other_fault(self, subject: AlertSubject) -> bool:
         state = self._store.states.get(subject.node)
         if state is None:
             return False
-        if subject.id in (NODE_DOWN, LOGIN_LOST, *_OF_SERVICES) and not state.bmc.finding and boot_fault(state):
+        if subject.id in (NODE_DOWN, LOGIN_LOST, *_SERVICE_FINDINGS) and not state.bmc.finding and boot_fault(state):
             return not state.may_go_on_to_disk
-        return any(subject.id in _EXPLAINS.get(each.id, ()) for each in state.findings)
+        return any(subject.id in _SYMPTOMS_BY_CAUSE.get(each.id, ()) for each in state.findings)
 
-    def _is_certain(self, subject: Subject) -> bool:
+    def _is_status_reliable(self, subject: AlertSubject) -> bool:
         """Whether the presence or absence of this fault can be trusted now. An operation causes and hides findings of
         what it disrupts, and a BMC that was not asked yet has none."""
         state = self._store.states.get(subject.node)
@@ -225,114 +240,129 @@ class NewsDesk:
             return True
         if state.bmc.status is BmcStatus.CONNECTING and not state.bmc.finding:
             return False
-        expectations = self._machines.expectations
-        if subject.id in _OF_BMC and expectations.is_bmc_disrupted(state):
+        expectations = self._machine_monitor.expectations
+        if subject.id in _BMC_FINDINGS and expectations.is_bmc_disrupted(state):
             return False
-        expected = expectations.of(state)
-        is_of_hardware = bool(subject.part) or subject.id in _OF_BMC
+        expected = expectations.expected_of(state)
+        is_of_hardware = bool(subject.part) or subject.id in _BMC_FINDINGS
         return not expected.is_changing or (expected is Expected.HELD and is_of_hardware)
 
-    def _ripe_endings(
-        self, faults: Mapping[Subject, Fault], standing: Mapping[Subject, _Notified]
-    ) -> dict[Subject, Ending]:
+    def _endings_ready_to_send(
+        self, faults: Mapping[AlertSubject, Fault], open_alerts: Mapping[AlertSubject, _LastAlert]
+    ) -> dict[AlertSubject, FaultEnding]:
         endings = {}
-        for subject in standing.keys() - faults.keys():
-            ending = self._ending(subject) if self._is_certain(subject) else None
+        for subject in open_alerts.keys() - faults.keys():
+            ending = self._ending_of(subject) if self._is_status_reliable(subject) else None
             if ending is not None:
                 endings[subject] = ending
-        self._gone = _still(self._gone, list(endings))
+        self._gone_since = _listed_since(self._gone_since, list(endings))
         now = time.monotonic()
-        if now - self._started < PATIENCE:
+        if now - self._started_at < OUTAGE_GRACE_PERIOD:
             return {}
-        open_outages = {last.at for each, last in standing.items() if each.id in _OUTAGES and each not in endings}
-        ripe = {}
+        open_outages = {
+            last.at for each, last in open_alerts.items() if each.id in _OUTAGE_FINDINGS and each not in endings
+        }
+        ready = {}
         for subject, ending in endings.items():
-            last = standing[subject]
-            wait = STEADY[last.relapses] if ending in (Ending.RESOLVED, Ending.PART_REMOVED) else 0.0
-            if subject.id in _OUTAGES and last.at in open_outages:
-                wait += PATIENCE
-            if ending is Ending.RESOLVED and self._may_have_restarted(subject, last):
-                wait = max(wait, PATIENCE)
-            if subject.id in (*_OF_STORAGE, UNIT_FAILED) and self._machines.probes.has_changed_recently(subject.node):
-                wait = max(wait, BRIEF_REPAIR)
-            if now - self._gone[subject] >= wait:
-                ripe[subject] = ending
-        return ripe
+            last = open_alerts[subject]
+            wait = (
+                RESOLVE_DELAYS_BY_RELAPSES[last.relapses]
+                if ending in (FaultEnding.RESOLVED, FaultEnding.PART_REMOVED)
+                else 0.0
+            )
+            if subject.id in _OUTAGE_FINDINGS and last.at in open_outages:
+                wait += OUTAGE_GRACE_PERIOD
+            if ending is FaultEnding.RESOLVED and self._may_have_restarted(subject, last):
+                wait = max(wait, OUTAGE_GRACE_PERIOD)
+            if subject.id in (
+                *_STORAGE_FINDINGS,
+                UNIT_FAILED,
+            ) and self._machine_monitor.change_probes.has_changed_recently(subject.node):
+                wait = max(wait, MIN_REPAIR_SECONDS)
+            if now - self._gone_since[subject] >= wait:
+                ready[subject] = ending
+        return ready
 
-    def _may_have_restarted(self, subject: Subject, last: _Notified) -> bool:
-        return subject.id in _OF_MACHINE and self._machines.restarts.is_undecided(subject.node, last.at)
+    def _may_have_restarted(self, subject: AlertSubject, last: _LastAlert) -> bool:
+        return subject.id in _MACHINE_DOWN_FINDINGS and self._machine_monitor.restart_monitor.is_restart_undecided(
+            subject.node, last.at
+        )
 
-    def _ending(self, subject: Subject) -> Ending | None:
+    def _ending_of(self, subject: AlertSubject) -> FaultEnding | None:
         """Return why a fault is no longer reported. None: nothing has shown yet that it is over."""
         state = self._store.states.get(subject.node)
         if subject.operation or subject.id == RESTARTED:
-            return Ending.OVER
+            return FaultEnding.NEEDS_NO_MESSAGE
         if state is None:
-            return Ending.NODE_REMOVED
-        expected = self._machines.expectations.of(state)
+            return FaultEnding.NODE_REMOVED
+        expected = self._machine_monitor.expectations.expected_of(state)
         is_meant_to_be_away = not expected.runs_system
-        if subject.id in (NODE_DOWN, POWER_LOST, LOGIN_LOST, IN_INSTALLER, *_OF_SERVICES) and is_meant_to_be_away:
-            return Ending.OUT_OF_SERVICE
-        needs_system = state.holds_system and not subject.part and subject.id not in (*_OF_BMC, "quorum-lost")
+        if subject.id in (NODE_DOWN, POWER_LOST, LOGIN_LOST, IN_INSTALLER, *_SERVICE_FINDINGS) and is_meant_to_be_away:
+            return FaultEnding.OUT_OF_SERVICE
+        needs_system = state.holds_system and not subject.part and subject.id not in (*_BMC_FINDINGS, "quorum-lost")
         if needs_system and not is_up(state):  # its fault has only made way for another, or for a boot
-            return Ending.OUT_OF_SERVICE if is_meant_to_be_away else None
-        if subject.id in _OF_SERVICES:
+            return FaultEnding.OUT_OF_SERVICE if is_meant_to_be_away else None
+        if subject.id in _SERVICE_FINDINGS:
             return self._ending_of_service(subject)
-        if subject.id == "quorum-lost" and not all(group.readable for group in self._store.groups):
+        if subject.id == "quorum-lost" and not all(group.readable for group in self._store.raft_group_states):
             return None
-        if subject.id in _OF_BMC and state.bmc.status is not BmcStatus.UP:
-            return Ending.PART_REMOVED if state.bmc.status is BmcStatus.NONE else None
-        parts = self._machines.parts(subject.node)
+        if subject.id in _BMC_FINDINGS and state.bmc.status is not BmcStatus.UP:
+            return FaultEnding.PART_REMOVED if state.bmc.status is BmcStatus.NONE else None
+        parts = self._machine_monitor.known_parts(subject.node)
         if any((each.finding, each.part.name) == (subject.id, subject.part) for each in parts.faults):
-            return Ending.SILENCED
+            return FaultEnding.SILENCED
         warned = (each.part for each in parts.faults if each.finding == UNIT_WARNING)
         if any(unit.name == subject.part and not unit.only_restarts for unit in warned):
             return None  # it was restarted, and has failed again
-        return Ending.PART_REMOVED if subject.part in parts.removed else Ending.RESOLVED
+        return FaultEnding.PART_REMOVED if subject.part in parts.removed else FaultEnding.RESOLVED
 
-    def _ending_of_service(self, subject: Subject) -> Ending | None:
+    def _ending_of_service(self, subject: AlertSubject) -> FaultEnding | None:
         known = self._store.services.get(subject.node)
         services = [each for each in (known.services if known else ()) if subject.part in ("", each.service)]
         if not services:
-            return Ending.PART_REMOVED
+            return FaultEnding.PART_REMOVED
         # An operation that starts or stops services hides their findings, so only their answers count.
         do_work = all(each.status in (Health.OK, Health.DEGRADED) for each in services if each.askable)
-        return Ending.RESOLVED if do_work else None
+        return FaultEnding.RESOLVED if do_work else None
 
-    def _is_due(self) -> bool:
-        ages = [time.monotonic() - since for since in self._ripe.values()]
-        return bool(ages) and (min(ages) >= QUIET or max(ages) >= LONGEST_WAIT)
+    def _is_message_due(self) -> bool:
+        ages = [time.monotonic() - since for since in self._ready_since.values()]
+        return bool(ages) and (min(ages) >= BATCH_QUIET_PERIOD or max(ages) >= MAX_BATCH_DELAY)
 
 
 def _restarts_in_outages(
-    faults: Mapping[Subject, Fault], standing: Mapping[Subject, _Notified]
-) -> dict[Subject, Fault]:
+    faults: Mapping[AlertSubject, Fault], open_alerts: Mapping[AlertSubject, _LastAlert]
+) -> dict[AlertSubject, Fault]:
     """Return the restarts that the end of an outage will report, so that a power cut sends no further message.
 
     The end of an outage that keeps returning is only sent after hours, which is too late.
     """
-    outages = {each.node: each for each, last in standing.items() if each.id in _OF_MACHINE and not last.relapses}
+    outages = {
+        each.node: each for each, last in open_alerts.items() if each.id in _MACHINE_DOWN_FINDINGS and not last.relapses
+    }
     found = {}
     for node, outage in outages.items():
-        restart = Subject(node, RESTARTED)
-        if restart in faults and restart not in standing:
+        restart = AlertSubject(node, RESTARTED)
+        if restart in faults and restart not in open_alerts:
             found[outage] = faults[restart]
     return found
 
 
-def _still(since: Mapping[Subject, float], subjects: list[Subject]) -> dict[Subject, float]:
+def _listed_since(since: Mapping[AlertSubject, float], subjects: list[AlertSubject]) -> dict[AlertSubject, float]:
     """Return since when each of these subjects has been listed without a break."""
     now = time.monotonic()
     return {subject: since.get(subject, now) for subject in subjects}
 
 
-def _change(fault: Fault, last: _Notified) -> int:
+def _level_increase(fault: Fault, last: _LastAlert) -> int:
     """Return by how much a fault is worse than in its last alert."""
-    level = _level(fault)
+    level = _fault_level(fault)
     return 0 if level is None or last.level is None else level - last.level
 
 
-def _with_parts(stored: Mapping[Subject, _Notified], faults: Mapping[Subject, Fault]) -> dict[Subject, _Notified]:
+def _upgrade_old_records(
+    stored: Mapping[AlertSubject, _LastAlert], faults: Mapping[AlertSubject, Fault]
+) -> dict[AlertSubject, _LastAlert]:
     """Give the records of version 0.7.0 the level and part of the first new reading, so that no alert is repeated. That
     version stored faults without a level, and mostly without a part."""
     notified = dict(stored)
@@ -341,23 +371,27 @@ def _with_parts(stored: Mapping[Subject, _Notified], faults: Mapping[Subject, Fa
         return notified
     for subject, fault in faults.items():
         for name in (subject.part, fault.part.alias if fault.part else "", ""):
-            told_as = subject._replace(part=name)
-            if told_as in earlier:
-                notified.pop(told_as, None)
-                notified[subject] = replace(earlier[told_as], level=_level(fault))
+            stored_as = subject._replace(part=name)
+            if stored_as in earlier:
+                notified.pop(stored_as, None)
+                notified[subject] = replace(earlier[stored_as], level=_fault_level(fault))
                 break
     return notified
 
 
-def _after(notified: Mapping[Subject, _Notified], news: News) -> dict[Subject, _Notified]:
+def _records_after_message(
+    notified: Mapping[AlertSubject, _LastAlert], alerts: DueAlerts
+) -> dict[AlertSubject, _LastAlert]:
     now = time.time()
-    records = {each: last for each, last in notified.items() if not last.ended or now - last.at < REMEMBERED}
-    for subject, fault in news.faults.items():
+    records = {each: last for each, last in notified.items() if not last.ended or now - last.at < RELAPSE_WINDOW}
+    for subject, fault in alerts.faults.items():
         last = records.get(subject)
         relapses = 0 if last is None or subject.operation else last.relapses + int(last.ended)
-        records[subject] = _Notified(now, relapses=min(relapses, len(STEADY) - 1), level=_level(fault))
-    for outage, fault in news.restarts.items():
-        records[Subject(outage.node, RESTARTED)] = _Notified(now, level=_level(fault))
-    for subject in news.endings:
+        records[subject] = _LastAlert(
+            now, relapses=min(relapses, len(RESOLVE_DELAYS_BY_RELAPSES) - 1), level=_fault_level(fault)
+        )
+    for outage, fault in alerts.restarts.items():
+        records[AlertSubject(outage.node, RESTARTED)] = _LastAlert(now, level=_fault_level(fault))
+    for subject in alerts.endings:
         records[subject] = replace(records[subject], at=now, ended=True)
     return records

@@ -6,9 +6,9 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 
-from plasmatui.engine.boots.boot_tracker import BootWatch
-from plasmatui.engine.boots.console_feeds import CONSOLE, ConsoleFeeds, Recordings
-from plasmatui.engine.boots.log_followers import Followers
+from plasmatui.engine.boots.boot_tracker import BootTracker
+from plasmatui.engine.boots.console_feeds import CONSOLE_SOURCE_PREFIX, ConsoleFeeds, Recordings
+from plasmatui.engine.boots.log_followers import LogFollowers
 from plasmatui.engine.boots.log_sources import LogFeeds
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
@@ -17,57 +17,57 @@ from plasmatui.model.boot import Evidence
 from plasmatui.watch.console.own_findings import read_own_findings
 from plasmatui.watch.lines.store import LineStore
 
-KEEP = 0.5
+JOURNAL_WRITE_INTERVAL = 0.5
 """Seconds between two writes of signals and positions to the journal. After a crash, this much is read again."""
 
 
-class WatchHub:
+class BootWatchHub:
     """Boot watch for all nodes of an inventory.
 
     Attributes:
         inventory: the current inventory.
         lines: stored log lines, up to a size limit.
         boots: boots derived from the lines.
-        followers: clients that follow the logs.
+        log_followers: clients that follow the logs.
     """
 
     def __init__(self, inventory: Inventory, store: Store, journal: BootJournal) -> None:
         self.inventory = inventory
         self.lines = LineStore()
-        self.boots = BootWatch(inventory.nodes.values(), store, journal, self._own)
-        self.followers = Followers(self.lines, self.kind_of)
-        self.logs = LogFeeds(self.lines, self.boots, self.followers.told)
-        self._consoles = ConsoleFeeds(self.lines, self.boots, self.followers.told)
-        self.on_lock_up: Callable[[str], None] = lambda _: None
-        self._consoles.on_lock_up = lambda node: self.on_lock_up(node)
+        self.boots = BootTracker(inventory.nodes.values(), store, journal, self._assign_line_to_node)
+        self.log_followers = LogFollowers(self.lines, self.kind_of_source)
+        self.log_feeds = LogFeeds(self.lines, self.boots, self.log_followers.on_new_lines)
+        self._console_feeds = ConsoleFeeds(self.lines, self.boots, self.log_followers.on_new_lines)
+        self.on_soft_lockup: Callable[[str], None] = lambda _: None
+        self._console_feeds.on_soft_lockup = lambda node: self.on_soft_lockup(node)
         self._store = store
         self._journal = journal
         self._task: asyncio.Task[None] | None = None
-        self.on_console = self._consoles.on_data
-        self.boots.on_power_off = self._consoles.lost_power
+        self.on_console_data = self._console_feeds.on_data
+        self.boots.on_power_off = self._console_feeds.on_power_off
         store.on_event = self.boots.on_event
         store.on_row.append(self.boots.on_row)
 
     async def start(self) -> None:
         """Restore the state of the previous engine process and start reading."""
-        self._read_own_findings()
+        self._load_site_findings()
         recalled = await self._journal.recall()
         await self.boots.start(recalled)
-        await self.logs.replace(self.inventory, dict(recalled.positions))
-        self._task = asyncio.create_task(self._keep(), name="boot watch journal")
+        await self.log_feeds.apply_inventory(self.inventory, dict(recalled.positions))
+        self._task = asyncio.create_task(self._write_periodically(), name="boot watch journal")
 
-    def recall_consoles(self, recordings: Recordings) -> None:
+    def restore_console_lines(self, recordings: Recordings) -> None:
         """Restore console lines. Call it after the recordings were found and before new bytes are recorded."""
-        self._consoles.recall(self.inventory.with_console, recordings)
+        self._console_feeds.start_restoring_lines(self.inventory.with_console, recordings)
 
-    async def replace(self, inventory: Inventory) -> None:
+    async def apply_inventory(self, inventory: Inventory) -> None:
         """Switch to another inventory."""
         self.inventory = inventory
-        self._read_own_findings()
-        self._write()
-        await self.boots.replace(inventory.nodes.values())
+        self._load_site_findings()
+        self._write_to_journal()
+        await self.boots.replace_nodes(inventory.nodes.values())
         recalled = await self._journal.recall()
-        self._store.forget_sources(await self.logs.replace(inventory, dict(recalled.positions)))
+        self._store.forget_log_sources(await self.log_feeds.apply_inventory(inventory, dict(recalled.positions)))
 
     async def close(self) -> None:
         """Stop reading and store the positions."""
@@ -75,33 +75,33 @@ class WatchHub:
             self._task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await self._task
-        await self.followers.close()
-        await self._consoles.close()
-        await self.logs.close()
-        await self.boots.close(self.logs.positions())
+        await self.log_followers.close()
+        await self._console_feeds.close()
+        await self.log_feeds.close()
+        await self.boots.close(self.log_feeds.changed_positions())
 
-    def kind_of(self, source: str) -> str:
+    def kind_of_source(self, source: str) -> str:
         """Return the kind of a source: "dhcp" "tftp" "http" "console"."""
-        if source.startswith(CONSOLE):
+        if source.startswith(CONSOLE_SOURCE_PREFIX):
             return "console"
-        return next((feed.entry.kind for feed in self.logs.feeds if feed.name == source), "")
+        return next((feed.inventory_entry.kind for feed in self.log_feeds.feeds if feed.name == source), "")
 
-    def _read_own_findings(self) -> None:
+    def _load_site_findings(self) -> None:
         own = read_own_findings(self.inventory.path)
-        self.boots.use_findings(own.entries)
+        self.boots.use_site_findings(own.entries)
         more = f" (and {len(own.problems) - 1} more: plasmatui check)" if own.problems[1:] else ""
-        self._store.notice("findings", own.problems[0] + more if own.problems else "")
+        self._store.set_notice("findings", own.problems[0] + more if own.problems else "")
 
-    def _own(self, line: Evidence, node: str) -> None:
+    def _assign_line_to_node(self, line: Evidence, node: str) -> None:
         self.lines.own(line.file, line.line, node)
 
-    def _write(self) -> None:
-        self.boots.keep(self.logs.positions())
+    def _write_to_journal(self) -> None:
+        self.boots.write_to_journal(self.log_feeds.changed_positions())
 
-    async def _keep(self) -> None:
+    async def _write_periodically(self) -> None:
         while True:
-            if await self._journal.written(KEEP):
-                self._write()
-            for feed in self.logs.feeds:
-                self._store.source(feed.state)
-            await self.boots.room.full(KEEP)
+            if await self._journal.written(JOURNAL_WRITE_INTERVAL):
+                self._write_to_journal()
+            for feed in self.log_feeds.feeds:
+                self._store.update_source(feed.state)
+            await self.boots.backpressure.wait_until_full(JOURNAL_WRITE_INTERVAL)

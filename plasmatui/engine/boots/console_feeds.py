@@ -9,43 +9,44 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Protocol
 
-from plasmatui.engine.boots.boot_tracker import BootWatch
+from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.model.life_signs import SOFT_LOCK_UP
 from plasmatui.watch.console.screen import SerialScreen, single_lines
 from plasmatui.watch.lines.store import LineStore
 from plasmatui.watch.sources.base import LogLine
 
 if TYPE_CHECKING:
-    from plasmatui.engine.boots.line_reader import LineReader, Piece
+    from plasmatui.engine.boots.line_reader import LineReader, TimedChunk
 
 log = logging.getLogger(__name__)
 
-CONSOLE = "console "
+CONSOLE_SOURCE_PREFIX = "console "
 """Prefix of a source name that is a node's console."""
 
-RECALLED = 4 << 20
+MAX_RESTORED_BYTES = 4 << 20
 """Bytes restored at engine start: for all consoles together, and for one."""
-RECALLED_ONE = 64 << 10
+MAX_RESTORED_BYTES_PER_NODE = 64 << 10
 
-COLLECT = 0.1
+BATCH_DELAY = 0.1
 """Seconds for which the bytes of busy consoles are collected: many lines at once cost a fraction. It is less than the
-time for which signals are held (`signal_ordering.HOLD`), so that they still take their place among those of logs."""
+time for which signals are held (`signal_ordering.MIN_HOLD_SECONDS`), so that they still take their place among those of
+logs."""
 
-SILENT = 5.0
+QUIET_CONSOLE_SECONDS = 5.0
 """Seconds without output after which a console's last line is taken as the last that it will print."""
 
-Stamps = tuple[tuple[float, int], ...]
+ArrivalStamps = tuple[tuple[float, int], ...]
 """List of (Unix seconds, number of bytes received then)."""
 
 
 class Recordings(Protocol):
     """Read access to console recordings."""
 
-    def since(self, node: str, wall: float, limit: int) -> Awaitable[tuple[bytes, Stamps]]:
-        """Return at most the last `limit` bytes recorded since a time, and when they arrived."""
+    def read_since(self, node: str, timestamp: float, max_bytes: int) -> Awaitable[tuple[bytes, ArrivalStamps]]:
+        """Return at most the last `max_bytes` bytes recorded since a time, and when they arrived."""
 
 
-class _Lines:
+class _LineCollector:
     """Collects the lines of a recording without interpreting them."""
 
     def __init__(self) -> None:
@@ -67,59 +68,60 @@ class _Lines:
 class ConsoleFeeds:
     """Processes console bytes as they arrive."""
 
-    def __init__(self, lines: LineStore, boots: BootWatch, on_lines: Callable[[], None]) -> None:
+    def __init__(self, lines: LineStore, boots: BootTracker, on_lines: Callable[[], None]) -> None:
         self._lines = lines
         self._boots = boots
-        self.on_lock_up: Callable[[str], None] = lambda _: None
+        self.on_soft_lockup: Callable[[str], None] = lambda _: None
         self._on_lines = on_lines
         self._readers: dict[str, LineReader] = {}
-        self._numbers: dict[str, int] = {}
-        self._waiting: dict[str, list[Piece]] = {}  # by busy console
-        self._collecting: asyncio.TimerHandle | None = None
-        self._silences: dict[str, asyncio.TimerHandle] = {}
-        self._heard: dict[str, float] = {}  # loop time of each console's last bytes
-        self._begun = time.time()
-        self._held: dict[str, list[tuple[float, list[bytes]]]] = {}  # lines that came before older ones were restored
-        self._task: asyncio.Task[None] | None = None
+        self._last_line_numbers: dict[str, int] = {}
+        self._batched_pieces: dict[str, list[TimedChunk]] = {}  # by busy console
+        self._batch_timer: asyncio.TimerHandle | None = None
+        self._quiet_timers: dict[str, asyncio.TimerHandle] = {}
+        self._last_output_at: dict[str, float] = {}  # loop time of each console's last bytes
+        self._started_at = time.time()
+        # Lines that came before older ones were restored.
+        self._lines_held_for_restore: dict[str, list[tuple[float, list[bytes]]]] = {}
+        self._restore_task: asyncio.Task[None] | None = None
 
-    def recall(self, nodes: Iterable[str], recordings: Recordings) -> None:
+    def start_restoring_lines(self, nodes: Iterable[str], recordings: Recordings) -> None:
         """Restore the recorded console lines of these nodes from before this engine started."""
-        self._held = {node: [] for node in nodes}
-        self._task = asyncio.create_task(self._recall(recordings), name="console lines of before")
+        self._lines_held_for_restore = {node: [] for node in nodes}
+        self._restore_task = asyncio.create_task(self._restore_lines(recordings), name="console lines of before")
 
     async def close(self) -> None:
-        for node in tuple(self._waiting):
-            self._read(node, self._waiting.pop(node))
-        if self._collecting is not None:
-            self._collecting.cancel()
-        for timer in self._silences.values():
+        for node in tuple(self._batched_pieces):
+            self._parse_pieces(node, self._batched_pieces.pop(node))
+        if self._batch_timer is not None:
+            self._batch_timer.cancel()
+        for timer in self._quiet_timers.values():
             timer.cancel()
-        if self._task is not None:
-            self._task.cancel()
+        if self._restore_task is not None:
+            self._restore_task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
-                await self._task
+                await self._restore_task
 
     def on_data(self, node: str, data: bytes) -> None:
         """Process bytes that a machine just sent: at once after a pause, else together with those that follow."""
-        if (waiting := self._waiting.get(node)) is not None:
+        if (waiting := self._batched_pieces.get(node)) is not None:
             waiting.append((time.time(), data))
         else:
-            self._read_and_collect(node, [(time.time(), data)])
+            self._parse_and_start_batch(node, [(time.time(), data)])
 
-    def _read_and_collect(self, node: str, pieces: list[Piece]) -> None:
-        self._read(node, pieces)
-        if not self._readers[node].times_downloads:
-            self._waiting[node] = []
-            if self._collecting is None:
-                self._collecting = asyncio.get_running_loop().call_later(COLLECT, self._read_waiting)
+    def _parse_and_start_batch(self, node: str, pieces: list[TimedChunk]) -> None:
+        self._parse_pieces(node, pieces)
+        if not self._readers[node].is_timing_downloads:
+            self._batched_pieces[node] = []
+            if self._batch_timer is None:
+                self._batch_timer = asyncio.get_running_loop().call_later(BATCH_DELAY, self._parse_batches)
 
-    def _read_waiting(self) -> None:
-        waiting, self._waiting, self._collecting = self._waiting, {}, None
+    def _parse_batches(self) -> None:
+        waiting, self._batched_pieces, self._batch_timer = self._batched_pieces, {}, None
         for node, pieces in waiting.items():
             if pieces:
-                self._read_and_collect(node, pieces)
+                self._parse_and_start_batch(node, pieces)
 
-    def _read(self, node: str, pieces: list[Piece]) -> None:
+    def _parse_pieces(self, node: str, pieces: list[TimedChunk]) -> None:
         if not pieces:
             return
         now = pieces[-1][0]
@@ -127,69 +129,69 @@ class ConsoleFeeds:
         if reader is None:
             from plasmatui.engine.boots.line_reader import LineReader  # its patterns take a while to compile
 
-            reader = self._readers[node] = LineReader(node, CONSOLE + node)
-        reader.rules = self._boots.rules()
+            reader = self._readers[node] = LineReader(node, CONSOLE_SOURCE_PREFIX + node)
+        reader.rules = self._boots.console_rules()
         for signal in reader.feed_pieces(pieces):
             self._boots.feed(signal, signal.wall or now)
         loop = asyncio.get_running_loop()
-        self._heard[node] = loop.time()
-        if node not in self._silences:
-            self._silences[node] = loop.call_later(SILENT, self._check_silence, node)
+        self._last_output_at[node] = loop.time()
+        if node not in self._quiet_timers:
+            self._quiet_timers[node] = loop.call_later(QUIET_CONSOLE_SECONDS, self._check_quiet_console, node)
         if reader.lines:
             raws, reader.lines = reader.lines, []
             if SOFT_LOCK_UP in b"\n".join(raws):
-                self.on_lock_up(node)
-            if node in self._held:
-                self._held[node].append((now, raws))
+                self.on_soft_lockup(node)
+            if node in self._lines_held_for_restore:
+                self._lines_held_for_restore[node].append((now, raws))
             else:
-                self._keep(node, raws, now)
+                self._store_lines(node, raws, now)
 
-    def lost_power(self, node: str) -> None:
+    def on_power_off(self, node: str) -> None:
         """Read what a machine prints next as the start of a boot."""
-        self._read(node, self._waiting.pop(node, []))
+        self._parse_pieces(node, self._batched_pieces.pop(node, []))
         if (reader := self._readers.get(node)) is not None:
             reader.lost_power()
 
-    def _check_silence(self, node: str) -> None:
+    def _check_quiet_console(self, node: str) -> None:
         loop = asyncio.get_running_loop()
-        if (left := self._heard[node] + SILENT - loop.time()) > SILENT / 10:
-            self._silences[node] = loop.call_later(left, self._check_silence, node)
+        if (left := self._last_output_at[node] + QUIET_CONSOLE_SECONDS - loop.time()) > QUIET_CONSOLE_SECONDS / 10:
+            self._quiet_timers[node] = loop.call_later(left, self._check_quiet_console, node)
             return
-        del self._silences[node]
+        del self._quiet_timers[node]
         for signal in self._readers[node].fell_silent():
             self._boots.feed(signal, time.time())
 
-    def _keep(self, node: str, raws: list[bytes], wall: float) -> None:
-        source, number = CONSOLE + node, self._numbers.get(node, 0)
+    def _store_lines(self, node: str, raws: list[bytes], timestamp: float) -> None:
+        source, number = CONSOLE_SOURCE_PREFIX + node, self._last_line_numbers.get(node, 0)
         lines = [LogLine(source, count, raw) for count, raw in enumerate(raws, number + 1)]
-        self._numbers[node] = number + len(lines)
+        self._last_line_numbers[node] = number + len(lines)
         self._lines.add_source(source, "console")
-        self._lines.append(source, lines, wall, nodes=[node] * len(lines))
+        self._lines.append(source, lines, timestamp, nodes=[node] * len(lines))
         self._on_lines()
 
-    async def _recall(self, recordings: Recordings) -> None:
-        limit = min(RECALLED_ONE, RECALLED // max(1, len(self._held)))
-        for node in tuple(self._held):
+    async def _restore_lines(self, recordings: Recordings) -> None:
+        max_bytes = min(MAX_RESTORED_BYTES_PER_NODE, MAX_RESTORED_BYTES // max(1, len(self._lines_held_for_restore)))
+        for node in tuple(self._lines_held_for_restore):
             try:
-                data, stamps = await recordings.since(node, 0.0, limit)
+                data, stamps = await recordings.read_since(node, 0.0, max_bytes)
             except OSError as error:
                 log.info("%s: what its console said before is not shown again: %s", node, error)
             except RuntimeError:  # the recordings are closed already: the engine ends
                 return
             else:
-                self._again(node, data, stamps)
-            for wall, raws in self._held.pop(node):
-                self._keep(node, raws, wall)
+                self._replay_recording(node, data, stamps)
+            for wall, raws in self._lines_held_for_restore.pop(node):
+                self._store_lines(node, raws, wall)
             await asyncio.sleep(0)
 
-    def _again(self, node: str, data: bytes, stamps: Stamps) -> None:
-        found, place = _Lines(), 0
+    def _replay_recording(self, node: str, data: bytes, stamps: ArrivalStamps) -> None:
+        found, offset = _LineCollector(), 0
         screen = SerialScreen(found)
         for wall, count in stamps:
-            if wall >= self._begun:
+            if wall >= self._started_at:
                 return  # this engine recorded it: it came as data
-            screen.feed(data[place : place + count])
-            place += count
+            screen.feed(data[offset : offset + count])
+            offset += count
             if found.lines:
                 raws, found.lines = found.lines, []
-                self._keep(node, raws, wall)
+                self._store_lines(node, raws, wall)

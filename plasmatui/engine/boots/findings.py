@@ -18,34 +18,34 @@ class BootFindings:
 
     def __init__(self, store: Store, source: str) -> None:
         self._store = store
-        self._source = source
-        self._raised: dict[str, dict[str, Finding]] = {}
+        self._event_source = source
+        self._raised_by_node: dict[str, dict[str, Finding]] = {}
 
-    def recall(self, boot: BootTimeline) -> None:
+    def restore(self, boot: BootTimeline) -> None:
         """Take over what a previous engine process raised."""
-        self._raised[boot.node] = {finding.id: finding for finding in boot.findings}
+        self._raised_by_node[boot.node] = {finding.id: finding for finding in boot.findings}
 
-    def settle(self, boot: BootTimeline) -> None:
+    def update(self, boot: BootTimeline) -> None:
         """Raise what is new, and clear what is gone. If a user switched the machine off, its failed last boot is no
         problem any more; it stays in the timeline."""
         node = boot.node
-        former = self._raised.get(node, {})
+        former = self._raised_by_node.get(node, {})
         current = {} if self._is_switched_off(node) else {finding.id: finding for finding in boot.findings}
         for finding in current.values():
             if former.get(finding.id) != finding:
                 since = finding.since or time.time()
-                self._store.tell(node, self._source, FindingRaised(replace(finding, since=since)))
+                self._store.apply_event(node, self._event_source, FindingRaised(replace(finding, since=since)))
         for gone in former.keys() - current.keys():
-            self._store.tell(node, self._source, FindingCleared(gone))
-        self._raised[node] = current
+            self._store.apply_event(node, self._event_source, FindingCleared(gone))
+        self._raised_by_node[node] = current
 
-    def settle_switched_off(self, boot: BootTimeline) -> None:
+    def clear_if_switched_off(self, boot: BootTimeline) -> None:
         """Clear the findings of an unchanged boot if its machine was switched off since."""
-        if self._raised.get(boot.node) and self._is_switched_off(boot.node):
-            self.settle(boot)
+        if self._raised_by_node.get(boot.node) and self._is_switched_off(boot.node):
+            self.update(boot)
 
-    def forget(self, node: str) -> None:
-        self._raised.pop(node, None)
+    def reset_signal_count(self, node: str) -> None:
+        self._raised_by_node.pop(node, None)
 
     def _is_switched_off(self, node: str) -> bool:
         power = self._store.states[node].power

@@ -13,7 +13,7 @@ from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rule import Phase
 from plasmatui.watch.console.screen import single_lines
 
-Piece = tuple[float, bytes]
+TimedChunk = tuple[float, bytes]
 """Bytes with the time of their arrival, in Unix seconds."""
 
 
@@ -25,11 +25,11 @@ class LineReader(ConsoleReader):
         self.lines: list[bytes] = []
 
     @property
-    def times_downloads(self) -> bool:
+    def is_timing_downloads(self) -> bool:
         """Whether the output comes from iPXE. One of its lines has both the beginning and the end of a download."""
         return self._phase == Phase.IPXE
 
-    def feed_pieces(self, pieces: Sequence[Piece]) -> Sequence[Signal]:
+    def feed_pieces(self, pieces: Sequence[TimedChunk]) -> Sequence[Signal]:
         """Read pieces in one go. Each signal has the time of the piece that ended its line, or else of the last."""
         first = self._screen.line
         signals = self.feed(b"".join([data for _, data in pieces]), pieces[-1][0])

@@ -12,8 +12,8 @@ from collections.abc import Callable, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from plasmatui.engine.boots.boot_tracker import BootWatch
-from plasmatui.engine.boots.own_requests import Probes
+from plasmatui.engine.boots.boot_tracker import BootTracker
+from plasmatui.engine.boots.own_requests import OwnRequests
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.journal.records import UNREADABLE
 from plasmatui.model.boot import Signal, SourceState
@@ -31,39 +31,39 @@ from plasmatui.watch.sources.supervised import SourceTroubleError
 
 log = logging.getLogger(__name__)
 
-BACK = 900.0
+INITIAL_LOOKBACK_SECONDS = 900.0
 """Seconds to read back in a log that was never read before, so that running boots are seen."""
 
-CATCHING_UP = 10.0
+CATCH_UP_SECONDS = 10.0
 """Seconds after the start of a source in which old lines count as received when they were written."""
 
-MOMENT = 5.0
+MAX_NORMAL_READ_DELAY = 5.0
 """Normal delay in seconds between writing and reading a line. A larger difference means that a clock is wrong."""
 
-BELIEVED = 60.0
+MAX_CLOCK_SKEW = 60.0
 """Difference in seconds between a line's own time and its arrival from which on clocks or time zones must differ.
 The line is then sorted by arrival."""
 
-RECALLED = 512 * 1024
+MAX_RESTORED_BYTES = 512 * 1024
 """Bytes of a log that are read again when the engine starts."""
 
-RECALL_STEP = 128
+RESTORE_BATCH_LINES = 128
 
-DOUBTED = 200
+MAX_UNRECOGNIZED_LINES = 200
 """Number of lines without any meaning after which the configured log format is probably wrong."""
 
-_STATUS = {SourceStatus.RUNNING: "running", SourceStatus.FAILED: "failed"}
+_STATUS_NAMES = {SourceStatus.RUNNING: "running", SourceStatus.FAILED: "failed"}
 
-_encode = msgspec.msgpack.Encoder().encode
-_position = msgspec.msgpack.Decoder(Position).decode
+_encode_position = msgspec.msgpack.Encoder().encode
+_decode_position = msgspec.msgpack.Decoder(Position).decode
 
 
-def stored_position(blob: bytes | None) -> Position | None:
+def parse_stored_position(blob: bytes | None) -> Position | None:
     """Return a log position from the journal, None if it is missing or invalid."""
     if blob is None:
         return None
     try:
-        return _position(blob)
+        return _decode_position(blob)
     except UNREADABLE:
         return None
 
@@ -72,7 +72,7 @@ class LogFeed:
     """One log source with its parser.
 
     Attributes:
-        name: unique name, used in evidence. entry: the inventory entry.
+        name: unique name, used in evidence. inventory_entry: the inventory entry.
     """
 
     def __init__(
@@ -80,218 +80,226 @@ class LogFeed:
         name: str,
         entry: LogEntry,
         lines: LineStore,
-        boots: BootWatch,
+        boots: BootTracker,
         connect: Callable[[str], Commands],
         position: Position | None,
         on_lines: Callable[[], None],
     ) -> None:
         self.name = name
-        self.entry = entry
-        self.moved = False
+        self.inventory_entry = entry
+        self.has_position_changed = False
         self._lines = lines
         self._boots = boots
         self._on_lines = on_lines
         self._parser = make_parser(entry.format, name)
-        self._prefix = PrefixReader()
-        self._probes = Probes(entry)
-        self._last = 0.0
-        self._begun = time.time()
-        self._latest = 0.0
-        self._failed = 0
-        self._odd = 0  # lines without meaning before the first one with a meaning
-        self._understood = False
-        self._begin: asyncio.Task[None] | None = None
-        self._aside: Signal | None = None
+        self._prefix_reader = PrefixReader()
+        self._own_requests = OwnRequests(entry)
+        self._last_line_at = 0.0
+        self._started_at = time.time()
+        self._latest_received_at = 0.0
+        self._parse_failures = 0
+        self._unrecognized_lines = 0  # lines without meaning before the first one with a meaning
+        self._has_recognized_line = False
+        self._start_task: asyncio.Task[None] | None = None
+        self._last_aside_signal: Signal | None = None
         lines.add_source(name, entry.kind)
         self.source: LogSource = make_source(
             entry,
             self._on_batch,
             connect=connect,
-            start=self._begun - BACK,
+            start=self._started_at - INITIAL_LOOKBACK_SECONDS,
             position=position,
-            stamp=self.stamp(),
+            stamp=self.make_timestamp_parser(),
         )
-        self.source.room = boots.room.free
+        self.source.room = boots.backpressure.has_room
 
     @property
     def state(self) -> SourceState:
         """Return the current state for clients."""
-        state, doubt = self.source.state, self._doubt()
+        state, doubt = self.source.state, self._format_problem()
         return SourceState(
             name=self.name,
-            kind=self.entry.kind,
-            format=self.entry.format,
-            where=self.entry.ssh or "this host",
-            status="failed" if doubt else _STATUS.get(state.status, "waiting"),
+            kind=self.inventory_entry.kind,
+            format=self.inventory_entry.format,
+            where=self.inventory_entry.ssh or "this host",
+            status="failed" if doubt else _STATUS_NAMES.get(state.status, "waiting"),
             message=state.reason or doubt,
             lag=round(state.lag_seconds, 1),
             lines=state.lines,
             dropped=self._lines.dropped(self.name),
-            last=self._last,
+            last=self._last_line_at,
         )
 
-    def _doubt(self) -> str:
+    def _format_problem(self) -> str:
         """Describe the problem of a log whose lines arrive but mean nothing to the parser of its format."""
-        if self._odd < DOUBTED:
+        if self._unrecognized_lines < MAX_UNRECOGNIZED_LINES:
             return ""
-        return f"none of {self._odd} lines is understood as {self.entry.format}; correct `format` in the inventory"
+        return (
+            f"none of {self._unrecognized_lines} lines is understood as "
+            f"{self.inventory_entry.format}; correct `format` in the inventory"
+        )
 
-    def _note_odd(self, text: str) -> None:
+    def _count_unrecognized_line(self, text: str) -> None:
         """Count a line without meaning, unless another daemon wrote it: a source may be a whole syslog."""
-        program = self._prefix.split(text)[1]
+        program = self._prefix_reader.split(text)[1]
         if not program or (isinstance(self._parser, LineParser) and self._parser.owns(program)):
-            self._odd += 1
+            self._unrecognized_lines += 1
 
-    def position(self) -> bytes:
+    def checkpoint_position(self) -> bytes:
         """Return the read position, for the journal."""
-        self.moved = False
-        return _encode(self.source.position)
+        self.has_position_changed = False
+        return _encode_position(self.source.position)
 
     def start(self) -> None:
         """Restore lines read by a previous engine process, then follow the log."""
-        if self._begin is None:
-            self._begin = asyncio.create_task(self._start(), name=f"lines of before {self.name}")
+        if self._start_task is None:
+            self._start_task = asyncio.create_task(self._restore_and_follow(), name=f"lines of before {self.name}")
 
     async def close(self) -> None:
         """Stop following the log."""
-        if self._begin is not None:
-            self._begin.cancel()
+        if self._start_task is not None:
+            self._start_task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
-                await self._begin
+                await self._start_task
         await self.source.close()
 
-    async def _start(self) -> None:
+    async def _restore_and_follow(self) -> None:
         try:
-            await self._recall()
+            await self._restore_lines()
         except (OSError, CommandError, SourceTroubleError) as error:
             log.info("%s: what was read before is not shown again: %s", self.name, error)
         self.source.start()
 
-    async def _recall(self) -> None:
+    async def _restore_lines(self) -> None:
         """Restore the last lines that a previous engine process read, so that they can be shown and bundled. Their
         signals were already processed. This happens before the first new line, because lines are stored in order of
         arrival."""
-        recalled, now = await self.source.recall(RECALLED), time.time()
-        parser = make_parser(self.entry.format, self.name)
-        for begin in range(0, len(recalled), RECALL_STEP):
-            lines = recalled[begin : begin + RECALL_STEP]
-            walls: list[float | None] = []
+        recalled, now = await self.source.recall(MAX_RESTORED_BYTES), time.time()
+        parser = make_parser(self.inventory_entry.format, self.name)
+        for begin in range(0, len(recalled), RESTORE_BATCH_LINES):
+            lines = recalled[begin : begin + RESTORE_BATCH_LINES]
+            timestamps: list[float | None] = []
             nodes: list[str] = []
             for line in lines:
-                own, node = self._told(parser, decode(line.raw), line.number)
+                own, node = self._time_and_node_of(parser, decode(line.raw), line.number)
                 nodes.append(node)
-                walls.append(line.wall if line.wall is not None else own)
-            self._keep(lines, now, walls, nodes)
+                timestamps.append(line.wall if line.wall is not None else own)
+            self._store_lines(lines, now, timestamps, nodes)
             self._on_lines()
             await asyncio.sleep(0)
 
-    def owners(self, texts: Sequence[str]) -> list[str]:
+    def nodes_of_lines(self, texts: Sequence[str]) -> list[str]:
         """Return the node of each restored line, "" for none."""
-        parser = make_parser(self.entry.format, self.name)
-        return [self._told(parser, text, number)[1] for number, text in enumerate(texts, 1)]
+        parser = make_parser(self.inventory_entry.format, self.name)
+        return [self._time_and_node_of(parser, text, number)[1] for number, text in enumerate(texts, 1)]
 
-    def _told(self, parser: LogParser, text: str, number: int) -> tuple[float | None, str]:
+    def _time_and_node_of(self, parser: LogParser, text: str, number: int) -> tuple[float | None, str]:
         """Return time and node of a restored line."""
-        signals = self._signals(parser, text, number)
-        owner = next((owner for signal in signals if (owner := self._boots.owners.of(signal))), "")
-        wall = signals[0].wall if signals else self._prefix.split(text)[0]
-        return wall, owner or self._boots.owners.named_in(text)
+        signals = self._parse_signals(parser, text, number)
+        owner = next((owner for signal in signals if (owner := self._boots.line_owners.node_of(signal))), "")
+        wall = signals[0].wall if signals else self._prefix_reader.split(text)[0]
+        return wall, owner or self._boots.line_owners.node_by_mac_in(text)
 
     def _on_batch(self, batch: Batch) -> None:
-        walls: list[float | None] = []
+        timestamps: list[float | None] = []
         nodes: list[str] = []
         for line in batch.lines:
-            wall, node = self._read(line, batch.arrived)
-            walls.append(wall)
+            wall, node = self._process_line(line, batch.arrived)
+            timestamps.append(wall)
             nodes.append(node)
         if batch.lines:
-            self._keep(batch.lines, batch.arrived, walls, nodes)
-            self._last = walls[-1] or batch.arrived
-        self.moved = True
+            self._store_lines(batch.lines, batch.arrived, timestamps, nodes)
+            self._last_line_at = timestamps[-1] or batch.arrived
+        self.has_position_changed = True
         self._on_lines()
 
-    def _keep(self, lines: Sequence[LogLine], arrived: float, walls: list[float | None], nodes: list[str]) -> None:
+    def _store_lines(
+        self, lines: Sequence[LogLine], arrived: float, timestamps: list[float | None], nodes: list[str]
+    ) -> None:
         """Store lines, without those of our own checks. The store takes runs of consecutive lines."""
-        probes = [index for index, line in enumerate(lines) if not nodes[index] and self._probes.wrote(line.raw)]
+        probes = [
+            index for index, line in enumerate(lines) if not nodes[index] and self._own_requests.matches(line.raw)
+        ]
         for before, end in zip((-1, *probes), (*probes, len(lines)), strict=True):
             if (run := slice(before + 1, end)).start < end:
-                self._lines.append(self.name, lines[run], arrived, walls[run], nodes[run])
+                self._lines.append(self.name, lines[run], arrived, timestamps[run], nodes[run])
 
-    def _read(self, line: LogLine, arrived: float) -> tuple[float | None, str]:
+    def _process_line(self, line: LogLine, arrived: float) -> tuple[float | None, str]:
         """Return a line's own time and its node, and pass its signals to the boots."""
         text = decode(line.raw)
         wall, owner = line.wall, ""
-        aside = self._aside
+        aside = self._last_aside_signal
         if aside is not None and wall is None and self._parser.repeats(text):
-            owner = self._boots.owners.of(aside) or self._boots.owners.named_in(text)
-            return self._placed(aside.wall, arrived), owner
-        signals = self._signals(self._parser, text, line.number)
-        if not self._understood:
-            self._understood = bool(signals)
-            self._odd = 0 if signals else self._odd
+            owner = self._boots.line_owners.node_of(aside) or self._boots.line_owners.node_by_mac_in(text)
+            return self._sort_time(aside.wall, arrived), owner
+        signals = self._parse_signals(self._parser, text, line.number)
+        if not self._has_recognized_line:
+            self._has_recognized_line = bool(signals)
+            self._unrecognized_lines = 0 if signals else self._unrecognized_lines
             if not signals:
-                self._note_odd(text)
+                self._count_unrecognized_line(text)
         for signal in signals:
             if signal.wall is None and line.wall is not None:
                 signal = replace(signal, wall=line.wall)
-            if self._said(signal):
-                owner = self._boots.owners.of(signal) or owner
+            if self._repeats_previous_signal(signal):
+                owner = self._boots.line_owners.node_of(signal) or owner
                 wall = signal.wall if wall is None else wall
                 continue
-            owner = self._boots.feed(signal, self._heard(signal, arrived)) or owner
+            owner = self._boots.feed(signal, self._received_at(signal, arrived)) or owner
             wall = signal.wall if wall is None else wall
         if wall is None and not signals:
-            wall = self._prefix.time(text)
-        return self._placed(wall, arrived), owner or self._boots.owners.named_in(text)
+            wall = self._prefix_reader.time(text)
+        return self._sort_time(wall, arrived), owner or self._boots.line_owners.node_by_mac_in(text)
 
-    def _placed(self, wall: float | None, arrived: float) -> float | None:
+    def _sort_time(self, timestamp: float | None, arrived: float) -> float | None:
         """Return the time to sort a line by: its own time, or None (arrival) if that is implausible or only has
         whole seconds."""
-        if wall is None or (wall.is_integer() and 0 <= arrived - wall < 1):
+        if timestamp is None or (timestamp.is_integer() and 0 <= arrived - timestamp < 1):
             return None
-        early = arrived - self._begun > CATCHING_UP and arrived - wall > BELIEVED
-        return None if early or wall - arrived > BELIEVED else wall
+        early = arrived - self._started_at > CATCH_UP_SECONDS and arrived - timestamp > MAX_CLOCK_SKEW
+        return None if early or timestamp - arrived > MAX_CLOCK_SKEW else timestamp
 
-    def _signals(self, parser: LogParser, text: str, number: int) -> tuple[Signal, ...]:
+    def _parse_signals(self, parser: LogParser, text: str, number: int) -> tuple[Signal, ...]:
         """Parse a line. If the parser fails, the source continues and the line stays visible."""
         try:
             return parser.feed(text, number)
         except Exception:
-            self._failed += 1
-            if self._failed == 1:
+            self._parse_failures += 1
+            if self._parse_failures == 1:
                 log.exception(
                     "%s:%d cannot be parsed; further failures of this source are not logged", self.name, number
                 )
             return ()
 
-    def _said(self, signal: Signal) -> bool:
+    def _repeats_previous_signal(self, signal: Signal) -> bool:
         """Return whether the previous line said the same about a running system, which may fetch thousands of files
         at once."""
-        before, self._aside = self._aside, signal if is_aside(signal) else None
-        if before is None or self._aside is None:
+        before, self._last_aside_signal = self._last_aside_signal, signal if is_aside(signal) else None
+        if before is None or self._last_aside_signal is None:
             return False
         return before.ip == signal.ip and before.wall == signal.wall
 
-    def _heard(self, signal: Signal, arrived: float) -> float:
+    def _received_at(self, signal: Signal, arrived: float) -> float:
         """Return the time at which a signal counts as received: when its line was written if that was a moment ago
         or the source is catching up, else its arrival, since clocks may differ. Many logs only have whole seconds."""
         wall = signal.wall
-        window = math.inf if arrived - self._begun < CATCHING_UP else MOMENT
-        heard = arrived
+        window = math.inf if arrived - self._started_at < CATCH_UP_SECONDS else MAX_NORMAL_READ_DELAY
+        received_at = arrived
         if wall is not None and 0 <= arrived - wall <= window:
-            heard = min(arrived, wall + 0.999) if wall.is_integer() else wall
-        self._latest = max(heard, min(self._latest, arrived))  # a log's own order is its order
-        return self._latest
+            received_at = min(arrived, wall + 0.999) if wall.is_integer() else wall
+        # A log's own order is its order.
+        self._latest_received_at = max(received_at, min(self._latest_received_at, arrived))
+        return self._latest_received_at
 
-    def stamp(self) -> Callable[[bytes], float | None]:
+    def make_timestamp_parser(self) -> Callable[[bytes], float | None]:
         """Return a function that reads the time of a raw line, for lines in order."""
-        parser, prefix = make_parser(self.entry.format, self.name), PrefixReader()
+        parser, prefix = make_parser(self.inventory_entry.format, self.name), PrefixReader()
 
-        def stamp(raw: bytes) -> float | None:
+        def parse_timestamp(raw: bytes) -> float | None:
             text = decode(raw)
             wall = prefix.split(text)[0]
             return (
                 wall if wall is not None else next((s.wall for s in parser.feed(text, 1) if s.wall is not None), None)
             )
 
-        return stamp
+        return parse_timestamp

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from plasmatui.engine.boots.boot_tracker import BootWatch
+from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.model.command import Commands
@@ -19,72 +19,75 @@ if TYPE_CHECKING:
 class LogFeeds:
     """All log sources of an inventory."""
 
-    def __init__(self, lines: LineStore, boots: BootWatch, on_lines: Callable[[], None]) -> None:
+    def __init__(self, lines: LineStore, boots: BootTracker, on_lines: Callable[[], None]) -> None:
         self._lines = lines
         self._boots = boots
         self._on_lines = on_lines
         self._feeds: dict[str, LogFeed] = {}
-        self._connections: object | None = None
+        self._ssh_connections: object | None = None
         self._inventory: Inventory | None = None
 
     @property
     def feeds(self) -> tuple[LogFeed, ...]:
         return tuple(self._feeds.values())
 
-    async def replace(self, inventory: Inventory, positions: dict[str, bytes]) -> frozenset[str]:
+    async def apply_inventory(self, inventory: Inventory, positions: dict[str, bytes]) -> frozenset[str]:
         """Follow the logs of `inventory` and return the names of removed sources. Unchanged sources keep running."""
-        wanted = named(inventory.logs)
+        wanted = entries_by_unique_name(inventory.logs)
         ssh_changed = self._inventory is not None and self._inventory.ssh != inventory.ssh
         self._inventory = inventory
         gone = [
             name
             for name, feed in self._feeds.items()
-            if wanted.get(name) != feed.entry or (ssh_changed and feed.entry.ssh)
+            if wanted.get(name) != feed.inventory_entry or (ssh_changed and feed.inventory_entry.ssh)
         ]
         for name in gone:
             feed = self._feeds.pop(name)
             await feed.close()
-            positions[name] = feed.position()
+            positions[name] = feed.checkpoint_position()
         if ssh_changed:
             await self._disconnect()
         for name, entry in wanted.items():
             if name not in self._feeds:
-                from plasmatui.engine.boots.log_feed import LogFeed, stored_position  # parsers take a while to load
+                from plasmatui.engine.boots.log_feed import (  # parsers take a while to load
+                    LogFeed,
+                    parse_stored_position,
+                )
 
-                position = stored_position(positions.get(name))
-                feed = LogFeed(name, entry, self._lines, self._boots, self._commands, position, self._on_lines)
+                position = parse_stored_position(positions.get(name))
+                feed = LogFeed(name, entry, self._lines, self._boots, self._commands_for_host, position, self._on_lines)
                 self._feeds[name] = feed
                 feed.start()
         return frozenset(gone) - wanted.keys()
 
-    def positions(self) -> dict[str, bytes]:
+    def changed_positions(self) -> dict[str, bytes]:
         """Return the positions that changed since the last call."""
-        return {feed.name: feed.position() for feed in self.feeds if feed.moved}
+        return {feed.name: feed.checkpoint_position() for feed in self.feeds if feed.has_position_changed}
 
     async def close(self) -> None:
         for feed in self.feeds:
             await feed.close()
         await self._disconnect()
 
-    def _commands(self, host: str) -> Commands:
+    def _commands_for_host(self, host: str) -> Commands:
         from plasmatui.remote.connections import Connections  # asyncssh is loaded where it is needed only
 
-        if self._connections is None:
+        if self._ssh_connections is None:
             assert self._inventory is not None, "sources are made from an inventory"
-            self._connections = Connections(self._inventory.ssh)
-        assert isinstance(self._connections, Connections)
-        return self._connections.commands(host)
+            self._ssh_connections = Connections(self._inventory.ssh)
+        assert isinstance(self._ssh_connections, Connections)
+        return self._ssh_connections.commands_for(host)
 
     async def _disconnect(self) -> None:
-        if self._connections is not None:
+        if self._ssh_connections is not None:
             from plasmatui.remote.connections import Connections
 
-            assert isinstance(self._connections, Connections)
-            await self._connections.close()
-            self._connections = None
+            assert isinstance(self._ssh_connections, Connections)
+            await self._ssh_connections.close()
+            self._ssh_connections = None
 
 
-def named(entries: tuple[LogEntry, ...]) -> dict[str, LogEntry]:
+def entries_by_unique_name(entries: tuple[LogEntry, ...]) -> dict[str, LogEntry]:
     """Give each entry a unique name. Two entries for the same log differ by their format."""
     found: dict[str, LogEntry] = {}
     for entry in entries:

@@ -8,7 +8,7 @@ from plasmatui.base.cards import cards
 from plasmatui.inventory.inventory import LogSource
 
 
-class Probes:
+class OwnRequests:
     """Matches the log lines of our own requests. Access logs name our user agent. TFTP servers and nginx's error log
     name only the client: a machine never boots with an address of this host."""
 
@@ -17,7 +17,7 @@ class Probes:
         pattern = rf"tftp.*\b(?:from|to|for) (?:::ffff:)?(?:{own})(?![\d.])"
         if entry.kind == "http":
             pattern = rf"client: (?:{own})," if entry.format == "nginx-error" else '"plasmatui"'
-        self._search = re.compile(pattern.encode()).search
+        self._search_pattern = re.compile(pattern.encode()).search
 
-    def wrote(self, line: bytes) -> bool:
-        return self._search(line) is not None
+    def matches(self, line: bytes) -> bool:
+        return self._search_pattern(line) is not None

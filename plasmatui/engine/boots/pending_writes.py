@@ -8,62 +8,64 @@ from plasmatui.engine.boots.backpressure import Backpressure
 from plasmatui.journal.boots import BootJournal, Duration, encoded
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind
 
-PENDING = 10_000
+MAX_PENDING_SIGNALS = 10_000
 """Signals that may wait for the journal. Above this, log reading pauses."""
 
-SIGNALS_KEPT = 2000
+MAX_SIGNALS_PER_BOOT = 2000
 """Signals of one boot that are stored for the next engine process."""
 
 
-class Unwritten:
+class PendingWrites:
     """Buffers signals, boots and durations until they are written to the journal.
 
     Attributes:
-        room: whether more signals may come.
+        backpressure: whether more signals may come.
     """
 
     def __init__(self, journal: BootJournal) -> None:
-        self.room = Backpressure(PENDING)
+        self.backpressure = Backpressure(MAX_PENDING_SIGNALS)
         self._journal = journal
         self._signals: list[tuple[str, float, bytes]] = []
         self._boots: dict[tuple[str, int], BootTimeline] = {}
         self._durations: list[Duration] = []
-        self._counts: dict[str, int] = {}  # signals stored of each node's running boot
+        self._signal_counts: dict[str, int] = {}  # signals stored of each node's running boot
 
-    def signal(self, node: str, heard: float, signal: Signal) -> None:
+    def add_signal(self, node: str, received_at: float, signal: Signal) -> None:
         """Add a signal, unless its boot has too many already. Suspicious lines leave room for the others."""
-        if self._counts.get(node, 0) < (SIGNALS_KEPT // 2 if signal.kind is SignalKind.SUSPECT else SIGNALS_KEPT):
-            self._counts[node] = self._counts.get(node, 0) + 1
-            self.unprocessed(node, heard, signal)
-            self.room.fill(len(self._signals))
+        if self._signal_counts.get(node, 0) < (
+            MAX_SIGNALS_PER_BOOT // 2 if signal.kind is SignalKind.SUSPECT else MAX_SIGNALS_PER_BOOT
+        ):
+            self._signal_counts[node] = self._signal_counts.get(node, 0) + 1
+            self.add_unprocessed_signal(node, received_at, signal)
+            self.backpressure.set_waiting_count(len(self._signals))
 
-    def unprocessed(self, node: str, heard: float, signal: Signal) -> None:
+    def add_unprocessed_signal(self, node: str, received_at: float, signal: Signal) -> None:
         """Add a signal that is not processed yet. It does not count towards its boot's limit."""
-        self._signals.append((node, heard, encoded(signal)))
+        self._signals.append((node, received_at, encoded(signal)))
 
-    def boot(self, boot: BootTimeline) -> None:
+    def add_boot(self, boot: BootTimeline) -> None:
         self._boots[boot.node, boot.number] = boot
 
-    def durations(self, found: list[Duration]) -> None:
+    def add_durations(self, found: list[Duration]) -> None:
         self._durations += found
 
-    def forget(self, node: str) -> None:
+    def reset_signal_count(self, node: str) -> None:
         """Count the node's signals anew, for its next boot."""
-        self._counts.pop(node, None)
+        self._signal_counts.pop(node, None)
 
     def boots_of(self, node: str) -> dict[int, BootTimeline]:
         """Return the boots of a node that are not written yet, by number."""
         return {number: boot for (name, number), boot in self._boots.items() if name == node}
 
-    def write(self, positions: dict[str, bytes] | None, number: Callable[[str], int]) -> None:
+    def write(self, positions: dict[str, bytes] | None, boot_number_of: Callable[[str], int]) -> None:
         """Pass everything to the journal, together with the log positions that it was read at.
 
         Args:
-            number: returns the number of a node's current boot.
+            boot_number_of: returns the number of a node's current boot.
         """
-        signals = [(node, max(1, number(node)), heard, blob) for node, heard, blob in self._signals]
+        signals = [(node, max(1, boot_number_of(node)), heard, blob) for node, heard, blob in self._signals]
         self._journal.keep(signals, positions, self._boots.values(), self._durations)
         self._signals.clear()
-        self.room.empty()
+        self.backpressure.reset()
         self._boots.clear()
         self._durations.clear()

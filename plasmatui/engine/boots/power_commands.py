@@ -11,24 +11,25 @@ from plasmatui.model.boot import OPERATION_SOURCE, Evidence
 from plasmatui.model.operation import NodeRecord, OperationRecord, PowerOrder
 from plasmatui.model.words import OperationState, Power, PowerAction
 
-_VAIN = (OperationState.FAILED, OperationState.CANCELLED)
+_UNSUCCESSFUL_STATES = (OperationState.FAILED, OperationState.CANCELLED)
 
 
-class PowerOrders:
+class PowerCommands:
     """Begins a node's boot when one of our operations powers it on.
 
     Args:
-        number: returns the number of a node's last boot. changed: called with each node that was commanded to boot.
+        boot_number_of: returns the number of a node's last boot. on_change: called with each node that was commanded to
+            boot.
     """
 
     def __init__(
-        self, store: Store, events: PowerEvents, number: Callable[[str], int], changed: Callable[[str], None]
+        self, store: Store, events: PowerEvents, boot_number_of: Callable[[str], int], on_change: Callable[[str], None]
     ) -> None:
         self._store = store
-        self._events = events
-        self._number = number
-        self._changed = changed
-        self._powered: dict[str, int] = {}  # the last operation checked for powering on a node
+        self._power_events = events
+        self._boot_number_of = boot_number_of
+        self._on_change = on_change
+        self._last_operation_by_node: dict[str, int] = {}  # the last operation checked for powering on a node
 
     def on_row(self, record: OperationRecord, row: NodeRecord) -> None:
         """Mark a node as powering on once one of our operations sends it the command. One that is refused before that
@@ -42,14 +43,16 @@ class PowerOrders:
         runs = state.power.value is Power.ON
         source = f"{OPERATION_SOURCE} {record.number}"
         sent = any(step.effect.changes and step.result is None for step in row.steps)
-        if sent and self._powered.get(node) != record.number:
-            self._powered[node] = record.number
+        if sent and self._last_operation_by_node.get(node) != record.number:
+            self._last_operation_by_node[node] = record.number
             if runs and order.action is PowerAction.ON:
                 return
-            told = Evidence(source, 0, f"power {order.action}")
-            self._events.power(node, time.time(), told, self._number(node), on=False, runs=runs)
-            self._changed(node)
-        elif row.state in _VAIN and self._powered.get(node) == record.number:
-            del self._powered[node]
-            self._events.failed(node, Evidence(source, 0, row.message or str(row.state)))
-            self._changed(node)
+            evidence = Evidence(source, 0, f"power {order.action}")
+            self._power_events.record_power_on(
+                node, time.time(), evidence, self._boot_number_of(node), on=False, runs=runs
+            )
+            self._on_change(node)
+        elif row.state in _UNSUCCESSFUL_STATES and self._last_operation_by_node.get(node) == record.number:
+            del self._last_operation_by_node[node]
+            self._power_events.record_failed_power_on(node, Evidence(source, 0, row.message or str(row.state)))
+            self._on_change(node)

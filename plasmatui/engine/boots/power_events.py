@@ -9,185 +9,210 @@ from msgspec.structs import replace
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.words import Stage
 
-OVERRIDE_KEPT = 3600.0
+MAX_OVERRIDE_AGE = 3600.0
 """Seconds after which an override without a boot is no longer shown with the next boot."""
 
-NEAR = 30.0
+MAX_POWER_REPORT_DELAY = 30.0
 """Seconds by which the BMC may report the power state later than the machine's first signal."""
 
-EARLY = 1.0
+MAX_CLOCK_SKEW = 1.0
 """Tolerated clock difference in seconds. Signals older than our power command minus this belong to an earlier boot."""
 
-MOST_STEPS = 20
+MAX_EVIDENCE_LINES = 20
 """Most lines of evidence of a power-on: a machine may repeat its self-test for ever."""
 
-STAGES = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
+PRE_BOOT_STAGES = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
 
 
 @dataclass
-class _PowerEvents:
+class _PreBootEvents:
     """Events before a boot.
 
-    `after` is the number of the boot shown when they began. `ordered`: we commanded the boot, so it has no earlier
-    signals. `quiet`: the machine still runs, and its current boot stays visible. `over`: it was switched off again
-    before its first signal.
+    `previous_boot_number` is the number of the boot shown when they began. `was_commanded`: we commanded the boot, so
+    it has no earlier signals. `is_still_running`: the machine still runs, and its current boot stays visible.
+    `is_switched_off_again`: it was switched off again before its first signal.
     """
 
-    after: int
-    ordered: bool = False
-    quiet: bool = False
-    over: bool = False
-    override: StageSpan | None = None
-    power: StageSpan | None = None
+    previous_boot_number: int
+    was_commanded: bool = False
+    is_still_running: bool = False
+    is_switched_off_again: bool = False
+    override_span: StageSpan | None = None
+    power_on_span: StageSpan | None = None
 
     @property
     def spans(self) -> tuple[StageSpan, ...]:
-        return tuple(span for span in (self.override, self.power) if span is not None)
+        return tuple(span for span in (self.override_span, self.power_on_span) if span is not None)
 
 
 class PowerEvents:
     """Joins the events before a boot with the boot that follows."""
 
     def __init__(self) -> None:
-        self._waiting: dict[str, _PowerEvents] = {}
-        self._joined: dict[str, tuple[int, _PowerEvents]] = {}
-        self._over: dict[str, int] = {}
+        self._unattached_events: dict[str, _PreBootEvents] = {}
+        self._attached_events: dict[str, tuple[int, _PreBootEvents]] = {}
+        self._last_ended_boot: dict[str, int] = {}
 
-    def override(self, node: str, wall: float, told: Evidence, shown: int, *, failed: bool) -> None:
+    def record_boot_override(
+        self, node: str, timestamp: float, evidence: Evidence, shown: int, *, failed: bool
+    ) -> None:
         """Record that a boot device was set and read back. `failed`: the BMC reports another device. `shown`: number
         of the last boot."""
-        prelude = _PowerEvents(self._last_with_signals(node, shown))
-        end = None if failed else wall
-        prelude.override = StageSpan(Stage.OVERRIDE_SET, wall, end, "failed" if failed else "done", (told,))
-        self._waiting[node] = prelude
+        prelude = _PreBootEvents(self._last_boot_with_signals(node, shown))
+        end = None if failed else timestamp
+        prelude.override_span = StageSpan(
+            Stage.OVERRIDE_SET, timestamp, end, "failed" if failed else "done", (evidence,)
+        )
+        self._unattached_events[node] = prelude
 
-    def power(self, node: str, wall: float, told: Evidence, shown: int, *, on: bool, runs: bool = False) -> None:
+    def record_power_on(
+        self, node: str, timestamp: float, evidence: Evidence, shown: int, *, on: bool, runs: bool = False
+    ) -> None:
         """Record that the machine is being powered on, or (`on`) has power. `runs`: it is on and will be powered off
         first."""
-        joined = self._joined.get(node)
-        prelude, shown = self._waiting.get(node), self._last_with_signals(node, shown)
-        if prelude is not None and prelude.over:
-            prelude = self._waiting[node] = _PowerEvents(shown)
-        if prelude is None and joined is not None and _is_running(joined[1].power):
+        joined = self._attached_events.get(node)
+        prelude, shown = self._unattached_events.get(node), self._last_boot_with_signals(node, shown)
+        if prelude is not None and prelude.is_switched_off_again:
+            prelude = self._unattached_events[node] = _PreBootEvents(shown)
+        if prelude is None and joined is not None and _is_running(joined[1].power_on_span):
             prelude = joined[1]
         if prelude is None:
-            prelude = self._waiting[node] = _PowerEvents(shown)
-        if prelude.override is not None and wall - (prelude.override.begin or wall) > OVERRIDE_KEPT:
-            prelude.override = None
+            prelude = self._unattached_events[node] = _PreBootEvents(shown)
+        if (
+            prelude.override_span is not None
+            and timestamp - (prelude.override_span.begin or timestamp) > MAX_OVERRIDE_AGE
+        ):
+            prelude.override_span = None
         if not on:
-            if prelude.power is None:  # else the boot that is shown is this one already
-                prelude.after = shown
-            prelude.ordered, prelude.quiet = True, runs
-            prelude.power = StageSpan(Stage.POWERING_ON, wall, None, "running", (told,))
-        elif prelude.power is not None and prelude.power.state != "done":
-            power = prelude.power
-            prelude.power = replace(power, end=wall, state="done", evidence=(*power.evidence, told))
-        elif prelude.power is None:
-            prelude.power = StageSpan(Stage.POWERING_ON, wall, wall, "done", (told,))
+            if prelude.power_on_span is None:  # else the boot that is shown is this one already
+                prelude.previous_boot_number = shown
+            prelude.was_commanded, prelude.is_still_running = True, runs
+            prelude.power_on_span = StageSpan(Stage.POWERING_ON, timestamp, None, "running", (evidence,))
+        elif prelude.power_on_span is not None and prelude.power_on_span.state != "done":
+            power = prelude.power_on_span
+            prelude.power_on_span = replace(power, end=timestamp, state="done", evidence=(*power.evidence, evidence))
+        elif prelude.power_on_span is None:
+            prelude.power_on_span = StageSpan(Stage.POWERING_ON, timestamp, timestamp, "done", (evidence,))
 
-    def progress(self, node: str, told: Evidence, shown: int) -> None:
+    def record_post_progress(self, node: str, evidence: Evidence, shown: int) -> None:
         """Add a step of the self-test to the power-on of the boot that is shown. It shows where a machine without a
         console hangs."""
-        number, joined = self._joined.get(node, (0, None))
-        prelude = self._waiting.get(node) or (joined if number == shown else None)
-        if prelude is not None and prelude.power is not None and len(prelude.power.evidence) < MOST_STEPS:
-            prelude.power = replace(prelude.power, evidence=(*prelude.power.evidence, told))
+        number, joined = self._attached_events.get(node, (0, None))
+        prelude = self._unattached_events.get(node) or (joined if number == shown else None)
+        if (
+            prelude is not None
+            and prelude.power_on_span is not None
+            and len(prelude.power_on_span.evidence) < MAX_EVIDENCE_LINES
+        ):
+            prelude.power_on_span = replace(prelude.power_on_span, evidence=(*prelude.power_on_span.evidence, evidence))
 
-    def off(self, node: str, shown: int) -> None:
+    def record_power_off(self, node: str, shown: int) -> None:
         """Record that the machine has no power. Its boots up to number `shown` are over."""
-        self._over[node] = self._last_with_signals(node, shown)
-        if (waiting := self._waiting.get(node)) is not None:
-            waiting.quiet = False
-            waiting.over = waiting.power is not None and not _is_running(waiting.power)
+        self._last_ended_boot[node] = self._last_boot_with_signals(node, shown)
+        if (waiting := self._unattached_events.get(node)) is not None:
+            waiting.is_still_running = False
+            waiting.is_switched_off_again = waiting.power_on_span is not None and not _is_running(waiting.power_on_span)
 
-    def _last_with_signals(self, node: str, shown: int) -> int:
+    def _last_boot_with_signals(self, node: str, shown: int) -> int:
         """Return the number of the last boot that is more than a power-on. The next boot takes over the number of one
         that sent no signal."""
-        waiting = self._waiting.get(node)
-        return min(shown, waiting.after) if waiting is not None and waiting.power is not None else shown
+        waiting = self._unattached_events.get(node)
+        return (
+            min(shown, waiting.previous_boot_number)
+            if waiting is not None and waiting.power_on_span is not None
+            else shown
+        )
 
-    def failed(self, node: str, told: Evidence) -> None:
+    def record_failed_power_on(self, node: str, evidence: Evidence) -> None:
         """Record that a power-on command failed. A boot that still runs is not affected."""
-        prelude = self._waiting.get(node)
-        if prelude is None or prelude.power is None or not _is_running(prelude.power):
+        prelude = self._unattached_events.get(node)
+        if prelude is None or prelude.power_on_span is None or not _is_running(prelude.power_on_span):
             return
-        if prelude.quiet:
-            prelude.power = None
+        if prelude.is_still_running:
+            prelude.power_on_span = None
         else:
-            prelude.power = replace(prelude.power, state="failed", evidence=(*prelude.power.evidence, told))
-        prelude.quiet = False
+            prelude.power_on_span = replace(
+                prelude.power_on_span, state="failed", evidence=(*prelude.power_on_span.evidence, evidence)
+            )
+        prelude.is_still_running = False
 
-    def recall(self, boot: BootTimeline) -> bool:
+    def restore(self, boot: BootTimeline) -> bool:
         """Restore what a previous engine process stored of a node's last boot. Return whether that is all there was."""
-        found = {span.stage: span for span in boot.stages if span.stage in STAGES}
+        found = {span.stage: span for span in boot.stages if span.stage in PRE_BOOT_STAGES}
         if not found:
             return False
-        prelude = _PowerEvents(
-            boot.number - 1, override=found.get(Stage.OVERRIDE_SET), power=found.get(Stage.POWERING_ON)
+        prelude = _PreBootEvents(
+            boot.number - 1, override_span=found.get(Stage.OVERRIDE_SET), power_on_span=found.get(Stage.POWERING_ON)
         )
         alone = len(found) == len(boot.stages)
         if alone:
-            self._waiting[boot.node] = prelude
+            self._unattached_events[boot.node] = prelude
         else:
-            self._joined[boot.node] = (boot.number, prelude)
+            self._attached_events[boot.node] = (boot.number, prelude)
         return alone
 
-    def forget(self, node: str) -> None:
-        self._waiting.pop(node, None)
-        self._joined.pop(node, None)
-        self._over.pop(node, None)
+    def reset_signal_count(self, node: str) -> None:
+        self._unattached_events.pop(node, None)
+        self._attached_events.pop(node, None)
+        self._last_ended_boot.pop(node, None)
 
-    def ended(self, node: str, boot: BootTimeline) -> BootTimeline:
+    def merge_into_ended_boot(self, node: str, boot: BootTimeline) -> BootTimeline:
         """Return a finished boot together with the events before it."""
-        number, prelude = self._joined.get(node, (0, None))
-        return _with(boot, prelude) if prelude is not None and number == boot.number else boot
+        number, prelude = self._attached_events.get(node, (0, None))
+        return _prepend_events(boot, prelude) if prelude is not None and number == boot.number else boot
 
-    def complete(self, node: str, boot: BootTimeline | None) -> BootTimeline | None:
+    def merge_into_current_boot(self, node: str, boot: BootTimeline | None) -> BootTimeline | None:
         """Return a boot together with the events before it, or a boot with only these events if there is no signal
         yet."""
-        waiting = self._waiting.get(node)
+        waiting = self._unattached_events.get(node)
         if waiting is not None:
-            if boot is not None and _belongs(waiting, boot, self._over.get(node, 0)):
-                self._join(node, boot.number, self._waiting.pop(node))
-            elif waiting.power is not None and not waiting.quiet:
-                return _alone(node, waiting)
-        number, prelude = self._joined.get(node, (0, None))
+            if boot is not None and _belongs_to_boot(waiting, boot, self._last_ended_boot.get(node, 0)):
+                self._attach_to_boot(node, boot.number, self._unattached_events.pop(node))
+            elif waiting.power_on_span is not None and not waiting.is_still_running:
+                return _boot_from_events_only(node, waiting)
+        number, prelude = self._attached_events.get(node, (0, None))
         if boot is None or prelude is None or number != boot.number:
             return boot
-        return _with(boot, prelude)
+        return _prepend_events(boot, prelude)
 
-    def _join(self, node: str, number: int, prelude: _PowerEvents) -> None:
-        joined, known = self._joined.get(node, (0, None))
+    def _attach_to_boot(self, node: str, number: int, prelude: _PreBootEvents) -> None:
+        joined, known = self._attached_events.get(node, (0, None))
         if known is not None and joined == number:
-            prelude.override = prelude.override or known.override
-            if known.power is not None:
-                prelude.power = known.power
-        self._joined[node] = (number, prelude)
-        if prelude.over:
-            self._over[node] = number
+            prelude.override_span = prelude.override_span or known.override_span
+            if known.power_on_span is not None:
+                prelude.power_on_span = known.power_on_span
+        self._attached_events[node] = (number, prelude)
+        if prelude.is_switched_off_again:
+            self._last_ended_boot[node] = number
 
 
 def _is_running(span: StageSpan | None) -> bool:
     return span is not None and span.state == "running"
 
 
-def _belongs(prelude: _PowerEvents, boot: BootTimeline, over: int) -> bool:
-    if boot.number > prelude.after:
+def _belongs_to_boot(prelude: _PreBootEvents, boot: BootTimeline, over: int) -> bool:
+    if boot.number > prelude.previous_boot_number:
         return True
-    begin = prelude.power.begin if prelude.power is not None else None
-    if boot.number != prelude.after or boot.number <= over or begin is None or boot.begin is None:
+    begin = prelude.power_on_span.begin if prelude.power_on_span is not None else None
+    if boot.number != prelude.previous_boot_number or boot.number <= over or begin is None or boot.begin is None:
         return False
-    return -(EARLY if prelude.ordered else NEAR) < boot.begin - begin < NEAR
+    return (
+        -(MAX_CLOCK_SKEW if prelude.was_commanded else MAX_POWER_REPORT_DELAY)
+        < boot.begin - begin
+        < MAX_POWER_REPORT_DELAY
+    )
 
 
-def _alone(node: str, prelude: _PowerEvents) -> BootTimeline:
+def _boot_from_events_only(node: str, prelude: _PreBootEvents) -> BootTimeline:
     spans = prelude.spans
     done = [span.stage for span in spans if span.state == "done"]
     outcome = "stopped" if spans[-1].state == "failed" else "running"
-    return BootTimeline(node, prelude.after + 1, spans[0].begin, done[-1] if done else None, outcome, spans)
+    return BootTimeline(
+        node, prelude.previous_boot_number + 1, spans[0].begin, done[-1] if done else None, outcome, spans
+    )
 
 
-def _with(boot: BootTimeline, prelude: _PowerEvents) -> BootTimeline:
+def _prepend_events(boot: BootTimeline, prelude: _PreBootEvents) -> BootTimeline:
     spans = tuple(
         replace(span, state="done", end=span.end if span.end is not None else boot.begin)
         if span.stage is Stage.POWERING_ON

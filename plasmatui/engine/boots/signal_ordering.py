@@ -16,37 +16,37 @@ from collections.abc import Callable, Iterator
 
 from plasmatui.model.boot import Signal
 
-HOLD = 0.12
+MIN_HOLD_SECONDS = 0.12
 """Shortest time in seconds that a signal is held. The longest is twice that."""
 
-FULL = 20_000
+MAX_HELD_SIGNALS = 20_000
 """Most signals held at once. Above this the oldest are released early."""
 
-SLICE = 0.004
+TIME_SLICE = 0.004
 """Seconds of work after which the event loop gets a turn."""
 
-_RANK = {"dhcp": 0, "tftp": 1, "http": 2}
+_RANK_BY_SERVER = {"dhcp": 0, "tftp": 1, "http": 2}
 """Order of server lines within the same second: the server that is used first in a boot comes first."""
 
-Held = tuple[float, int, int, Signal]
+HeldSignal = tuple[float, int, int, Signal]
 """Time of arrival (Unix seconds), rank, sequence number, signal."""
 
 
-class Ordering:
-    """Passes signals to `take` in order. Between `start` and `close` it does so by itself."""
+class SignalOrdering:
+    """Passes signals to `on_release` in order. Between `start` and `close` it does so by itself."""
 
-    def __init__(self, take: Callable[[Signal, float, bool], None]) -> None:
-        self._take = take
-        self._heap: list[Held] = []
-        self._numbers = itertools.count()
-        self._kept = -1  # numbers up to this one were given out by `unkept`
-        self._last = -1
-        self._horizon = 0.0
+    def __init__(self, on_release: Callable[[Signal, float, bool], None]) -> None:
+        self._on_release = on_release
+        self._heap: list[HeldSignal] = []
+        self._sequence_numbers = itertools.count()
+        self._last_saved_number = -1  # numbers up to this one were given out by `take_unsaved`
+        self._last_pushed_number = -1
+        self._next_release_up_to = 0.0
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        self._task = asyncio.create_task(self._run(), name="boot signals in order")
+        self._task = asyncio.create_task(self._release_forever(), name="boot signals in order")
 
     async def close(self) -> None:
         """Release all signals and stop."""
@@ -56,45 +56,45 @@ class Ordering:
                 await self._task
         await self.drain()
 
-    def push(self, signal: Signal, heard: float) -> None:
-        """Hold a signal received at Unix seconds `heard`."""
-        self._last = next(self._numbers)
-        rank = _RANK.get(signal.kind.partition("-")[0], 3)
-        heapq.heappush(self._heap, (heard, rank, self._last, signal))
-        if len(self._heap) > FULL:
-            self._give()
+    def push(self, signal: Signal, received_at: float) -> None:
+        """Hold a signal received at Unix seconds `received_at`."""
+        self._last_pushed_number = next(self._sequence_numbers)
+        rank = _RANK_BY_SERVER.get(signal.kind.partition("-")[0], 3)
+        heapq.heappush(self._heap, (received_at, rank, self._last_pushed_number, signal))
+        if len(self._heap) > MAX_HELD_SIGNALS:
+            self._release_oldest()
         self._wake.set()
 
-    def unkept(self) -> Iterator[tuple[float, Signal]]:
+    def take_unsaved(self) -> Iterator[tuple[float, Signal]]:
         """Return held signals that were not returned before. When they are released, the callback gets a flag for
         this."""
-        new = sorted(held for held in self._heap if held[2] > self._kept)
-        self._kept = self._last
+        new = sorted(held for held in self._heap if held[2] > self._last_saved_number)
+        self._last_saved_number = self._last_pushed_number
         for heard, _, _, signal in new:
             yield heard, signal
 
     async def drain(self) -> None:
         """Release all signals now."""
-        await self._give_up_to(math.inf)
+        await self._release_up_to(math.inf)
 
-    async def _give_up_to(self, limit: float) -> None:
+    async def _release_up_to(self, cutoff: float) -> None:
         """Release signals received up to a time, in slices."""
         begun = time.perf_counter()
-        while self._heap and self._heap[0][0] <= limit:
-            self._give()
-            if time.perf_counter() - begun > SLICE:
+        while self._heap and self._heap[0][0] <= cutoff:
+            self._release_oldest()
+            if time.perf_counter() - begun > TIME_SLICE:
                 await asyncio.sleep(0)
                 begun = time.perf_counter()
 
-    def _give(self) -> None:
+    def _release_oldest(self) -> None:
         heard, _, number, signal = heapq.heappop(self._heap)
-        self._take(signal, heard, number <= self._kept)
+        self._on_release(signal, heard, number <= self._last_saved_number)
 
-    async def _run(self) -> None:
+    async def _release_forever(self) -> None:
         while True:
             await self._wake.wait()
             self._wake.clear()
             while self._heap:
-                limit, self._horizon = self._horizon, max(heard for heard, _, _, _ in self._heap)
-                await self._give_up_to(limit)
-                await asyncio.sleep(HOLD)
+                cutoff, self._next_release_up_to = self._next_release_up_to, max(heard for heard, _, _, _ in self._heap)
+                await self._release_up_to(cutoff)
+                await asyncio.sleep(MIN_HOLD_SECONDS)

@@ -10,87 +10,93 @@ from plasmatui.journal.boots import SAMPLES, Duration
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Stage
 
-ENOUGH = 3
+MIN_SAMPLES = 3
 """Fewest durations needed for a typical time."""
 
-GOOD = ("installer-up", "healthy")
+SUCCESSFUL_OUTCOMES = ("installer-up", "healthy")
 
-_LAST = {"installer-up": Stage.INSTALLER_UP, "healthy": Stage.FIRST_BOOT}
+_LAST_STAGE_BY_OUTCOME = {"installer-up": Stage.INSTALLER_UP, "healthy": Stage.FIRST_BOOT}
 """The stages that complete a boot."""
 
-_OF_DISK = frozenset((Stage.DISK_BOOT, Stage.FIRST_BOOT))
-_BEFORE = frozenset((Stage.OVERRIDE_SET, Stage.POWERING_ON, Stage.FIRMWARE))
+_DISK_BOOT_STAGES = frozenset((Stage.DISK_BOOT, Stage.FIRST_BOOT))
+_COMMON_STAGES = frozenset((Stage.OVERRIDE_SET, Stage.POWERING_ON, Stage.FIRMWARE))
 """Stages that every boot has, whatever it boots from."""
 
 
-class UsualTimes:
-    """Collects durations. `profiles` holds the profile of each node."""
+class StageDurations:
+    """Collects durations. `profile_by_node` holds the profile of each node."""
 
     def __init__(self) -> None:
-        self.profiles: dict[str, str] = {}
+        self.profile_by_node: dict[str, str] = {}
         self._samples: dict[tuple[str, Stage], deque[float]] = {}
         self._medians: dict[tuple[str, Stage], float] = {}
-        self._learned: dict[str, tuple[int, set[Stage]]] = {}
-        self._wholes: dict[tuple[str, str], dict[tuple[str, int], float]] = {}
-        self._sizes: dict[tuple[str, Stage], int] = {}
+        self._counted_stages: dict[str, tuple[int, set[Stage]]] = {}
+        self._whole_boot_samples: dict[tuple[str, str], dict[tuple[str, int], float]] = {}
+        self._transferred_bytes: dict[tuple[str, Stage], int] = {}
 
-    def recall(self, durations: Iterable[Duration], boots: Iterable[BootTimeline] = ()) -> None:
+    def restore(self, durations: Iterable[Duration], boots: Iterable[BootTimeline] = ()) -> None:
         """Restore durations from the journal, oldest first."""
         for each in durations:
-            self._add(each)
+            self._add_sample(each)
         for boot in boots:
-            self._learn_whole(boot)
+            self._record_whole_boot(boot)
 
-    def whole(self, boot: BootTimeline) -> float | None:
+    def typical_boot_seconds(self, boot: BootTimeline) -> float | None:
         """Return the typical seconds of a whole boot on such machines, separately for disk and network boots. None if
         unknown or if there is no boot."""
-        profile = self.profiles.get(boot.node, "")
+        profile = self.profile_by_node.get(boot.node, "")
         stages = {span.stage for span in boot.stages}
-        known = [outcome for outcome in GOOD if (profile, outcome) in self._wholes]
-        if stages & _OF_DISK:
+        known = [outcome for outcome in SUCCESSFUL_OUTCOMES if (profile, outcome) in self._whole_boot_samples]
+        if stages & _DISK_BOOT_STAGES:
             known = ["healthy"]
-        elif stages - _BEFORE:
+        elif stages - _COMMON_STAGES:
             known = ["installer-up"]
-        samples = self._wholes.get((profile, known[0])) if len(known) == 1 else None
+        samples = self._whole_boot_samples.get((profile, known[0])) if len(known) == 1 else None
         return median(samples.values()) if samples else None
 
-    def size(self, node: str, stage: Stage) -> int | None:
+    def last_transfer_bytes(self, node: str, stage: Stage) -> int | None:
         """Return the bytes that a stage last transferred on a node with the same profile."""
-        return self._sizes.get((self.profiles.get(node, ""), stage))
+        return self._transferred_bytes.get((self.profile_by_node.get(node, ""), stage))
 
-    def _learn_whole(self, boot: BootTimeline) -> None:
-        last = next((span for span in boot.stages if span.stage is _LAST.get(boot.outcome)), None)
+    def _record_whole_boot(self, boot: BootTimeline) -> None:
+        last = next((span for span in boot.stages if span.stage is _LAST_STAGE_BY_OUTCOME.get(boot.outcome)), None)
         first = boot.stages[0] if boot.stages else None
-        if first is None or first.stage not in _BEFORE or first.begin is None or last is None or last.end is None:
+        if (
+            first is None
+            or first.stage not in _COMMON_STAGES
+            or first.begin is None
+            or last is None
+            or last.end is None
+        ):
             return  # its begin was not seen
-        profile = self.profiles.get(boot.node, "")
-        samples = self._wholes.setdefault((profile, boot.outcome), {})
+        profile = self.profile_by_node.get(boot.node, "")
+        samples = self._whole_boot_samples.setdefault((profile, boot.outcome), {})
         samples[boot.node, boot.number] = last.end - first.begin
         if len(samples) > SAMPLES:
             del samples[next(iter(samples))]
-        self._sizes.update({(profile, span.stage): span.bytes for span in boot.stages if span.bytes})
+        self._transferred_bytes.update({(profile, span.stage): span.bytes for span in boot.stages if span.bytes})
 
-    def of(self, node: str, stage: Stage) -> float | None:
+    def typical_stage_seconds(self, node: str, stage: Stage) -> float | None:
         """Return the typical seconds of a stage on nodes with the same profile, None if there are too few samples."""
-        key = (self.profiles.get(node, ""), stage)
+        key = (self.profile_by_node.get(node, ""), stage)
         usual = self._medians.get(key)
         if usual is None:
             samples = self._samples.get(key)
-            if samples is None or len(samples) < ENOUGH:
+            if samples is None or len(samples) < MIN_SAMPLES:
                 return None
             usual = self._medians[key] = median(samples)
         return usual
 
-    def learn(self, boot: BootTimeline) -> list[Duration]:
+    def record_boot(self, boot: BootTimeline) -> list[Duration]:
         """Add the durations of a successful boot. Each stage of a boot counts once."""
-        if boot.outcome not in GOOD:
+        if boot.outcome not in SUCCESSFUL_OUTCOMES:
             return []
-        self._learn_whole(boot)
-        number, stages = self._learned.get(boot.node, (0, set()))
+        self._record_whole_boot(boot)
+        number, stages = self._counted_stages.get(boot.node, (0, set()))
         if number != boot.number:
             stages = set()
         new = [
-            Duration(boot.node, boot.number, self.profiles.get(boot.node, ""), span.stage, span.end - span.begin)
+            Duration(boot.node, boot.number, self.profile_by_node.get(boot.node, ""), span.stage, span.end - span.begin)
             for span in boot.stages
             if span.state == "done"
             and not span.inferred
@@ -99,13 +105,13 @@ class UsualTimes:
             and span.stage not in stages
         ]
         for each in new:
-            self._add(each)
-        self._learned[boot.node] = (boot.number, stages | {each.stage for each in new})
+            self._add_sample(each)
+        self._counted_stages[boot.node] = (boot.number, stages | {each.stage for each in new})
         return new
 
-    def _add(self, each: Duration) -> None:
+    def _add_sample(self, each: Duration) -> None:
         key = (each.profile, each.stage)
         self._samples.setdefault(key, deque(maxlen=SAMPLES)).append(each.seconds)
         self._medians.pop(key, None)
-        number, stages = self._learned.get(each.node, (0, set()))
-        self._learned[each.node] = (each.boot, stages | {each.stage} if number == each.boot else {each.stage})
+        number, stages = self._counted_stages.get(each.node, (0, set()))
+        self._counted_stages[each.node] = (each.boot, stages | {each.stage} if number == each.boot else {each.stage})

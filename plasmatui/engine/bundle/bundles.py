@@ -20,7 +20,7 @@ import yaml
 
 from plasmatui.engine.bundle.public_fields import public_json
 from plasmatui.engine.bundle.redact import Redactor
-from plasmatui.engine.trace.masking import masked
+from plasmatui.engine.trace.masking import mask_exchange
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
 from plasmatui.model.exchange import Exchange
@@ -30,7 +30,7 @@ from plasmatui.trace.files import TRACE_FILE, encode
 from plasmatui.trace.lines import Transcript
 from plasmatui.trace.versions import installed_versions
 
-MANIFEST = "bundle.yaml"
+MANIFEST_FILE = "bundle.yaml"
 
 _README = """\
 This is a plasmatui bundle. Review it before you share it.
@@ -83,7 +83,7 @@ class BundleConsole(msgspec.Struct, frozen=True):
     stamps: tuple[tuple[float, int], ...]
 
 
-class BundlePrint(msgspec.Struct, frozen=True):
+class BundleStepOutput(msgspec.Struct, frozen=True):
     """Output of an operation's steps for a node."""
 
     operation: int
@@ -100,7 +100,7 @@ class BundleContent(msgspec.Struct, frozen=True):
     timelines: tuple[BootTimeline, ...]
     events: tuple[EventLine, ...]
     operations: tuple[OperationRecord, ...] = ()
-    prints: tuple[BundlePrint, ...] = ()
+    prints: tuple[BundleStepOutput, ...] = ()
     left_out: tuple[str, ...] = ()
     exchanges: tuple[Exchange, ...] = ()
     stacks: str = ""
@@ -119,40 +119,45 @@ def write_bundle(directory: Path, content: BundleContent, redactor: Redactor) ->
     if any(directory.iterdir()):
         raise FileExistsError(17, "the directory is not empty", str(directory))
     directory.chmod(0o700)
-    writer = _Writer(directory, redactor)
+    writer = _BundleWriter(directory, redactor)
     for index, log in enumerate(content.logs, 1):
-        name = writer.file(
-            f"{index:02d}-{_plain(redactor.text(log.source))}.log", b"".join(line + b"\n" for line in log.lines)
+        name = writer.write_redacted(
+            f"{index:02d}-{_safe_file_name(redactor.redact_text(log.source))}.log",
+            b"".join(line + b"\n" for line in log.lines),
         )
-        writer.files.append({"path": name, "format": log.format})
+        writer.manifest_entries.append({"path": name, "format": log.format})
     for console in content.consoles:
-        raw = writer.file(f"console-{_plain(console.node)}.raw", console.data)
-        timing = writer.write(f"console-{_plain(console.node)}.timing", _timing(console))
-        writer.files.append({"path": raw, "format": "console", "node": console.node, "timing": timing})
+        raw = writer.write_redacted(f"console-{_safe_file_name(console.node)}.raw", console.data)
+        timing = writer.write_unredacted(
+            f"console-{_safe_file_name(console.node)}.timing", _format_timing_file(console)
+        )
+        writer.manifest_entries.append({"path": raw, "format": "console", "node": console.node, "timing": timing})
     for each in content.prints:
-        writer.file(f"operation-{each.operation}-{_plain(each.node)}.log", each.text.encode())
-    writer.json("events.json", map(public_json, content.events))
-    writer.json("timelines.json", map(public_json, content.timelines))
+        writer.write_redacted(f"operation-{each.operation}-{_safe_file_name(each.node)}.log", each.text.encode())
+    writer.write_redacted_json("events.json", map(public_json, content.events))
+    writer.write_redacted_json("timelines.json", map(public_json, content.timelines))
     if content.operations:
-        writer.json("operations.json", map(public_json, content.operations))
+        writer.write_redacted_json("operations.json", map(public_json, content.operations))
     _write_diagnostics(writer, content, redactor)
-    nodes = {node.name: _identity(node) for node in content.nodes}
+    nodes = {node.name: _node_addresses(node) for node in content.nodes}
     left_out = {"left_out": list(content.left_out)} if content.left_out else {}
-    manifest = redactor.tree({"version": 1, "nodes": nodes, "files": writer.files, **left_out})
-    writer.write(MANIFEST, yaml.safe_dump(manifest, sort_keys=False, allow_unicode=True).encode())
-    return tuple(writer.written)
+    manifest = redactor.redact_nested({"version": 1, "nodes": nodes, "files": writer.manifest_entries, **left_out})
+    writer.write_unredacted(MANIFEST_FILE, yaml.safe_dump(manifest, sort_keys=False, allow_unicode=True).encode())
+    return tuple(writer.written_names)
 
 
-def _write_diagnostics(writer: _Writer, content: BundleContent, redactor: Redactor) -> None:
-    writer.write("README.txt", _README.encode())
-    versions = redactor.tree({"versions": installed_versions() | content.programs, "bmcs": public_json(content.bmcs)})
-    writer.write("versions.json", json.dumps(versions, indent=1).encode() + b"\n")
+def _write_diagnostics(writer: _BundleWriter, content: BundleContent, redactor: Redactor) -> None:
+    writer.write_unredacted("README.txt", _README.encode())
+    versions = redactor.redact_nested(
+        {"versions": installed_versions() | content.programs, "bmcs": public_json(content.bmcs)}
+    )
+    writer.write_unredacted("versions.json", json.dumps(versions, indent=1).encode() + b"\n")
     if content.stacks:
-        writer.file("stacks.txt", content.stacks.encode())
-    if exchanges := [masked(each, redactor) for each in content.exchanges]:
-        writer.write(TRACE_FILE, encode(exchanges))
+        writer.write_redacted("stacks.txt", content.stacks.encode())
+    if exchanges := [mask_exchange(each, redactor) for each in content.exchanges]:
+        writer.write_unredacted(TRACE_FILE, encode(exchanges))
         transcript = Transcript()
-        writer.write("trace.txt", "".join(f"{transcript.text(each)}\n" for each in exchanges).encode())
+        writer.write_unredacted("trace.txt", "".join(f"{transcript.text(each)}\n" for each in exchanges).encode())
 
 
 def pack_bundle(content: BundleContent, redactor: Redactor) -> tuple[tuple[str, ...], tuple[bytes, ...]]:
@@ -162,45 +167,47 @@ def pack_bundle(content: BundleContent, redactor: Redactor) -> tuple[tuple[str, 
         return files, tuple(zlib.compress(Path(directory, name).read_bytes()) for name in files)
 
 
-class _Writer:
+class _BundleWriter:
     def __init__(self, directory: Path, redactor: Redactor) -> None:
-        self.files: list[dict[str, str]] = []
-        self.written: list[str] = []
+        self.manifest_entries: list[dict[str, str]] = []
+        self.written_names: list[str] = []
         self._directory = directory
         self._redactor = redactor
 
-    def file(self, name: str, data: bytes) -> str:
+    def write_redacted(self, name: str, data: bytes) -> str:
         """Write a file after removing secrets, and return its name."""
-        return self.write(name, self._redactor.clean(data))
+        return self.write_unredacted(name, self._redactor.redact_bytes(data))
 
-    def json(self, name: str, values: Iterable[object]) -> str:
+    def write_redacted_json(self, name: str, values: Iterable[object]) -> str:
         """Write a JSON file after removing secrets, and return its name."""
-        return self.write(name, json.dumps(self._redactor.tree(tuple(values)), indent=1).encode() + b"\n")
+        return self.write_unredacted(
+            name, json.dumps(self._redactor.redact_nested(tuple(values)), indent=1).encode() + b"\n"
+        )
 
-    def write(self, name: str, data: bytes) -> str:
+    def write_unredacted(self, name: str, data: bytes) -> str:
         """Write content that has no secrets, and return its name."""
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
         with os.fdopen(os.open(self._directory / name, flags, 0o600), "wb") as file:
             file.write(data)
-        self.written.append(name)
+        self.written_names.append(name)
         return name
 
 
-def _identity(node: Node) -> dict[str, object]:
+def _node_addresses(node: Node) -> dict[str, object]:
     ips = [ip for ip in (node.provisioning_ip, node.production_ip) if ip]
-    return {"mac": _one_or_all(node.macs), "ip": _one_or_all(ips)}
+    return {"mac": _scalar_or_list(node.macs), "ip": _scalar_or_list(ips)}
 
 
-def _one_or_all(values: Iterable[str]) -> object:
+def _scalar_or_list(values: Iterable[str]) -> object:
     found = list(values)
     return found[0] if len(found) == 1 else found
 
 
-def _timing(console: BundleConsole) -> bytes:
+def _format_timing_file(console: BundleConsole) -> bytes:
     """Return lines of `seconds bytes`, in Unix seconds."""
     return "".join(f"{wall:.3f} {count}\n" for wall, count in console.stamps).encode()
 
 
-def _plain(name: str) -> str:
+def _safe_file_name(name: str) -> str:
     """Turn a source name into a file name."""
     return re.sub(r"[^A-Za-z0-9.-]+", "-", name.rsplit("/", 1)[-1].removesuffix(".log")).strip("-.")[:64] or "log"

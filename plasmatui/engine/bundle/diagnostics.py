@@ -10,9 +10,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.engine.bundle.bundles import BundleContent
-from plasmatui.engine.bundle.stacks import stack_traces
-from plasmatui.engine.trace.masking import exchange_of
-from plasmatui.engine.trace.recent_exchanges import TraceKeeper
+from plasmatui.engine.bundle.stacks import collect_stack_traces
+from plasmatui.engine.trace.masking import to_masked_exchange
+from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange
@@ -25,16 +25,18 @@ from plasmatui.trace.versions import program_versions
 BMC_TIMEOUT: Final = 10.0
 """Seconds for which a bundle waits for the BMCs, which may be the very thing that is broken."""
 
-_DEVICE_ID: Final = traced.ipmi("", 0x06, 0x01, b"").request
+_GET_DEVICE_ID_REQUEST: Final = traced.ipmi("", 0x06, 0x01, b"").request
 
-_OUR_NIX: Final = re.compile(r"(?:\S*/)?nix --extra-experimental-features 'nix-command flakes' (?:build|copy|eval) ")
+_OWN_NIX_CALL_RE: Final = re.compile(
+    r"(?:\S*/)?nix --extra-experimental-features 'nix-command flakes' (?:build|copy|eval) "
+)
 """How stored traces begin our own calls of nix. None of them runs a program of the user."""
 
-Query = Callable[[str, str], Awaitable[wire.NodeAnswer]]
+BmcQuery = Callable[[str, str], Awaitable[wire.NodeAnswer]]
 
 
 async def with_diagnostics(
-    content: BundleContent, since: float, inventory: Inventory, keeper: TraceKeeper, query: Query
+    content: BundleContent, since: float, inventory: Inventory, keeper: RecentExchanges, query: BmcQuery
 ) -> BundleContent:
     nodes = [node.name for node in content.nodes]
     before = keeper.records((*nodes, ""))  # the requests below may push some of them out
@@ -42,11 +44,13 @@ async def with_diagnostics(
     records = {id(record): record for record in (*before, *keeper.records(nodes))}
     await keeper.flush()
     content = replace(content, bmcs=dict(zip(nodes, bmcs, strict=True)))
-    recent = map(exchange_of, records.values())
-    return await asyncio.to_thread(with_stored, content, since, inventory, keeper.paths, keeper.known_since, recent)
+    recent = map(to_masked_exchange, records.values())
+    return await asyncio.to_thread(
+        with_stored_diagnostics, content, since, inventory, keeper.paths, keeper.user_commands_known_since, recent
+    )
 
 
-def with_stored(
+def with_stored_diagnostics(
     content: BundleContent,
     since: float,
     inventory: Inventory,
@@ -71,7 +75,7 @@ def with_stored(
     return replace(
         content,
         exchanges=tuple(_without_unknown_arguments(unique[key], known_since) for key in sorted(unique)),
-        stacks=stack_traces(paths.log, since),
+        stacks=collect_stack_traces(paths.log, since),
         programs=program_versions(tool_path(inventory)),
         left_out=left_out,
     )
@@ -81,12 +85,14 @@ def _without_unknown_arguments(exchange: Exchange, known_since: float) -> Exchan
     if exchange.end >= known_since or exchange.protocol not in ("local", "ssh") or exchange.request.startswith("("):
         return exchange
     # A failed build is worth nothing without nix's errors, but those may repeat a secret option.
-    is_harmless = _OUR_NIX.match(exchange.request) and not any(map(private.is_secret_option, exchange.request.split()))
+    is_harmless = _OWN_NIX_CALL_RE.match(exchange.request) and not any(
+        map(private.is_secret_option, exchange.request.split())
+    )
     errors = exchange.errors if is_harmless else ""
     return replace(exchange, request=private.without_arguments(exchange.request), errors=errors)
 
 
-async def _describe_bmc(node: str, keeper: TraceKeeper, query: Query) -> dict[str, str]:
+async def _describe_bmc(node: str, keeper: RecentExchanges, query: BmcQuery) -> dict[str, str]:
     try:
         answer = await asyncio.wait_for(query(node, "inventory"), BMC_TIMEOUT)
     except TimeoutError:
@@ -98,13 +104,13 @@ async def _describe_bmc(node: str, keeper: TraceKeeper, query: Query) -> dict[st
         facts = {f"{each.area}: {each.name}": each.value for each in fields}
         if answer.problem is not None:
             facts["problem"] = answer.problem.message
-    return facts | _ipmi_device(keeper.records((node,)))
+    return facts | _parse_ipmi_device_id(keeper.records((node,)))
 
 
-def _ipmi_device(records: list[Record]) -> dict[str, str]:
+def _parse_ipmi_device_id(records: list[Record]) -> dict[str, str]:
     """Decode the last answer to Get Device ID (IPMI 2.0, table 20-2). It is there even if the FRU is too slow."""
     for record in reversed(records):
-        if record.request == _DEVICE_ID and len(data := record.output) >= 11:
+        if record.request == _GET_DEVICE_ID_REQUEST and len(data := record.output) >= 11:
             return {
                 "IPMI: firmware": f"{data[2] & 0x7F}.{data[3]:02x}",
                 "IPMI: manufacturer (IANA)": str(int.from_bytes(data[6:9], "little")),

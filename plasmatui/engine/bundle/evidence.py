@@ -11,21 +11,21 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from plasmatui import units
-from plasmatui.engine.boots.boot_watch import WatchHub
-from plasmatui.engine.bundle.bundles import BundleConsole, BundleContent, BundleLog, BundlePrint
-from plasmatui.engine.bundle.diagnostics import Query, with_diagnostics
+from plasmatui.engine.boots.boot_watch import BootWatchHub
+from plasmatui.engine.bundle.bundles import BundleConsole, BundleContent, BundleLog, BundleStepOutput
+from plasmatui.engine.bundle.diagnostics import BmcQuery, with_diagnostics
 from plasmatui.engine.bundle.user_output import (
-    own_steps,
-    remember_typed,
-    without_arguments,
-    without_own_errors,
-    without_own_lines,
-    without_own_output,
+    register_private_arguments,
+    user_command_steps,
+    without_command_arguments,
+    without_user_errors,
+    without_user_log_lines,
+    without_user_output,
 )
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.operations.step_logs import OperationLogs
+from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
-from plasmatui.engine.trace.recent_exchanges import TraceKeeper
+from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.journal.journal import Journal
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
@@ -36,146 +36,156 @@ from plasmatui.watch.lines.store import Order, StoredLine
 if TYPE_CHECKING:
     from plasmatui.engine.boots.log_feed import LogFeed
 
-DAY = 86400.0
+DEFAULT_SPAN_SECONDS = 86400.0
 
-BEFORE = 60.0
+LEAD_TIME_SECONDS = 60.0
 """Seconds before an operation that its bundle also covers."""
 
-LINES = 200_000
+MAX_LOG_LINES = 200_000
 """Most lines of one log. Here and below, the newest are kept."""
-CONSOLE_BYTES = 8 * 1024 * 1024
-EVENTS = 5000
-BOOTS = 20
-OPERATIONS = 500
-PAGE = 5000
+MAX_CONSOLE_BYTES = 8 * 1024 * 1024
+MAX_EVENTS = 5000
+MAX_BOOTS = 20
+MAX_OPERATIONS = 500
+LINES_PER_PAGE = 5000
 
 
-class Collector:
+class EvidenceCollector:
     """Collects evidence from all parts of the engine."""
 
     def __init__(
         self,
-        hub: WatchHub,
+        boot_watch: BootWatchHub,
         consoles: ConsoleHub,
         store: Store,
         journal: Journal,
-        logs: OperationLogs,
-        trace: TraceKeeper,
-        query: Query,
+        logs: StepLogs,
+        trace: RecentExchanges,
+        query: BmcQuery,
     ) -> None:
-        self._hub = hub
+        self._boot_watch = boot_watch
         self._consoles = consoles
         self._store = store
         self._journal = journal
-        self._logs = logs
+        self._step_logs = logs
         self._trace = trace
-        self._query = query
+        self._query_bmc = query
 
     async def collect(self, nodes: tuple[str, ...], since: float) -> BundleContent:
         """Collect the evidence about `nodes` since a time (Unix seconds, 0: a day ago)."""
-        since = since or time.time() - DAY
+        since = since or time.time() - DEFAULT_SPAN_SECONDS
         left_out: list[str] = []
-        logs = [await _log(feed, nodes, since, self._hub, left_out) for feed in self._hub.logs.feeds]
-        consoles = [console async for console in self._of_consoles(nodes, since, left_out)]
+        logs = [
+            await _collect_log(feed, nodes, since, self._boot_watch, left_out)
+            for feed in self._boot_watch.log_feeds.feeds
+        ]
+        consoles = [console async for console in self._collect_consoles(nodes, since, left_out)]
         timelines: list[BootTimeline] = []
         events: list[EventLine] = []
         for node in nodes:
-            boots = await self._hub.boots.timelines(node, BOOTS)
+            boots = await self._boot_watch.boots.timelines(node, MAX_BOOTS)
             timelines += boots
-            if len(boots) == BOOTS and (boots[-1].begin or 0) >= since:
-                left_out.append(f"{node}: boots before the last {BOOTS}")
-            told = await self._journal.events(node, 0, EVENTS)
-            events += [line for line in told if line.wall >= since]
-            if len(told) == EVENTS and told[-1].wall >= since:
-                left_out.append(f"{node}: events before the last {EVENTS}")
-        operations = await operations_of(self._journal, nodes, since, self._trace.known_since)
+            if len(boots) == MAX_BOOTS and (boots[-1].begin or 0) >= since:
+                left_out.append(f"{node}: boots before the last {MAX_BOOTS}")
+            stored_events = await self._journal.events(node, 0, MAX_EVENTS)
+            events += [line for line in stored_events if line.wall >= since]
+            if len(stored_events) == MAX_EVENTS and stored_events[-1].wall >= since:
+                left_out.append(f"{node}: events before the last {MAX_EVENTS}")
+        operations = await collect_operations(self._journal, nodes, since, self._trace.user_commands_known_since)
         content = BundleContent(
             tuple(self._store.nodes[node] for node in nodes),
             tuple(log for log in logs if log.lines),
             tuple(consoles),
             tuple(timelines),
-            without_own_errors(events, operations),
+            without_user_errors(events, operations),
             operations,
-            tuple([printed async for printed in prints_of(self._logs, operations)]),
-            (*left_out, *withheld_from(operations, self._trace.known_since)),
+            tuple([printed async for printed in collect_step_outputs(self._step_logs, operations)]),
+            (*left_out, *describe_withheld_parts(operations, self._trace.user_commands_known_since)),
         )
-        return await with_diagnostics(content, since, self._hub.inventory, self._trace, self._query)
+        return await with_diagnostics(content, since, self._boot_watch.inventory, self._trace, self._query_bmc)
 
-    async def _of_consoles(
+    async def _collect_consoles(
         self, nodes: tuple[str, ...], since: float, left_out: list[str]
     ) -> AsyncIterator[BundleConsole]:
         for node in nodes:
-            data, stamps = await self._consoles.since(node, since, CONSOLE_BYTES)
-            if len(data) == CONSOLE_BYTES:
-                left_out.append(f"console of {node}: all before the last {units.size(CONSOLE_BYTES)}")
+            data, stamps = await self._consoles.read_since(node, since, MAX_CONSOLE_BYTES)
+            if len(data) == MAX_CONSOLE_BYTES:
+                left_out.append(f"console of {node}: all before the last {units.size(MAX_CONSOLE_BYTES)}")
             if data:
                 yield BundleConsole(node, data, stamps)
 
 
-async def operations_of(
+async def collect_operations(
     journal: Journal, nodes: tuple[str, ...], since: float, known_since: float
 ) -> tuple[OperationRecord, ...]:
-    """Return the operations that involve the nodes, without their parts for other nodes. See `TraceKeeper` for
+    """Return the operations that involve the nodes, without their parts for other nodes. See `RecentExchanges` for
     `known_since`."""
     found = []
-    for record in await journal.operations(OPERATIONS, nodes=frozenset(nodes)):
-        remember_typed(record)  # later errors and events may name an older operation
+    for record in await journal.operations(MAX_OPERATIONS, nodes=frozenset(nodes)):
+        register_private_arguments(record)  # later errors and events may name an older operation
         if record.nodes and (not record.end or record.end >= since):
-            rows = tuple(without_own_output(record, row) for row in record.nodes)
+            rows = tuple(without_user_output(record, row) for row in record.nodes)
             if record.begin < known_since:
-                rows = tuple(map(without_arguments, rows))
+                rows = tuple(map(without_command_arguments, rows))
             found.append(replace(record, nodes=rows, size=len(rows), tally=None))
     return tuple(found)
 
 
-def withheld_from(operations: tuple[OperationRecord, ...], known_since: float) -> tuple[str, ...]:
+def describe_withheld_parts(operations: tuple[OperationRecord, ...], known_since: float) -> tuple[str, ...]:
     """Name the gaps in these operations and their logs, for `left_out`."""
     gaps = []
-    with_own = [each.number for each in operations if any(own_steps(each, row) for row in each.nodes)]
+    with_own = [each.number for each in operations if any(user_command_steps(each, row) for row in each.nodes)]
     if with_own:
-        gaps.append(f"the output of your own commands and hooks, in {_named(with_own)}")
+        gaps.append(f"the output of your own commands and hooks, in {_format_operation_numbers(with_own)}")
     if older := [each.number for each in operations if each.begin < known_since]:
-        gaps.append(f"the arguments of all commands in {_named(older)}, since it is unknown which were your own")
+        gaps.append(
+            f"the arguments of all commands in {_format_operation_numbers(older)}, "
+            "since it is unknown which were your own"
+        )
     return tuple(gaps)
 
 
-def _named(numbers: list[int]) -> str:
+def _format_operation_numbers(numbers: list[int]) -> str:
     word = "operation" if len(numbers) == 1 else "operations"
     return f"{word} {', '.join(map(str, sorted(numbers)))}"
 
 
-async def prints_of(logs: OperationLogs, operations: tuple[OperationRecord, ...]) -> AsyncIterator[BundlePrint]:
+async def collect_step_outputs(
+    logs: StepLogs, operations: tuple[OperationRecord, ...]
+) -> AsyncIterator[BundleStepOutput]:
     for record in operations:
         for row in record.nodes:
             offset, text = 0, ""
             while (page := await logs.read(record.number, row.node, offset))[1]:
                 offset, text = page[0], text + page[1]
             if text:
-                yield BundlePrint(
-                    record.number, row.node, await asyncio.to_thread(without_own_lines, text, record, row)
+                yield BundleStepOutput(
+                    record.number, row.node, await asyncio.to_thread(without_user_log_lines, text, record, row)
                 )
 
 
-async def _log(feed: LogFeed, nodes: Iterable[str], since: float, hub: WatchHub, left_out: list[str]) -> BundleLog:
+async def _collect_log(
+    feed: LogFeed, nodes: Iterable[str], since: float, hub: BootWatchHub, left_out: list[str]
+) -> BundleLog:
     """Return the lines that belong to these nodes or to no node. Lines of other nodes are private to them. Add to
     `left_out` what is missing."""
     wanted = LineFilter(sources=frozenset((feed.name,)), nodes=frozenset((*nodes, "")), since=since, until=math.inf)
     lines: list[bytes] = []  # the newest first
     older, before = 0, hub.lines.next_seq
-    while page := await hub.lines.before(before, PAGE, wanted, Order.ARRIVAL):
-        room = min(len(page), LINES - len(lines))
-        lines += [_original(line, journal=bool(feed.entry.journal)) for line in page[::-1][:room]]
+    while page := await hub.lines.before(before, LINES_PER_PAGE, wanted, Order.ARRIVAL):
+        room = min(len(page), MAX_LOG_LINES - len(lines))
+        lines += [_original_line(line, journal=bool(feed.inventory_entry.journal)) for line in page[::-1][:room]]
         older += len(page) - room
         before = page[0].seq
     if older:
-        left_out.append(f"{feed.name}: {older} lines before the last {LINES}")
+        left_out.append(f"{feed.name}: {older} lines before the last {MAX_LOG_LINES}")
     begin = hub.lines.begin(feed.name)
     if begin is not None and begin > since and hub.lines.dropped(feed.name):
         left_out.append(f"{feed.name}: lines before {units.iso(begin)}, which are no longer in memory")
-    return BundleLog(feed.name, feed.entry.format, tuple(lines[::-1]))
+    return BundleLog(feed.name, feed.inventory_entry.format, tuple(lines[::-1]))
 
 
-def _original(line: StoredLine, *, journal: bool) -> bytes:
+def _original_line(line: StoredLine, *, journal: bool) -> bytes:
     """Return a line as it was written. The systemd journal stores the time separately, so it is put in front."""
     if not journal:
         return line.raw

@@ -19,7 +19,7 @@ from plasmatui.model.orders.update import RollbackTarget
 from plasmatui.model.parts import ArrayStatus, Part
 from plasmatui.trace import private
 
-_PUBLIC: Final[Mapping[type, str]] = {
+_PUBLIC_FIELDS: Final[Mapping[type, str]] = {
     EventLine: "node source kind text",
     boot.BootTimeline: "node outcome passphrase_prompt",
     boot.StageSpan: "state",
@@ -53,7 +53,7 @@ _PUBLIC: Final[Mapping[type, str]] = {
 """Texts of our own, names and paths. Where they quote a command of the user, `private.withhold` finds it. An
 operation's `passphrase` only names a variable or a file."""
 
-_WITHHELD: Final[Mapping[type, str]] = {
+_WITHHELD_FIELDS: Final[Mapping[type, str]] = {
     operation.RebootOrder: "run",
     operation.StepRecord: "value",  # whatever a step has found on the node
 }
@@ -63,7 +63,7 @@ _WITHHELD: Final[Mapping[type, str]] = {
 def public_json(value: object) -> object:
     """Return a record as the types of JSON, with only what may leave the site."""
     if isinstance(value, msgspec.Struct):
-        return _of_struct(value)
+        return _struct_to_public_json(value)
     if isinstance(value, Mapping):
         return {name: public_json(each) for name, each in value.items()}
     if isinstance(value, tuple | list):
@@ -71,9 +71,9 @@ def public_json(value: object) -> object:
     return private.withhold(value) if type(value) is str else msgspec.to_builtins(value)
 
 
-def _of_struct(record: msgspec.Struct) -> dict[str, object]:
+def _struct_to_public_json(record: msgspec.Struct) -> dict[str, object]:
     kind = type(record)
-    unlisted, withheld = unlisted_fields(kind), _names(_WITHHELD, kind)
+    unlisted, withheld = unlisted_fields(kind), _listed_fields(_WITHHELD_FIELDS, kind)
     found: dict[str, object] = {}
     for name, encoded in msgspec.to_builtins(record).items():
         if name in withheld:
@@ -89,10 +89,10 @@ def _of_struct(record: msgspec.Struct) -> dict[str, object]:
 def unlisted_fields(kind: type[msgspec.Struct]) -> frozenset[str]:
     """Return the fields that can hold text, and that nobody has listed as public or as withheld."""
     with_text = {name for name, hint in typing.get_type_hints(kind).items() if _can_hold_text(hint)}
-    return frozenset(with_text - _names(_PUBLIC, kind) - _names(_WITHHELD, kind))
+    return frozenset(with_text - _listed_fields(_PUBLIC_FIELDS, kind) - _listed_fields(_WITHHELD_FIELDS, kind))
 
 
-def _names(table: Mapping[type, str], kind: type) -> set[str]:
+def _listed_fields(table: Mapping[type, str], kind: type) -> set[str]:
     return {name for base in kind.__mro__ for name in table.get(base, "").split()}
 
 

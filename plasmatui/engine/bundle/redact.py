@@ -14,20 +14,20 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.masked import unnamed_secrets
 from plasmatui.inventory.secrets import SecretError, secrets_in
 
-LONG_ENOUGH = 8
+MIN_WRAPPED_SECRET_BYTES = 8
 """Shortest secret in bytes that is also found when a terminal's right margin split it."""
 
-_NAMES = (
+_SECRET_NAME_PATTERN = (
     rb"(?:password|passwd|passphrase|passcode|secret|token|api[_-]?key|access[_-]?key|private[_-]?key|credentials?"
     rb"|signature|psk|pwd|bearer)"
 )
-_PATTERNS = tuple(
+_SECRET_PATTERNS = tuple(
     re.compile(pattern, re.IGNORECASE)
     for pattern in (
         # What follows a question for a password, up to the end of the line: typed, or echoed.
         rb"((?:password|passphrase|passcode)\b[^\r\n:=\"?&]{0,120}:[ \t]*)([^\r\n\"]+)",
         rb"((?:authorization|cookie)[\"']?\s*[:=]\s*[\"']?)([^\r\n]+)",
-        rb"(" + _NAMES + rb"[\"']?\s*[:=]\s*[\"']?(?:bearer |basic )?)((?:(?!\.\.\.)[^\s\"',;&]){3,})",
+        rb"(" + _SECRET_NAME_PATTERN + rb"[\"']?\s*[:=]\s*[\"']?(?:bearer |basic )?)((?:(?!\.\.\.)[^\s\"',;&]){3,})",
         rb"([?&;](?:key|sig|auth|code|session|sid|jwt|pass|pw|p)=)((?:(?!\.\.\.)[^\s\"'&;])+)",
         rb"(\bbearer +)([a-z0-9._~+/=-]{8,})",
         rb"(://[^\s/:@]*:)([^\s/]{1,400})(?=@)",
@@ -41,16 +41,16 @@ _PATTERNS = tuple(
         rb"(?<=\$)(?:1|5|6|7|y|gy|2[abxy]|argon2\w{0,3})\$[\w./,=+$-]{8,}",  # crypt(5)
     )
 )
-_HINTS = tuple(
+_PREFILTER_SUBSTRINGS = tuple(
     b"pass pwd secret token key cred signature psk bearer auth cookie :// sig= code= session= sid= jwt= pw= ?p= &p= ;p="
     b" ghp_ gho_ ghu_ ghs_ ghr_ glpat- xox akia asia eyj $1$ $5$ $6$ $7$ $y$ $gy$ $2a$ $2b$ $2x$ $2y$ $argon2".split()
 )
 """Every line that a pattern matches contains one of these in lower case. This quick check skips most lines."""
 
-_KEY_BEGINS = re.compile(rb"(-----BEGIN [A-Z ]*PRIVATE KEY-----)(.*)")
-_KEY_ENDS = b"PRIVATE KEY-----"
-_KEY_LINES = 200
-_KEY_TEXT = re.compile(rb"()([A-Za-z0-9+/=]{8,})")
+_PRIVATE_KEY_BEGIN_RE = re.compile(rb"(-----BEGIN [A-Z ]*PRIVATE KEY-----)(.*)")
+_PRIVATE_KEY_MARKER = b"PRIVATE KEY-----"
+_MAX_PRIVATE_KEY_LINES = 200
+_BASE64_RE = re.compile(rb"()([A-Za-z0-9+/=]{8,})")
 
 
 class Redactor:
@@ -61,37 +61,47 @@ class Redactor:
     """
 
     def __init__(self, inventory: Inventory | None) -> None:
-        forms = {form for value in _values(inventory) for form in forms_of(value.encode(errors="surrogateescape"))}
+        forms = {
+            form for value in _secret_values(inventory) for form in forms_of(value.encode(errors="surrogateescape"))
+        }
         ordered = sorted(forms, key=len, reverse=True)
-        self._values = [(value, _wrapped(value) if len(value) >= LONG_ENOUGH else _short(value)) for value in ordered]
+        self._secret_patterns = [
+            (
+                value,
+                _line_wrapped_pattern(value)
+                if len(value) >= MIN_WRAPPED_SECRET_BYTES
+                else _short_secret_pattern(value),
+            )
+            for value in ordered
+        ]
 
-    def clean(self, data: bytes) -> bytes:
+    def redact_bytes(self, data: bytes) -> bytes:
         """Return the bytes without secrets."""
         flat = data.replace(b"\r", b"").replace(b"\n", b"")
-        for value, pattern in self._values:
+        for value, pattern in self._secret_patterns:
             if value in data or value in flat:
-                data = pattern.sub(_all_stars, data)
-        lines = _without_keys(data.split(b"\n")) if _KEY_ENDS in data else data.split(b"\n")
-        return b"\n".join(_line(line) for line in lines)
+                data = pattern.sub(_mask_whole_match, data)
+        lines = _redact_private_keys(data.split(b"\n")) if _PRIVATE_KEY_MARKER in data else data.split(b"\n")
+        return b"\n".join(_redact_line(line) for line in lines)
 
-    def text(self, text: str) -> str:
+    def redact_text(self, text: str) -> str:
         """Return the text without secrets."""
-        return self.clean(text.encode("utf-8", "surrogateescape")).decode("utf-8", "replace")
+        return self.redact_bytes(text.encode("utf-8", "surrogateescape")).decode("utf-8", "replace")
 
-    def tree(self, value: object) -> object:
+    def redact_nested(self, value: object) -> object:
         """Remove secrets from all strings of a value before it is written as JSON or YAML. Afterwards they would be
         escaped."""
         value = msgspec.to_builtins(value)
         if isinstance(value, str):
-            return self.text(value)
+            return self.redact_text(value)
         if isinstance(value, Mapping):
-            return {self.text(str(name)): self.tree(each) for name, each in value.items()}
+            return {self.redact_text(str(name)): self.redact_nested(each) for name, each in value.items()}
         if isinstance(value, (list, tuple)):
-            return [self.tree(each) for each in value]
+            return [self.redact_nested(each) for each in value]
         return value
 
 
-def _values(inventory: Inventory | None) -> Iterator[str]:
+def _secret_values(inventory: Inventory | None) -> Iterator[str]:
     """Return all secrets of the site that can be read here. Unreadable ones were never used."""
     if inventory is not None:
         yield from unnamed_secrets(inventory)
@@ -100,41 +110,41 @@ def _values(inventory: Inventory | None) -> Iterator[str]:
             yield secret.reveal()
 
 
-def _without_keys(lines: Iterable[bytes]) -> Iterator[bytes]:
+def _redact_private_keys(lines: Iterable[bytes]) -> Iterator[bytes]:
     """Remove private keys, even if a log has a prefix on each line or the end is missing."""
     left = 0
     for line in lines:
-        begin = _KEY_BEGINS.search(line)
+        begin = _PRIVATE_KEY_BEGIN_RE.search(line)
         if begin is not None:
-            left = 0 if _KEY_ENDS in begin[2] else _KEY_LINES
-            line = line[: begin.start()] + _stars(begin)
+            left = 0 if _PRIVATE_KEY_MARKER in begin[2] else _MAX_PRIVATE_KEY_LINES
+            line = line[: begin.start()] + _mask_second_group(begin)
         elif left:
-            left = left - 1 if _KEY_TEXT.search(line) and _KEY_ENDS not in line else 0
-            line = _KEY_TEXT.sub(_stars, line)
+            left = left - 1 if _BASE64_RE.search(line) and _PRIVATE_KEY_MARKER not in line else 0
+            line = _BASE64_RE.sub(_mask_second_group, line)
         yield line
 
 
-def _line(line: bytes) -> bytes:
+def _redact_line(line: bytes) -> bytes:
     small = line.lower()
-    if any(hint in small for hint in _HINTS):
-        for pattern in _PATTERNS:
-            line = pattern.sub(_stars, line)
+    if any(hint in small for hint in _PREFILTER_SUBSTRINGS):
+        for pattern in _SECRET_PATTERNS:
+            line = pattern.sub(_mask_second_group, line)
     return line
 
 
-def _wrapped(value: bytes) -> re.Pattern[bytes]:
+def _line_wrapped_pattern(value: bytes) -> re.Pattern[bytes]:
     return re.compile(rb"(?:\r?\n)?".join(re.escape(bytes((byte,))) for byte in value))
 
 
-def _short(value: bytes) -> re.Pattern[bytes]:
+def _short_secret_pattern(value: bytes) -> re.Pattern[bytes]:
     """Return a pattern for a secret. Digits must not continue, or a short number would match parts of times."""
     found = re.escape(value)
     return re.compile(rb"(?<!\d)" + found + rb"(?!\d)" if value.isdigit() else found)
 
 
-def _stars(found: re.Match[bytes]) -> bytes:
+def _mask_second_group(found: re.Match[bytes]) -> bytes:
     return found[1] + re.sub(rb"[^\r\n]", b"*", found[2])
 
 
-def _all_stars(found: re.Match[bytes]) -> bytes:
+def _mask_whole_match(found: re.Match[bytes]) -> bytes:
     return re.sub(rb"[^\r\n]", b"*", found[0])

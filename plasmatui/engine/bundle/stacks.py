@@ -15,20 +15,20 @@ from plasmatui.paths import crash_dir
 MAX_STACKS: Final = 20
 """How many of the newest stack traces are taken from the crash files, and how many from the log."""
 
-_ENTRY: Final = re.compile(r"^(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d),\d+ ", re.MULTILINE)
-_FRAME: Final = re.compile(r'[ |]+File ".*", line \d+, in \S+')
-_ERROR_TYPE: Final = re.compile(r"(?: +\| )?([\w.]+)(?::|$)")
-_FATAL_ERROR: Final = re.compile(r"^Fatal Python error: .*", re.MULTILINE)
-_LINE_OF_FATAL_ERROR: Final = re.compile(r'(Current t|T)hread 0x.*|  File ".*", line \S+ in \S+')
+_LOG_ENTRY_RE: Final = re.compile(r"^(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d),\d+ ", re.MULTILINE)
+_FRAME_RE: Final = re.compile(r'[ |]+File ".*", line \d+, in \S+')
+_ERROR_TYPE_RE: Final = re.compile(r"(?: +\| )?([\w.]+)(?::|$)")
+_FATAL_ERROR_RE: Final = re.compile(r"^Fatal Python error: .*", re.MULTILINE)
+_FAULTHANDLER_LINE_RE: Final = re.compile(r'(Current t|T)hread 0x.*|  File ".*", line \S+ in \S+')
 """faulthandler writes these, and no values."""
 
 
-def stack_traces(engine_log: Path, since: float) -> str:
+def collect_stack_traces(engine_log: Path, since: float) -> str:
     """Return the crash files, and the errors that the engine has only logged."""
-    return "\n".join((*_crash_files(since), *_logged(engine_log, since)))
+    return "\n".join((*_read_crash_files(since), *_stacks_from_log(engine_log, since)))
 
 
-def _crash_files(since: float) -> Iterator[str]:
+def _read_crash_files(since: float) -> Iterator[str]:
     with contextlib.suppress(OSError):
         dated = sorted((path.stat().st_mtime, path) for path in crash_dir().glob("*.txt"))
         for modified, path in dated[-MAX_STACKS:]:
@@ -36,9 +36,9 @@ def _crash_files(since: float) -> Iterator[str]:
                 yield f"== {path.name}\n{path.read_text(errors='replace')}"
 
 
-def _logged(engine_log: Path, since: float) -> list[str]:
+def _stacks_from_log(engine_log: Path, since: float) -> list[str]:
     try:
-        parts = _ENTRY.split(engine_log.read_text(errors="replace"))
+        parts = _LOG_ENTRY_RE.split(engine_log.read_text(errors="replace"))
         last_written = datetime.fromtimestamp(engine_log.stat().st_mtime).isoformat(" ", "seconds")
     except OSError:
         return []
@@ -46,29 +46,31 @@ def _logged(engine_log: Path, since: float) -> list[str]:
     last_seen = {_stack_of(entry): stamp for stamp, entry in zip(stamps, entries, strict=True)}
     # A fatal error has no time of its own, and the entry before it may be days old. So it takes that of the next one.
     last_seen |= {_fatal_stack_of(text): stamp for text, stamp in zip(parts[::2], (*stamps, last_written), strict=True)}
-    dated = sorted((stamp, stack) for stack, stamp in last_seen.items() if stack and _seconds(stamp) >= int(since))
+    dated = sorted(
+        (stamp, stack) for stack, stamp in last_seen.items() if stack and _parse_timestamp(stamp) >= int(since)
+    )
     return [f"== {engine_log.name}, last at {stamp}\n{stack}\n" for stamp, stack in dated[-MAX_STACKS:]]
 
 
-def _seconds(stamp: str) -> float:
+def _parse_timestamp(stamp: str) -> float:
     return time.mktime(time.strptime(stamp, "%Y-%m-%d %H:%M:%S"))
 
 
 def _fatal_stack_of(entry: str) -> str:
     """Return the signal and the stacks that a dying engine has appended to an entry, or ""."""
-    if (fatal := _FATAL_ERROR.search(entry)) is None:
+    if (fatal := _FATAL_ERROR_RE.search(entry)) is None:
         return ""
-    return "\n".join((fatal[0], *filter(_LINE_OF_FATAL_ERROR.fullmatch, entry[fatal.end() :].splitlines())))
+    return "\n".join((fatal[0], *filter(_FAULTHANDLER_LINE_RE.fullmatch, entry[fatal.end() :].splitlines())))
 
 
 def _stack_of(entry: str) -> str:
     lines = []
     is_in_stack = False
     for line in entry.splitlines():
-        if _FRAME.fullmatch(line):
+        if _FRAME_RE.fullmatch(line):
             lines.append(line)
             is_in_stack = True
-        elif is_in_stack and (error := _ERROR_TYPE.match(line)):
+        elif is_in_stack and (error := _ERROR_TYPE_RE.match(line)):
             lines.append(error[1])
             is_in_stack = False
     return "\n".join(lines)

@@ -18,21 +18,21 @@ from plasmatui.model.words import StepResult
 from plasmatui.trace import private
 from plasmatui.workloads.hooks import STEP_PREFIX
 
-WITHHELD: Final = "your own command or hook did not succeed, and a bundle does not include its output"
-OUTPUT_WITHHELD: Final = "... the output of your own command or hook is withheld here"
+ERROR_WITHHELD_TEXT: Final = "your own command or hook did not succeed, and a bundle does not include its output"
+OUTPUT_WITHHELD_TEXT: Final = "... the output of your own command or hook is withheld here"
 
-_ROUNDING: Final = 0.001
+_TIMESTAMP_TOLERANCE: Final = 0.001
 """A log has its times in milliseconds."""
 
 
-def own_steps(record: OperationRecord, row: NodeRecord) -> list[StepRecord]:
+def user_command_steps(record: OperationRecord, row: NodeRecord) -> list[StepRecord]:
     """Return the steps that have run an action, a hook or the command of `reboot --run` for a node."""
     takes_command = isinstance(record.order, OwnOrder | RebootOrder)
     begun = (step for step in row.steps if step.result is not StepResult.SKIPPED)
     return [step for step in begun if step.id.startswith(STEP_PREFIX) or (takes_command and step.phase is Phase.RUN)]
 
 
-def remember_typed(record: OperationRecord) -> None:
+def register_private_arguments(record: OperationRecord) -> None:
     """Have the private parts of an operation's command line withheld, wherever that line is quoted."""
     if isinstance(record.order, RebootOrder) and record.order.run:
         private.quote("--run ", shell_word(record.order.run))
@@ -42,53 +42,54 @@ def remember_typed(record: OperationRecord) -> None:
             private.setting(name, value.replace("'", "'\"'\"'"))
 
 
-def without_own_output(record: OperationRecord, row: NodeRecord) -> NodeRecord:
+def without_user_output(record: OperationRecord, row: NodeRecord) -> NodeRecord:
     """Return a node's record without what the user's commands have printed. The error of a failed command quotes its
     last lines."""
-    own = own_steps(record, row)
+    own = user_command_steps(record, row)
     row = replace(row, steps=tuple(_without_output(step) if step in own else step for step in row.steps))
-    return replace(row, message=WITHHELD, evidence=()) if any(map(_has_failed, own)) else row
+    return replace(row, message=ERROR_WITHHELD_TEXT, evidence=()) if any(map(_has_failed, own)) else row
 
 
-def without_arguments(row: NodeRecord) -> NodeRecord:
+def without_command_arguments(row: NodeRecord) -> NodeRecord:
     """Shorten all commands of a record for which it is no longer known which of them were the user's."""
     return replace(
         row, steps=tuple(replace(step, command=private.without_arguments(step.command)) for step in row.steps)
     )
 
 
-def without_own_errors(events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> tuple[EventLine, ...]:
+def without_user_errors(events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> tuple[EventLine, ...]:
     """Return the events without the errors of the user's commands. A node's events repeat the errors of its
     operations."""
     failed = {
         (row.node, f"operation {record.number}")
         for record in operations
         for row in record.nodes
-        if any(map(_has_failed, own_steps(record, row)))
+        if any(map(_has_failed, user_command_steps(record, row)))
     }
     return tuple(
-        replace(line, text=WITHHELD) if line.failed and (line.node, line.source) in failed else line for line in events
+        replace(line, text=ERROR_WITHHELD_TEXT) if line.failed and (line.node, line.source) in failed else line
+        for line in events
     )
 
 
-def without_own_lines(log: str, record: OperationRecord, row: NodeRecord) -> str:
+def without_user_log_lines(log: str, record: OperationRecord, row: NodeRecord) -> str:
     """Return a node's log with one remark in place of each run of lines that the user's commands may have printed."""
-    own = own_steps(record, row)
+    own = user_command_steps(record, row)
     ours = [step for step in row.steps if step not in own]
     lines: list[str] = []
     for line in log.splitlines():
         stamp = line.partition(" ")[0]
-        if not any(_may_have_printed(step, _seconds(stamp), ours) for step in own):
+        if not any(_may_have_printed(step, _parse_timestamp(stamp), ours) for step in own):
             lines.append(private.withhold(line))
-        elif not lines or not lines[-1].endswith(OUTPUT_WITHHELD):
-            lines.append(f"{stamp if _seconds(stamp) is not None else 0} {OUTPUT_WITHHELD}")
+        elif not lines or not lines[-1].endswith(OUTPUT_WITHHELD_TEXT):
+            lines.append(f"{stamp if _parse_timestamp(stamp) is not None else 0} {OUTPUT_WITHHELD_TEXT}")
     return "".join(f"{line}\n" for line in lines)
 
 
 def _may_have_printed(step: StepRecord, moment: float | None, ours: list[StepRecord]) -> bool:
-    if moment is None or _includes(step, moment):
+    if moment is None or _was_running_at(step, moment):
         return True
-    if moment > step.begin or any(_includes(each, moment) for each in ours):
+    if moment > step.begin or any(_was_running_at(each, moment) for each in ours):
         return False
     # A restarted engine replaces the record of an interrupted step, whose first output then lies between records.
     # That was after our last change before it, since changes are not repeated.
@@ -96,11 +97,11 @@ def _may_have_printed(step: StepRecord, moment: float | None, ours: list[StepRec
     return moment >= max((end for end in changes if end <= step.begin), default=0.0)
 
 
-def _includes(step: StepRecord, moment: float) -> bool:
-    return step.begin - _ROUNDING <= moment <= (step.end or math.inf) + _ROUNDING
+def _was_running_at(step: StepRecord, moment: float) -> bool:
+    return step.begin - _TIMESTAMP_TOLERANCE <= moment <= (step.end or math.inf) + _TIMESTAMP_TOLERANCE
 
 
-def _seconds(stamp: str) -> float | None:
+def _parse_timestamp(stamp: str) -> float | None:
     try:
         return float(stamp)
     except ValueError:
@@ -112,4 +113,4 @@ def _has_failed(step: StepRecord) -> bool:
 
 
 def _without_output(step: StepRecord) -> StepRecord:
-    return replace(step, progress="", message=WITHHELD if _has_failed(step) else step.message)
+    return replace(step, progress="", message=ERROR_WITHHELD_TEXT if _has_failed(step) else step.message)

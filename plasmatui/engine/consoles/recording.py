@@ -18,23 +18,23 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-SEGMENT_SIZE = 8 * 1024 * 1024
-SEGMENTS = 4
+SEGMENT_BYTES = 8 * 1024 * 1024
+KEPT_SEGMENTS = 4
 """Full segments to keep, measured in bytes."""
 
-MAX_FILES = 256
+MAX_SEGMENT_FILES = 256
 """Most segment files, however short. Each start of the engine begins a new one."""
 
-TAIL = 16 * 1024
+MEMORY_TAIL_BYTES = 16 * 1024
 """Bytes of each console kept in memory, so that readers are served at once, even while the disk fails."""
 
-MAX_UNWRITTEN = 1024 * 1024
+MAX_UNWRITTEN_BYTES = 1024 * 1024
 """Most bytes kept in memory while the disk fails. Older ones are then missing from the recording."""
 
-STAMP_STEP = 0.1
+TIMESTAMP_RESOLUTION = 0.1
 """Seconds: chunks closer than this share a timing line."""
 
-_WINDOW = 1024  # bytes that are read first of a timing file's end
+_TIMING_TAIL_BYTES = 1024  # bytes that are read first of a timing file's end
 
 
 @dataclass(frozen=True)
@@ -43,18 +43,18 @@ class Chunk:
 
     offset: int
     data: bytes
-    stamps: tuple[tuple[float, int], ...]
+    arrival_stamps: tuple[tuple[float, int], ...]
 
 
 @dataclass(frozen=True)
-class Extent:
+class OffsetRange:
     """Range on disk: offset of the oldest byte, and the offset after the last one."""
 
     start: int
     end: int
 
 
-def _private(path: str, flags: int) -> int:
+def _open_private(path: str, flags: int) -> int:
     return os.open(path, flags | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
 
 
@@ -69,21 +69,21 @@ class SegmentFiles:
         self,
         directory: Path,
         *,
-        size: int = SEGMENT_SIZE,
-        segments: int = SEGMENTS,
-        opener: Callable[[str, int], int] = _private,
+        size: int = SEGMENT_BYTES,
+        segments: int = KEPT_SEGMENTS,
+        opener: Callable[[str, int], int] = _open_private,
     ) -> None:
         self._directory = directory
-        self._size = size
-        self._keep = size * segments
+        self._segment_bytes = size
+        self._max_total_bytes = size * segments
         self._opener = opener
         self._segments: list[tuple[int, int]] = []  # (offset, length), ascending
-        self._current = -1  # offset of the segment that is appended to; -1: the next write begins one
+        self._current_segment_offset = -1  # offset of the segment that is appended to; -1: the next write begins one
 
-    def load(self) -> Extent:
+    def load(self) -> OffsetRange:
         """Find earlier recordings. New bytes go into a new segment, so that its times are complete."""
         self._segments = []
-        self._current = -1
+        self._current_segment_offset = -1
         found: list[tuple[int, int]] = []
         with contextlib.suppress(FileNotFoundError), os.scandir(self._directory) as entries:
             for entry in entries:
@@ -97,26 +97,30 @@ class SegmentFiles:
                 ):
                     found.append((int(stem), entry.stat(follow_symlinks=False).st_size))
         for offset, length in sorted(found):
-            self._add(offset, length)
-        return self._extent()
+            self._add_segment(offset, length)
+        return self._stored_range()
 
-    def write(self, chunk: Chunk) -> Extent:
+    def write(self, chunk: Chunk) -> OffsetRange:
         """Append `chunk`. Begin a new segment when the last one is full or there is a gap."""
         end = self._segments[-1][0] + self._segments[-1][1] if self._segments else -1
-        fits = self._current >= 0 and end == chunk.offset and chunk.offset - self._current < self._size
+        fits = (
+            self._current_segment_offset >= 0
+            and end == chunk.offset
+            and chunk.offset - self._current_segment_offset < self._segment_bytes
+        )
         if not fits:
-            self._begin(chunk.offset)
+            self._begin_segment(chunk.offset)
         try:
-            self._append(self._current, "raw", chunk.data)
-            times = "".join(f"{wall:.3f} {count}\n" for wall, count in chunk.stamps)
-            self._append(self._current, "time", times.encode())
+            self._append(self._current_segment_offset, "raw", chunk.data)
+            times = "".join(f"{wall:.3f} {count}\n" for wall, count in chunk.arrival_stamps)
+            self._append(self._current_segment_offset, "time", times.encode())
         except OSError:
             # Part of it may be on disk. It stays; the next write begins a segment where this one should have.
-            self._current = -1
+            self._current_segment_offset = -1
             raise
         offset, length = self._segments[-1]
         self._segments[-1] = (offset, length + len(chunk.data))
-        return self._extent()
+        return self._stored_range()
 
     def read(self, offset: int, length: int) -> tuple[int, bytes]:
         """Return at most `length` bytes from `offset` on, without a gap. They may begin later than requested."""
@@ -139,23 +143,23 @@ class SegmentFiles:
                 break
         return begin, bytes(found)
 
-    def since(self, wall: float, limit: int) -> tuple[bytes, tuple[tuple[float, int], ...]]:
-        """Return at most the last `limit` bytes that arrived since a time, with their (Unix seconds, number of
-        bytes). `wall` 0 costs the same however long the recording is; see `_last_stamps`."""
+    def read_since(self, timestamp: float, max_bytes: int) -> tuple[bytes, tuple[tuple[float, int], ...]]:
+        """Return at most the last `max_bytes` bytes that arrived since a time, with their (Unix seconds, number of
+        bytes). `timestamp` 0 costs the same however long the recording is; see `_read_last_stamps`."""
         data = bytearray()
         stamps: list[tuple[float, int]] = []
         for offset, size in reversed(self._segments):
             path = self._path(offset, "time")
-            times = _stamps(path, size) if wall else _last_stamps(path, size, limit - len(data))
-            late = [stamp for stamp in times if stamp[0] >= wall]
+            times = _read_stamps(path, size) if timestamp else _read_last_stamps(path, size, max_bytes - len(data))
+            late = [stamp for stamp in times if stamp[0] >= timestamp]
             count = min(sum(length for _, length in late), size)
             with open(self._path(offset, "raw"), "rb") as file:
                 file.seek(size - count)
                 data[:0] = file.read(count)
             stamps[:0] = late
-            if len(late) < len(times) or len(data) >= limit:
+            if len(late) < len(times) or len(data) >= max_bytes:
                 break
-        over = max(0, len(data) - limit)
+        over = max(0, len(data) - max_bytes)
         del data[:over]
         while over and stamps:
             moment, count = stamps.pop(0)
@@ -164,36 +168,37 @@ class SegmentFiles:
             over = max(0, over - count)
         return bytes(data), tuple(stamps)
 
-    def until(self, wall: float, limit: int) -> tuple[int, bytes]:
-        """Return at most the last `limit` bytes that had arrived at a time, and the offset of the first one."""
+    def read_until(self, timestamp: float, max_bytes: int) -> tuple[int, bytes]:
+        """Return at most the last `max_bytes` bytes that had arrived at a time, and the offset of the first one."""
         end = self._segments[0][0] if self._segments else 0
         for offset, size in reversed(self._segments):
-            times = _stamps(self._path(offset, "time"), size)
-            if times and times[0][0] <= wall:
-                end = offset + min(size, sum(length for stamp, length in times if stamp <= wall))
+            times = _read_stamps(self._path(offset, "time"), size)
+            if times and times[0][0] <= timestamp:
+                end = offset + min(size, sum(length for stamp, length in times if stamp <= timestamp))
                 break
-        begin, data = self.read(max(0, end - limit), limit)
+        begin, data = self.read(max(0, end - max_bytes), max_bytes)
         return begin, data[: max(0, end - begin)]
 
-    def _add(self, offset: int, length: int) -> None:
+    def _add_segment(self, offset: int, length: int) -> None:
         """Add the newest segment. The one before it ends where this one begins, at the latest."""
         if self._segments:
             start, size = self._segments[-1]
             self._segments[-1] = (start, min(size, offset - start))
         self._segments.append((offset, length))
 
-    def _begin(self, offset: int) -> None:
+    def _begin_segment(self, offset: int) -> None:
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         for suffix in ("raw", "time"):
             with open(self._path(offset, suffix), "wb", opener=self._opener):
                 pass
         while self._segments and self._segments[-1][0] >= offset:
             self._segments.pop()
-        self._add(offset, 0)
-        self._current = offset
+        self._add_segment(offset, 0)
+        self._current_segment_offset = offset
         total = sum(length for _, length in self._segments)
         while len(self._segments) > 1 and (
-            total - self._segments[0][1] >= self._keep - self._size or len(self._segments) > MAX_FILES
+            total - self._segments[0][1] >= self._max_total_bytes - self._segment_bytes
+            or len(self._segments) > MAX_SEGMENT_FILES
         ):
             first, length = self._segments.pop(0)
             total -= length
@@ -209,17 +214,17 @@ class SegmentFiles:
     def _path(self, offset: int, suffix: str) -> Path:
         return self._directory / f"{offset:020d}.{suffix}"
 
-    def _extent(self) -> Extent:
+    def _stored_range(self) -> OffsetRange:
         if not self._segments:
-            return Extent(0, 0)
+            return OffsetRange(0, 0)
         last, length = self._segments[-1]
-        return Extent(self._segments[0][0], last + length)
+        return OffsetRange(self._segments[0][0], last + length)
 
 
-def _last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, int]]:
-    """Read a timing file like `_stamps`, for at least the last `wanted` bytes. Of a long file, only the end is read. If
-    a crash kept the last write out of it, the times are then early by the bytes of that write."""
-    window, length = _WINDOW, path.stat().st_size
+def _read_last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, int]]:
+    """Read a timing file like `_read_stamps`, for at least the last `wanted` bytes. Of a long file, only the end is
+    read. If a crash kept the last write out of it, the times are then early by the bytes of that write."""
+    window, length = _TIMING_TAIL_BYTES, path.stat().st_size
     with path.open("rb") as file:
         while window < length:
             file.seek(length - window)
@@ -227,10 +232,10 @@ def _last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, int]]:
             if sum(count for _, count in stamps) >= wanted:
                 return stamps
             window *= 4
-    return _stamps(path, size)
+    return _read_stamps(path, size)
 
 
-def _stamps(path: Path, size: int) -> list[tuple[float, int]]:
+def _read_stamps(path: Path, size: int) -> list[tuple[float, int]]:
     """Read a timing file for `size` bytes. Bytes that it lacks get its last time."""
     stamps = _parse_stamps(path.read_text(errors="replace").splitlines(), size)
     if stamps and (left := size - sum(count for _, count in stamps)) > 0:
@@ -258,46 +263,46 @@ def _parse_stamps(lines: list[str], size: int) -> list[tuple[float, int]]:
 class Recording:
     """State of one recording in the event loop: received bytes, unwritten bytes, bytes in memory."""
 
-    def __init__(self, extent: Extent) -> None:
-        self.end = extent.end
-        self.start = extent.start
-        self.gaps = 0  # bytes that the disk did not take in time
+    def __init__(self, extent: OffsetRange) -> None:
+        self.end_offset = extent.end
+        self.start_offset = extent.start
+        self.dropped_bytes = 0  # bytes that the disk did not take in time
         self._tail = bytearray()
-        self._written = extent.end
-        self._stamps: list[tuple[float, int]] = []
+        self._written_offset = extent.end
+        self._unwritten_stamps: list[tuple[float, int]] = []
 
-    def append(self, data: bytes, wall: float) -> int:
-        """Add bytes that arrived at `wall`. Return the offset of the first one."""
-        offset = self.end
-        self.end += len(data)
+    def append(self, data: bytes, timestamp: float) -> int:
+        """Add bytes that arrived at `timestamp`. Return the offset of the first one."""
+        offset = self.end_offset
+        self.end_offset += len(data)
         self._tail += data
-        if self._stamps and wall - self._stamps[-1][0] < STAMP_STEP:
-            first, count = self._stamps[-1]
-            self._stamps[-1] = (first, count + len(data))
+        if self._unwritten_stamps and timestamp - self._unwritten_stamps[-1][0] < TIMESTAMP_RESOLUTION:
+            first, count = self._unwritten_stamps[-1]
+            self._unwritten_stamps[-1] = (first, count + len(data))
         else:
-            self._stamps.append((wall, len(data)))
-        self._bound()
+            self._unwritten_stamps.append((timestamp, len(data)))
+        self._trim_memory()
         return offset
 
     @property
-    def unwritten(self) -> int:
-        return self.end - self._written
+    def unwritten_bytes(self) -> int:
+        return self.end_offset - self._written_offset
 
-    def take(self) -> Chunk | None:
-        """Return the chunk to write. It stays pending until `written` is called."""
-        if not self.unwritten:
+    def pending_chunk(self) -> Chunk | None:
+        """Return the chunk to write. It stays pending until `mark_written` is called."""
+        if not self.unwritten_bytes:
             return None
-        data = bytes(self._tail[self._written - self._tail_start :])
-        return Chunk(self._written, data, tuple(self._stamps))
+        data = bytes(self._tail[self._written_offset - self._tail_start :])
+        return Chunk(self._written_offset, data, tuple(self._unwritten_stamps))
 
-    def written(self, chunk: Chunk, extent: Extent) -> None:
-        self.start = extent.start
+    def mark_written(self, chunk: Chunk, extent: OffsetRange) -> None:
+        self.start_offset = extent.start
         end = chunk.offset + len(chunk.data)
-        self._drop_stamps(max(0, end - self._written))
-        self._written = max(self._written, end)
-        self._bound()
+        self._drop_stamps(max(0, end - self._written_offset))
+        self._written_offset = max(self._written_offset, end)
+        self._trim_memory()
 
-    def recent(self, offset: int, length: int) -> tuple[int, bytes] | None:
+    def read_from_memory(self, offset: int, length: int) -> tuple[int, bytes] | None:
         """Return bytes from `offset` on if they are still in memory, else None."""
         if offset < self._tail_start:
             return None
@@ -305,30 +310,30 @@ class Recording:
         return offset, bytes(self._tail[place : place + length])
 
     @property
-    def oldest_in_memory(self) -> int:
+    def oldest_offset_in_memory(self) -> int:
         return self._tail_start
 
     @property
     def _tail_start(self) -> int:
-        return self.end - len(self._tail)
+        return self.end_offset - len(self._tail)
 
-    def _bound(self) -> None:
+    def _trim_memory(self) -> None:
         """Drop old bytes from memory, but keep those that are not on disk yet."""
-        if self.unwritten > MAX_UNWRITTEN:
-            lost = self.unwritten - MAX_UNWRITTEN
-            self.gaps += lost
+        if self.unwritten_bytes > MAX_UNWRITTEN_BYTES:
+            lost = self.unwritten_bytes - MAX_UNWRITTEN_BYTES
+            self.dropped_bytes += lost
             self._drop_stamps(lost)
-            self._written += lost
-        kept = max(TAIL, self.unwritten)
-        if len(self._tail) > kept + TAIL // 4:
+            self._written_offset += lost
+        kept = max(MEMORY_TAIL_BYTES, self.unwritten_bytes)
+        if len(self._tail) > kept + MEMORY_TAIL_BYTES // 4:
             del self._tail[: len(self._tail) - kept]
 
     def _drop_stamps(self, count: int) -> None:
         """Drop the times of the first `count` unwritten bytes."""
-        while count and self._stamps:
-            wall, length = self._stamps[0]
+        while count and self._unwritten_stamps:
+            wall, length = self._unwritten_stamps[0]
             if length > count:
-                self._stamps[0] = (wall, length - count)
+                self._unwritten_stamps[0] = (wall, length - count)
                 return
             count -= length
-            self._stamps.pop(0)
+            self._unwritten_stamps.pop(0)

@@ -10,11 +10,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.checks.cpu_memory import CpuTimes, parse_cpu_times, parse_memory
-from plasmatui.engine.health.sensor_summary import temperature_of, watts_of
+from plasmatui.engine.health.sensor_summary import machine_temperature, machine_watts
 from plasmatui.model.activity import Activities, Activity, Gauge
 from plasmatui.model.bmc import SensorReading
 
-MAX_HISTORY: Final = 40
+MAX_CPU_SAMPLES: Final = 40
 """Samples of the CPU that are kept. The change probe of a small site takes five minutes for them."""
 
 MIN_CPU_INTERVAL: Final = 4.0
@@ -27,7 +27,7 @@ MAX_HISTORY_GAP: Final = 60.0
 @dataclass(frozen=True)
 class _CpuSample:
     times: CpuTimes
-    at: float  # monotonic seconds
+    taken_at: float  # monotonic seconds
 
 
 class ActivityReadings:
@@ -38,10 +38,10 @@ class ActivityReadings:
         self._by_node: dict[str, Activity] = {}
         self._cpu_samples: dict[str, _CpuSample] = {}
 
-    def of(self, nodes: Iterable[str]) -> Activities:
+    def for_nodes(self, nodes: Iterable[str]) -> Activities:
         return Activities({node: self._by_node[node] for node in nodes if node in self._by_node})
 
-    def take_system(self, node: str, output: str) -> None:
+    def record_cpu_and_memory(self, node: str, output: str) -> None:
         """Record what the change probe or a full reading has printed about CPU and memory."""
         activity = self._by_node.get(node, Activity())
         if (memory := parse_memory(output)) is not None:
@@ -52,22 +52,22 @@ class ActivityReadings:
 
     def _with_cpu(self, node: str, activity: Activity, sample: _CpuSample) -> Activity:
         earlier = self._cpu_samples.setdefault(node, sample)
-        interval = sample.at - earlier.at
+        interval = sample.taken_at - earlier.taken_at
         if interval < MIN_CPU_INTERVAL:
             return activity
         self._cpu_samples[node] = sample
         percent = sample.times.percent_busy_since(earlier.times)
         if percent is None:
             return replace(activity, cpu=None, cpu_history=())
-        history = (*activity.cpu_history, percent)[-MAX_HISTORY:] if interval <= MAX_HISTORY_GAP else ()
+        history = (*activity.cpu_history, percent)[-MAX_CPU_SAMPLES:] if interval <= MAX_HISTORY_GAP else ()
         return replace(activity, cpu=_gauge(percent), cpu_history=history)
 
-    def take_sensors(self, node: str, sensors: Sequence[SensorReading]) -> None:
+    def record_sensors(self, node: str, sensors: Sequence[SensorReading]) -> None:
         activity = self._by_node.get(node, Activity())
-        temperature, watts = _gauge(temperature_of(sensors)), _gauge(watts_of(sensors))
+        temperature, watts = _gauge(machine_temperature(sensors)), _gauge(machine_watts(sensors))
         self._by_node[node] = replace(activity, temperature=temperature, watts=watts)
 
-    def forget_system(self, node: str) -> None:
+    def forget_cpu_and_memory(self, node: str) -> None:
         """Drop the CPU and memory of a node whose system is no longer read. Its next boot counts from zero."""
         if self._cpu_samples.pop(node, None) is not None:
             self._by_node[node] = replace(self._by_node[node], cpu=None, memory=None, cpu_history=())

@@ -8,34 +8,34 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui.checks.filesystems import FILE_SYSTEMS
+from plasmatui.checks.filesystems import FILE_SYSTEMS_SOURCE
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import FILE_SYSTEM_FAILED, STORAGE_MISSING, STORAGE_NOT_MOUNTED
 from plasmatui.model.parts import ArrayRole, PartFault, Reading
 from plasmatui.nix.raid_status import DiskNames
 from plasmatui.storage.fstab import FstabEntry
-from plasmatui.storage.presence import Presence
+from plasmatui.storage.presence import StoragePresence
 from plasmatui.text import clean_line
 
-_BOOT_PATH: Final = re.compile(r"/(?:boot|efi)")
+_BOOT_PATH_RE: Final = re.compile(r"/(?:boot|efi)")
 """Our layouts have /boot and /boot-1. Others have names such as /boot-fallback or /boot/efi2."""
 
-_OF_LOST_PARTITION: Final = (STORAGE_MISSING, STORAGE_NOT_MOUNTED, FILE_SYSTEM_FAILED)
+_LOST_PARTITION_FINDINGS: Final = (STORAGE_MISSING, STORAGE_NOT_MOUNTED, FILE_SYSTEM_FAILED)
 
 
 def boot_partitions_of_failed_disks(
-    readings: Sequence[Reading], known: NodeParts, now: Presence, names: DiskNames
+    readings: Sequence[Reading], known: NodeParts, present: StoragePresence, names: DiskNames
 ) -> list[FstabEntry]:
     """Return the boot partitions that the system's mirror has lost with a disk, if the node still has another one."""
     unreadable = {reading.source for reading in readings if reading.problem}
     faults = [fault for reading in readings for fault in reading.faults]
-    standing = [fault for fault in known.faults if fault.part.source in unreadable]
-    failed_disks = {fault.part.label for fault in (*faults, *standing) if _is_of_system_mirror(fault)}
+    open_faults = [fault for fault in known.faults if fault.part.source in unreadable]
+    failed_disks = {fault.part.label for fault in (*faults, *open_faults) if _is_system_mirror_fault(fault)}
     if not failed_disks:
         return []
-    lost_paths = {fault.part.name for fault in faults if fault.finding in _OF_LOST_PARTITION}
-    partitions = [entry for entry in now.fstab or () if entry.kind == "vfat" and _BOOT_PATH.match(entry.path)]
-    if not any(entry.path in (now.mounted or ()) and entry.path not in lost_paths for entry in partitions):
+    lost_paths = {fault.part.name for fault in faults if fault.finding in _LOST_PARTITION_FINDINGS}
+    partitions = [entry for entry in present.fstab or () if entry.fs_type == "vfat" and _BOOT_PATH_RE.match(entry.path)]
+    if not any(entry.path in (present.mounted or ()) and entry.path not in lost_paths for entry in partitions):
         return []
 
     def is_on_working_disk(entry: FstabEntry) -> bool:
@@ -45,7 +45,7 @@ def boot_partitions_of_failed_disks(
     return [entry for entry in partitions if entry.path in lost_paths and not is_on_working_disk(entry)]
 
 
-def as_part_of_mirror_fault(readings: Sequence[Reading], partitions: Sequence[FstabEntry]) -> tuple[Reading, ...]:
+def merge_into_mirror_fault(readings: Sequence[Reading], partitions: Sequence[FstabEntry]) -> tuple[Reading, ...]:
     """Return the readings with these partitions as evidence of the mirror's fault, and without faults of their own."""
     if not partitions:
         return tuple(readings)
@@ -53,7 +53,7 @@ def as_part_of_mirror_fault(readings: Sequence[Reading], partitions: Sequence[Fs
     evidence = tuple(clean_line(f"the boot partition {path} is lost too", 400) for path in sorted(paths))
     changed = []
     for reading in readings:
-        if reading.source == FILE_SYSTEMS:
+        if reading.source == FILE_SYSTEMS_SOURCE:
             faults = tuple(fault for fault in reading.faults if fault.part.name not in paths)
             changed.append(replace(reading, faults=faults, unknown=reading.unknown - paths))
         else:
@@ -61,13 +61,13 @@ def as_part_of_mirror_fault(readings: Sequence[Reading], partitions: Sequence[Fs
     return tuple(changed)
 
 
-def _is_of_system_mirror(fault: PartFault) -> bool:
+def _is_system_mirror_fault(fault: PartFault) -> bool:
     return fault.part.array is not None and fault.part.array.role is ArrayRole.SYSTEM_MIRROR
 
 
 def _with_evidence(fault: PartFault, evidence: tuple[str, ...]) -> PartFault:
     status = fault.part.array
-    if status is None or not _is_of_system_mirror(fault):
+    if status is None or not _is_system_mirror_fault(fault):
         return fault
     status = replace(status, evidence=(*status.evidence, *evidence), lacks_boot_partition=True)
     return replace(fault, part=replace(fault.part, array=status))

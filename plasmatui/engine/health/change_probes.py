@@ -9,31 +9,37 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.checks.change_probe import ACTIVITY, MAX_SECTION, PROBE_ARGV, Snapshot, probe_script
-from plasmatui.engine.health.check_crashes import optional_reading
+from plasmatui.checks.change_probe import (
+    ACTIVITY_SECTION_SUFFIX,
+    MAX_SECTION_BYTES,
+    PROBE_ARGV,
+    ProbeSnapshot,
+    probe_script,
+)
+from plasmatui.engine.health.check_crashes import log_and_ignore_crash
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-SMALL_SITE: Final = 50
-INTERVAL: Final = 8.0
-LARGE_INTERVAL: Final = 20.0
-"""Seconds between two rounds of the probe: with up to `SMALL_SITE` nodes, and with more. At 5 s, it would cost a small
-node as much CPU as node_exporter."""
+MAX_SMALL_SITE_NODES: Final = 50
+SMALL_SITE_INTERVAL: Final = 8.0
+LARGE_SITE_INTERVAL: Final = 20.0
+"""Seconds between two rounds of the probe: with up to `MAX_SMALL_SITE_NODES` nodes, and with more. At 5 s, it would
+cost a small node as much CPU as node_exporter."""
 
-RETRY: Final = 10.0
+RETRY_DELAY: Final = 10.0
 """Seconds until a probe that has ended early is started once more. After that, it waits for the next reading."""
 
-RECENT: Final = 300.0
+RECENT_CHANGE_SECONDS: Final = 300.0
 """Seconds after a change in which somebody may still be working on the node."""
 
-MAX_SUBJECTS: Final = 256
+MAX_CHANGED_SUBJECTS: Final = 256
 
 
 @dataclass
-class _Budget:
+class _TokenBucket:
     """Allows `burst` readings at once, and then one in `period` seconds."""
 
     burst: int
@@ -48,32 +54,34 @@ class _Budget:
 
 
 @dataclass
-class _Node:
-    """The probe of one node. `changed`: the subjects that wait for a reading. Each has a budget of its own, so that a
-    flapping unit does not use up the node's. `changed_at`: monotonic seconds."""
+class _NodeProbe:
+    """The probe of one node. `changed_subjects`: the subjects that wait for a reading. Each has a budget of its own, so
+    that a flapping unit does not use up the node's. `changed_at`: monotonic seconds."""
 
-    snapshot: Snapshot = field(default_factory=Snapshot)
+    snapshot: ProbeSnapshot = field(default_factory=ProbeSnapshot)
     task: asyncio.Task[None] | None = None
-    changed: set[str] = field(default_factory=set)
+    changed_subjects: set[str] = field(default_factory=set)
     changed_at: float = float("-inf")
-    budget: _Budget = field(default_factory=lambda: _Budget(burst=20, period=60.0))
-    subject_budgets: dict[str, _Budget] = field(default_factory=dict)
+    budget: _TokenBucket = field(default_factory=lambda: _TokenBucket(burst=20, period=60.0))
+    subject_budgets: dict[str, _TokenBucket] = field(default_factory=dict)
 
 
-class Probes:
+class ChangeProbes:
     """The change probes of all nodes. A node's snapshot outlasts its probe, so a change between two probes is not
     lost."""
 
     def __init__(self, inventory: Callable[[], Inventory]) -> None:
         self.on_activity: Callable[[str, str], None] = lambda _, __: None  # a node, and its CPU and memory as text
         self._inventory = inventory
-        self._nodes: dict[str, _Node] = {}
+        self._nodes: dict[str, _NodeProbe] = {}
 
     def start(self, host: Host, paths: tuple[str, ...]) -> None:
         """Start a probe on the open connection. `paths`: see `probe_script`."""
         self.stop(host.node)
-        node = self._nodes.setdefault(host.node, _Node())
-        node.task = asyncio.create_task(self._run(host, node, paths), name=f"change probe of {host.node}")
+        node = self._nodes.setdefault(host.node, _NodeProbe())
+        node.task = asyncio.create_task(
+            self._run_with_one_retry(host, node, paths), name=f"change probe of {host.node}"
+        )
 
     def stop(self, name: str) -> None:
         node = self._nodes.get(name)
@@ -89,34 +97,36 @@ class Probes:
             self.stop(name)
 
     def has_changed_recently(self, name: str) -> bool:
-        return name in self._nodes and time.monotonic() - self._nodes[name].changed_at < RECENT
+        return name in self._nodes and time.monotonic() - self._nodes[name].changed_at < RECENT_CHANGE_SECONDS
 
-    def take_change(self, name: str) -> bool:
+    def pop_due_change(self, name: str) -> bool:
         """Return whether a change calls for a reading now. One that is over its budget stays for later."""
         node = self._nodes.get(name)
-        if node is None or not node.changed:
+        if node is None or not node.changed_subjects:
             return False
         now = time.monotonic()
         budgets = {subject: each for subject, each in node.subject_budgets.items() if each.full_at > now}
-        of_changes = [budgets.setdefault(subject, _Budget(burst=10, period=180.0)) for subject in node.changed]
+        of_changes = [
+            budgets.setdefault(subject, _TokenBucket(burst=10, period=180.0)) for subject in node.changed_subjects
+        ]
         available = [budget for budget in of_changes if budget.has_token(now)]
         if not available or not node.budget.has_token(now):
             return False
         for budget in (node.budget, *available):
             budget.spend(now)
         node.subject_budgets = budgets
-        node.changed.clear()
+        node.changed_subjects.clear()
         return True
 
-    async def _run(self, host: Host, node: _Node, paths: tuple[str, ...]) -> None:
-        is_small = len(self._inventory().nodes) <= SMALL_SITE
-        script = probe_script(INTERVAL if is_small else LARGE_INTERVAL, paths)
-        with optional_reading(f"the change probe of {host.node}"):
-            await self._follow(host, node, script)
-            await asyncio.sleep(RETRY)
-            await self._follow(host, node, script)
+    async def _run_with_one_retry(self, host: Host, node: _NodeProbe, paths: tuple[str, ...]) -> None:
+        is_small = len(self._inventory().nodes) <= MAX_SMALL_SITE_NODES
+        script = probe_script(SMALL_SITE_INTERVAL if is_small else LARGE_SITE_INTERVAL, paths)
+        with log_and_ignore_crash(f"the change probe of {host.node}"):
+            await self._read_probe_output(host, node, script)
+            await asyncio.sleep(RETRY_DELAY)
+            await self._read_probe_output(host, node, script)
 
-    async def _follow(self, host: Host, node: _Node, script: bytes) -> None:
+    async def _read_probe_output(self, host: Host, node: _NodeProbe, script: bytes) -> None:
         unfinished = b""
 
         def on_output(data: bytes, is_error: bool) -> None:
@@ -124,19 +134,19 @@ class Probes:
             if is_error:
                 return
             *sections, unfinished = (unfinished + data).split(b"\0")
-            if len(unfinished) > MAX_SECTION:
+            if len(unfinished) > MAX_SECTION_BYTES:
                 raise CommandError("command-failed", f"{host.node}: the change probe prints too much")
             for section in sections:
-                if section.endswith(ACTIVITY):
+                if section.endswith(ACTIVITY_SECTION_SUFFIX):
                     self.on_activity(host.node, section.decode(errors="replace"))
                 else:
-                    self._take_section(node, section)
+                    self._record_section(node, section)
 
         with contextlib.suppress(CommandError):  # the periodic reading remains
             await host.run_in_background(PROBE_ARGV, on_output, script)
 
-    def _take_section(self, node: _Node, section: bytes) -> None:
+    def _record_section(self, node: _NodeProbe, section: bytes) -> None:
         for subject in node.snapshot.update(section, self._inventory().policy.ignore_units):
             node.changed_at = time.monotonic()
-            if len(node.changed) < MAX_SUBJECTS:
-                node.changed.add(subject.partition("@")[0])  # the instances of a template share a budget
+            if len(node.changed_subjects) < MAX_CHANGED_SUBJECTS:
+                node.changed_subjects.add(subject.partition("@")[0])  # the instances of a template share a budget

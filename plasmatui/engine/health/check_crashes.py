@@ -9,50 +9,50 @@ from collections.abc import Callable, Iterable, Iterator
 from plasmatui.model.parts import Reading
 
 
-class CheckGuard:
-    """Treats a check as a source that can be unreadable. `take`: gets a node, and the result of the check."""
+class CrashGuard:
+    """Treats a check as a source that can be unreadable. `on_result`: gets a node, and the result of the check."""
 
-    def __init__(self, name: str, take: Callable[[str, Reading], None]) -> None:
-        self._name = name
-        self._take = take
+    def __init__(self, name: str, on_result: Callable[[str, Reading], None]) -> None:
+        self._check_name = name
+        self._on_result = on_result
 
     @contextlib.contextmanager
-    def checking(self, nodes: Iterable[str]) -> Iterator[None]:
+    def catch_crashes(self, nodes: Iterable[str]) -> Iterator[None]:
         """Run a check of these nodes. Its exception is reported, and not raised."""
         try:
             yield
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
-            self.crashed(nodes, error)
+            self.record_crash(nodes, error)
         else:
-            self.passed(nodes)
+            self.record_success(nodes)
 
-    def crashed(self, nodes: Iterable[str], error: Exception) -> None:
-        _log(f"the periodic {self._name}", error)
+    def record_crash(self, nodes: Iterable[str], error: Exception) -> None:
+        _log_crash(f"the periodic {self._check_name}", error)
         # The exception's message may quote a secret.
         problem = (
             f"it crashes with {type(error).__name__}. This is a bug in plasmatui; the engine's log has the details"
         )
-        self._report(nodes, Reading(self._name, problem=problem, is_check=True))
+        self._report(nodes, Reading(self._check_name, problem=problem, is_check=True))
 
-    def passed(self, nodes: Iterable[str]) -> None:
-        self._report(nodes, Reading(self._name))
+    def record_success(self, nodes: Iterable[str]) -> None:
+        self._report(nodes, Reading(self._check_name))
 
     def _report(self, nodes: Iterable[str], reading: Reading) -> None:
         for node in nodes:
             try:
-                self._take(node, reading)
+                self._on_result(node, reading)
             except Exception as error:  # noqa: BLE001 - the same bug may strike again, and must not end the loop
-                _log(f"the result of the {self._name} of {node}", error)
+                _log_crash(f"the result of the {self._check_name} of {node}", error)
 
 
 @contextlib.contextmanager
-def optional_reading(name: str) -> Iterator[None]:
+def log_and_ignore_crash(name: str) -> Iterator[None]:
     """Only log the crash of a reading that no alert depends on, so that the rest of its check continues."""
     try:
         yield
     except Exception as error:  # noqa: BLE001 - see above
-        _log(name, error)
+        _log_crash(name, error)
 
 
-def _log(what: str, error: Exception) -> None:
+def _log_crash(what: str, error: Exception) -> None:
     asyncio.get_running_loop().call_exception_handler({"message": what, "exception": error})

@@ -8,8 +8,8 @@ import importlib
 from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from plasmatui.engine.health.connections import Systems
-from plasmatui.engine.identity.identity_reader import Survey
+from plasmatui.engine.health.connections import NodeConnections
+from plasmatui.engine.identity.identity_reader import IdentityReader
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
@@ -19,10 +19,10 @@ from plasmatui.model.words import BmcStatus, Power
 from plasmatui.paths import EnginePaths
 
 if TYPE_CHECKING:
-    from plasmatui.checks.context import Context
+    from plasmatui.checks.context import CheckContext
 
 
-_ROOMS = (
+_LAZY_MODULES = (
     "plasmatui.checks.checklist",
     "plasmatui.checks.http_client",
     "plasmatui.cluster.clients",
@@ -33,83 +33,85 @@ FIRST_POWER_TIMEOUT = 10.0
 """Seconds to wait for BMCs that were never asked: the command may just have started the engine."""
 
 
-def import_rooms() -> None:
+def import_check_modules() -> None:
     """Import the packages that the checks need. Call it in a thread, and only when they are needed: it takes half a
     second."""
-    for name in _ROOMS:
+    for name in _LAZY_MODULES:
         importlib.import_module(name)
 
 
-class ChecksRequests:
+class ChecklistRequests:
     """Answers `AskChecks` and `AskCertificates`.
 
     Args:
         query: queries a node's BMC.
-        journal: returns why the journal cannot be written, "" if it can.
-        poll: asks Kubernetes, Slurm and Ceph.
+        journal_problem: returns why the journal cannot be written, "" if it can.
+        poll_workloads: asks Kubernetes, Slurm and Ceph.
     """
 
     def __init__(
         self,
         store: Store,
         query: Callable[[str, str], Awaitable[wire.NodeAnswer]],
-        systems: Systems,
+        connections: NodeConnections,
         inventory: Callable[[], Inventory],
         paths: EnginePaths,
-        journal: Callable[[], str],
-        survey: Survey,
-        poll: Callable[[], Awaitable[None]],
+        journal_problem: Callable[[], str],
+        identity_reader: IdentityReader,
+        poll_workloads: Callable[[], Awaitable[None]],
         check_machines: Callable[[], Awaitable[None]],
-        watches: Mapping[str, Callable[[str], str]],
+        why_unmonitored: Mapping[str, Callable[[str], str]],
     ) -> None:
-        self._watches = watches
+        self._why_unmonitored_by_area = why_unmonitored
         self._check_machines = check_machines
-        self._poll = poll
+        self._poll_workloads = poll_workloads
         self._store = store
-        self._query = query
-        self._systems = systems
+        self._query_bmc = query
+        self._connections = connections
         self._inventory = inventory
         self._paths = paths
-        self._journal = journal
-        self._survey = survey
+        self._journal_problem = journal_problem
+        self._identity_reader = identity_reader
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
-            wire.AskChecks: self._checks,
-            wire.AskCertificates: self._certificates,
+            wire.AskChecks: self._run_checklist,
+            wire.AskCertificates: self._read_certificates,
         }
 
-    async def _checks(self, session: Session, number: int, body: wire.AskChecks) -> wire.ReplyBody:
-        await asyncio.to_thread(import_rooms)
-        from plasmatui.checks.checklist import WORK, run
+    async def _run_checklist(self, session: Session, number: int, body: wire.AskChecks) -> wire.ReplyBody:
+        await asyncio.to_thread(import_check_modules)
+        from plasmatui.checks.checklist import CHECK_FUNCTIONS, run_checklist
 
-        unknown = [name for name in body.only if name not in WORK]
+        unknown = [name for name in body.only if name not in CHECK_FUNCTIONS]
         if unknown:
-            raise ProblemError("unsupported", f"there is no check {unknown[0]!r}; there are {', '.join(WORK)}")
+            raise ProblemError(
+                "unsupported", f"there is no check {unknown[0]!r}; there are {', '.join(CHECK_FUNCTIONS)}"
+            )
 
-        async def tell(answer: wire.CheckAnswer) -> None:
-            await session.outbound.room()
-            session.item(number, answer)
+        async def send_answer(answer: wire.CheckAnswer) -> None:
+            await session.outbound.wait_for_room()
+            session.send_item(number, answer)
 
         if body.loads:
             self._store.audit(session.id.user, "", f"check --online --only {' --only '.join(body.only)}")
-        await self._first_power()
-        await run(self.context(), body.only, tell)
+        await self._read_unknown_power_states()
+        await run_checklist(self.make_context(), body.only, send_answer)
         return wire.Done()
 
-    async def _certificates(self, _: Session, __: int, body: wire.AskCertificates) -> wire.ReplyBody:
-        await asyncio.to_thread(import_rooms)
-        from plasmatui.checks.certificates import live
+    async def _read_certificates(self, _: Session, __: int, body: wire.AskCertificates) -> wire.ReplyBody:
+        await asyncio.to_thread(import_check_modules)
+        from plasmatui.checks.certificates import describe_live_certificates
 
-        await self._first_power()
-        context = self.context()
+        await self._read_unknown_power_states()
+        context = self.make_context()
         try:
             known = context.inventory.nodes
             off = {name for name, state in self._store.states.items() if state.power.value is Power.OFF}
-            nodes = tuple(name for name in body.nodes or context.running if name in known and name not in off)
-            return wire.Certificates(await live(context, nodes))
+            nodes = tuple(name for name in body.nodes or context.running_nodes if name in known and name not in off)
+            return wire.Certificates(await describe_live_certificates(context, nodes))
         finally:
             await context.close()
 
-    async def _first_power(self) -> None:
+    async def _read_unknown_power_states(self) -> None:
         """Read the power of nodes whose BMC has not answered yet. Checks skip nodes that are not known to run."""
         unasked = [
             name
@@ -118,23 +120,23 @@ class ChecksRequests:
         ]
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FIRST_POWER_TIMEOUT):
-                await asyncio.gather(*(self._query(name, "power") for name in unasked))
+                await asyncio.gather(*(self._query_bmc(name, "power") for name in unasked))
 
-    def context(self) -> Context:
+    def make_context(self) -> CheckContext:
         """Return the context for a run of checks. The caller closes it."""
-        from plasmatui.checks.context import Context
+        from plasmatui.checks.context import CheckContext
 
-        return Context(
+        return CheckContext(
             inventory=self._inventory(),
-            states=self._store.states,
-            query=self._query,
-            hosts=lambda: self._systems.hosts,
-            cluster=lambda: self._systems.cluster,
-            sources=self._store.sources,
-            journal=self._journal(),
-            state=self._paths.state,
-            identities=self._survey.verdicts,
-            poll=self._poll,
-            check_machines=self._check_machines,
-            watches=self._watches,
+            node_states=self._store.states,
+            query_bmc=self._query_bmc,
+            hosts=lambda: self._connections.hosts,
+            cluster=lambda: self._connections.cluster,
+            log_sources=self._store.log_sources,
+            journal_problem=self._journal_problem(),
+            state_dir=self._paths.state,
+            read_identities=self._identity_reader.check_all_nodes,
+            refresh_workloads=self._poll_workloads,
+            refresh_findings=self._check_machines,
+            why_not_monitored=self._why_unmonitored_by_area,
         )

@@ -6,34 +6,34 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.engine.health.raised_findings import Raised
-from plasmatui.engine.health.service_states import CLOCK_SKEW, SKEW, skew_findings
+from plasmatui.engine.health.raised_findings import RaisedFindings
+from plasmatui.engine.health.service_states import CLOCK_SKEW_FINDING, MAX_CLOCK_SKEW, skew_findings
 from plasmatui.engine.state.store import Store
 
 DATE_ARGV: Final = ("date", "+%s")
 
-_SECONDS: Final = re.compile(r"\d{1,11}\n")
+_UNIX_SECONDS_RE: Final = re.compile(r"\d{1,11}\n")
 
 
 @dataclass(frozen=True)
 class ClockOffset:
     """The range of seconds by which a node's clock is ahead. A slow answer makes it wide, and not large."""
 
-    least: float
-    most: float
+    min_seconds: float
+    max_seconds: float
 
     @property
-    def certain(self) -> float:
-        return min(max(0.0, self.least), self.most)
+    def nearest_to_zero(self) -> float:
+        return min(max(0.0, self.min_seconds), self.max_seconds)
 
     @property
     def is_within_limit(self) -> bool:
-        return self.least >= -SKEW and self.most <= SKEW
+        return self.min_seconds >= -MAX_CLOCK_SKEW and self.max_seconds <= MAX_CLOCK_SKEW
 
 
 def parse_offset(output: str, asked_at: float, answered_at: float) -> ClockOffset | None:
     """Read the output of `DATE_ARGV`, which ran between two times in Unix seconds, and has whole seconds."""
-    if not _SECONDS.fullmatch(output) or answered_at < asked_at:
+    if not _UNIX_SECONDS_RE.fullmatch(output) or answered_at < asked_at:
         return None
     return ClockOffset(int(output) - answered_at, int(output) + 1 - asked_at)
 
@@ -43,17 +43,17 @@ class NodeClocks:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._raised = Raised(store, "ssh")
+        self._findings = RaisedFindings(store, "ssh")
 
-    def compare(self, node: str, offset: ClockOffset | None, now: float) -> None:
+    def update_skew_finding(self, node: str, offset: ClockOffset | None, now: float) -> None:
         """Raise or clear the warning. An answer that was too slow to tell changes nothing."""
         services = self._store.services.get(node)
-        if offset is None or (services is not None and abs(services.skew or 0.0) > SKEW):
+        if offset is None or (services is not None and abs(services.skew or 0.0) > MAX_CLOCK_SKEW):
             return
-        findings = skew_findings(offset.certain, now)
+        findings = skew_findings(offset.nearest_to_zero, now)
         if findings or offset.is_within_limit:
-            self._raised.settle(node, (CLOCK_SKEW,), findings)
+            self._findings.update(node, (CLOCK_SKEW_FINDING,), findings)
 
     def forget(self, node: str) -> None:
         """Clear the warning of a node that is no longer read."""
-        self._raised.settle(node, (CLOCK_SKEW,), {})
+        self._findings.update(node, (CLOCK_SKEW_FINDING,), {})

@@ -23,7 +23,7 @@ if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
     from plasmatui.remote.hosts import Hosts
 
 
-class Systems:
+class NodeConnections:
     """Connections that operations use besides the BMCs."""
 
     def __init__(
@@ -32,7 +32,7 @@ class Systems:
         self._runs_installer = runs_installer
         self._inventory = inventory
         self._paths = paths
-        self.keys = HostKeyFile(paths.known_hosts, inventory)
+        self.host_keys = HostKeyFile(paths.known_hosts, inventory)
         self._hosts: Hosts | None = None
         self._cluster: ClusterClients | None = None
         self._routes: ServiceRoutes | None = None
@@ -44,7 +44,10 @@ class Systems:
             from plasmatui.remote.hosts import Hosts
 
             self._hosts = Hosts(
-                self._inventory, self.keys, offers=self._paths.agents, runs_installer=self._runs_installer
+                self._inventory,
+                self.host_keys,
+                agent_offers_dir=self._paths.agents,
+                runs_installer=self._runs_installer,
             )
         return self._hosts
 
@@ -63,13 +66,13 @@ class Systems:
 
         if self._routes is None:
             self._routes = ServiceRoutes(lambda: self._inventory, self.hosts)
-        return await self._routes.find(endpoint)
+        return await self._routes.find_route(endpoint)
 
-    async def take_over_keys(self) -> frozenset[str]:
+    async def import_site_host_keys(self) -> frozenset[str]:
         """Give the engine the host keys in the site's folder. Return the systems that have one."""
         try:
-            await self.keys.store(to_site=False)
-            return self.keys.names()
+            await self.host_keys.sync_files(to_site=False)
+            return self.host_keys.names_with_keys()
         except CommandError:  # each login to a node reports it
             return frozenset()
 
@@ -85,11 +88,11 @@ class Systems:
         own = tuple(each for each in found if not each.profile)
         return wire.NodeAnswer(node, generations=own, other_generations=tuple(each for each in found if each.profile))
 
-    async def retarget(self, inventory: Inventory) -> None:
+    async def apply_inventory(self, inventory: Inventory) -> None:
         """Switch to the nodes and addresses of `inventory`."""
-        self._inventory = self.keys.inventory = inventory
+        self._inventory = self.host_keys.inventory = inventory
         if self._hosts is not None:
-            self._hosts.retarget(inventory)
+            self._hosts.apply_inventory(inventory)
         if self._cluster is not None:
             await self._cluster.retarget(inventory)
 

@@ -8,13 +8,15 @@ from plasmatui.nix import flake
 from plasmatui.nix.evaluation import evaluate
 
 
-async def declared_system(inventory: Inventory, node: str) -> str:
+async def evaluate_declared_system(inventory: Inventory, node: str) -> str:
     """Return the store path of the system that the flake declares.
 
     Raises:
         CommandError: the evaluation failed, with the reason.
     """
     try:
-        return flake.parse_toplevel(await evaluate(inventory, flake.location(inventory, node), flake.toplevel_argv))
+        return flake.parse_toplevel(
+            await evaluate(inventory, flake.configuration_location(inventory, node), flake.eval_toplevel_argv)
+        )
     except ValueError as error:  # OutputError is one
         raise CommandError("command-failed", f"the flake: {error}") from error

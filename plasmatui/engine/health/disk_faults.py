@@ -7,72 +7,77 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui.engine.health.part_faults import Counter, KnownDisk, NodeParts
+from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, SectorCounter
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
 from plasmatui.model.health import DISK_FAILING, DISK_WARNING
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.storage.disk_contents import Contents
-from plasmatui.storage.smart import MAX_DISKS, Answer, Report
+from plasmatui.storage.disk_contents import DiskContents
+from plasmatui.storage.smart import MAX_DISKS, SmartAnswer, SmartReport
 from plasmatui.text import clean_line
 
-SMART: Final = "smart"
+SMART_SOURCE: Final = "smart"
 """The name of this source."""
 
-GROWTH_SHOWN: Final = 7 * 86400.0
+GROWTH_WARNING_SECONDS: Final = 7 * 86400.0
 """Seconds after its last growth for which a counter is a warning."""
 
-LOST_SECTORS: Final = 32
-LOSSES: Final = 3
+FAILING_SECTOR_GROWTH: Final = 32
+FAILING_GROWTH_COUNT: Final = 3
 """A disk keeps losing sectors if a counter has grown by that much, or that often. One damaged physical sector may count
 as eight logical ones, and many disks live for years with one."""
 
-_FINDINGS: Final = {DiskCondition.FAILING: DISK_FAILING, DiskCondition.WARNING: DISK_WARNING}
+_FINDING_BY_CONDITION: Final = {DiskCondition.FAILING: DISK_FAILING, DiskCondition.WARNING: DISK_WARNING}
 
 
-def name_of(disk: DiskHealth) -> str:
+def stable_name_of(disk: DiskHealth) -> str:
     """Return a disk's serial number, or else its device. A disk keeps its serial number when it gets another name at a
     boot."""
     return disk.serial or disk.device
 
 
-def answers_of(reports: Sequence[Report]) -> dict[str, Report]:
+def worst_report_by_disk(reports: Sequence[SmartReport]) -> dict[str, SmartReport]:
     """Return the reports that have a status, by their disks' names. A disk with two paths answers twice, and some
     enclosures give all their disks one serial number. So the worst answer counts."""
-    answers: dict[str, Report] = {}
+    answers: dict[str, SmartReport] = {}
     for report in sorted(reports, key=lambda each: tuple(DiskCondition).index(each.health.condition)):
-        if report.answer is Answer.STATUS:
-            answers.setdefault(name_of(report.health), report)
+        if report.answer is SmartAnswer.STATUS:
+            answers.setdefault(stable_name_of(report.health), report)
     return answers
 
 
-def with_answers(known: Mapping[str, KnownDisk], answers: Mapping[str, Report], now: float) -> dict[str, KnownDisk]:
+def update_known_disks(
+    known: Mapping[str, KnownDisk], answers: Mapping[str, SmartReport], now: float
+) -> dict[str, KnownDisk]:
     """Return what is remembered of the disks after a reading. One that sleeps keeps its counters."""
     disks = {name: disk for name, disk in known.items() if name not in answers}
     for name, report in answers.items():
         before = known.get(name) or KnownDisk(first_seen=now)
-        counters = {what: _counted(before.counters.get(what), count, now) for what, count in report.counts.items()}
+        counters = {
+            what: _updated_counter(before.counters.get(what), count, now)
+            for what, count in report.damage_counts.items()
+        }
         is_only_worn_out = report.is_only_worn_out and not any(map(_keeps_growing, counters.values()))
         disks[name] = KnownDisk(before.first_seen, counters, before.was_worn_out or is_only_worn_out, is_only_worn_out)
     return dict(list(disks.items())[-MAX_DISKS:])
 
 
-def _counted(before: Counter | None, count: int, now: float) -> Counter:
+def _updated_counter(before: SectorCounter | None, count: int, now: float) -> SectorCounter:
     if before is None:
-        return Counter(count, count)
+        return SectorCounter(count, count)
     if count > before.last:
-        return Counter(before.base, count, now, before.steps + 1)
+        return SectorCounter(before.base, count, now, before.steps + 1)
     # A disk that has kept losing sectors does not get better by a week in which nobody reads them.
-    is_over = now - before.grown >= GROWTH_SHOWN and not _keeps_growing(before)
+    is_over = now - before.grown >= GROWTH_WARNING_SECONDS and not _keeps_growing(before)
     if count <= before.base or is_over:
-        return Counter(count, count)
+        return SectorCounter(count, count)
     return replace(before, last=count)
 
 
-def _keeps_growing(counter: Counter) -> bool:
-    return counter.last - counter.base >= LOST_SECTORS or counter.steps >= LOSSES
+def _keeps_growing(counter: SectorCounter) -> bool:
+    return counter.last - counter.base >= FAILING_SECTOR_GROWTH or counter.steps >= FAILING_GROWTH_COUNT
 
 
-def with_growth(disk: DiskHealth, known: KnownDisk) -> DiskHealth:
+def with_counter_growth(disk: DiskHealth, known: KnownDisk) -> DiskHealth:
     """Return a disk's health with each counter that has grown. That is a warning, or a failure if it keeps growing."""
     grown = {what: counter for what, counter in known.counters.items() if counter.last > counter.base}
     if not grown:
@@ -85,81 +90,89 @@ def with_growth(disk: DiskHealth, known: KnownDisk) -> DiskHealth:
 
 
 def has_fault(disk: DiskHealth) -> bool:
-    return disk.condition in _FINDINGS
+    return disk.condition in _FINDING_BY_CONDITION
 
 
-def reading_of(
+def build_smart_reading(
     disks: Sequence[DiskHealth],
     known: NodeParts,
-    contents: Callable[[DiskHealth], Contents],
+    contents: Callable[[DiskHealth], DiskContents],
     problems: Sequence[str],
     *,
-    has_sleepers: bool,
+    has_sleeping_disks: bool,
 ) -> Reading:
     """Return the faults of the disks that have answered, and decide on the earlier faults of those that have not."""
     faults = []
     for disk in filter(has_fault, disks):
-        faults += _faults(disk, contents(disk), known.disks[name_of(disk)])
-    answered = {name_of(disk) for disk in disks}
-    earlier = [each for each in known.faults if each.part.source == SMART and each.part.kind is PartKind.DISK]
-    absent = [fault for fault in earlier if _disk_of(fault) not in answered]
-    replaced = set(_replaced(absent, answered, known.disks))
+        faults += _faults_of_disk(disk, contents(disk), known.disks[stable_name_of(disk)])
+    answered = {stable_name_of(disk) for disk in disks}
+    earlier = [each for each in known.faults if each.part.source == SMART_SOURCE and each.part.kind is PartKind.DISK]
+    absent = [fault for fault in earlier if _disk_name_of(fault) not in answered]
+    replaced = set(_replaced_disks(absent, answered, known.disks))
     unknown = set()
     for fault in absent:
-        name = _disk_of(fault)
+        name = _disk_name_of(fault)
         if name in replaced:
             continue
-        if has_sleepers or problems:  # a disk that sleeps or hangs does not report its name
+        if has_sleeping_disks or problems:  # a disk that sleeps or hangs does not report its name
             unknown.add(fault.part.name)
         elif fault.finding == DISK_FAILING:
-            faults.append(_gone(fault.part, name))
+            faults.append(_vanished_disk_fault(fault.part, name))
             if fault.part.serial and name in known.disks and known.disks[name].was_worn_out:
-                faults.append(_gone(replace(fault.part, name=_failure_of(name)), name))
+                faults.append(_vanished_disk_fault(replace(fault.part, name=_failure_part_name(name)), name))
     accounted_for = answered | replaced
-    well = accounted_for | {fault.part.name for fault in earlier if _disk_of(fault) in accounted_for}
-    well -= {fault.part.name for fault in faults}
-    return Reading(SMART, tuple(faults), frozenset(well), frozenset(unknown), problem="; ".join(problems))
+    healthy = accounted_for | {fault.part.name for fault in earlier if _disk_name_of(fault) in accounted_for}
+    healthy -= {fault.part.name for fault in faults}
+    return Reading(SMART_SOURCE, tuple(faults), frozenset(healthy), frozenset(unknown), problem="; ".join(problems))
 
 
-def _disk_of(fault: PartFault) -> str:
+def _disk_name_of(fault: PartFault) -> str:
     return fault.part.serial or fault.part.name
 
 
-def _failure_of(disk: str) -> str:
+def _failure_part_name(disk: str) -> str:
     """Return the part name for the failure of a worn-out disk. It has a name of its own, so that a silence for the wear
     does not cover it."""
     return f"{disk} failure"
 
 
-def _replaced(absent: Sequence[PartFault], answered: Collection[str], known: Mapping[str, KnownDisk]) -> Iterator[str]:
+def _replaced_disks(
+    absent: Sequence[PartFault], answered: Collection[str], known: Mapping[str, KnownDisk]
+) -> Iterator[str]:
     """Yield the names of the disks for which a new one has come since their fault began."""
     arrivals = sorted(known[name].first_seen for name in answered)
     latest_first = sorted(absent, key=lambda each: each.part.since, reverse=True)
-    faulty_since = {_disk_of(fault): fault.part.since for fault in latest_first}
+    faulty_since = {_disk_name_of(fault): fault.part.since for fault in latest_first}
     for name, since in faulty_since.items():
         if arrivals and arrivals[-1] > since:
             arrivals.pop()
             yield name
 
 
-def _faults(disk: DiskHealth, contents: Contents, known: KnownDisk) -> list[PartFault]:
+def _faults_of_disk(disk: DiskHealth, contents: DiskContents, known: KnownDisk) -> list[PartFault]:
     wear = f"; it is {disk.wear} % worn" if disk.wear else ""
-    detail = clean_line(f"{'; '.join(disk.reasons)}{wear}; {contents.text}", 800)
-    part = Part(name_of(disk), PartKind.DISK, label=contents.name or disk.device, serial=disk.serial, model=disk.model)
+    detail = clean_line(f"{'; '.join(disk.reasons)}{wear}; {contents.description}", 800)
+    part = Part(
+        stable_name_of(disk),
+        PartKind.DISK,
+        label=contents.kernel_name or disk.device,
+        serial=disk.serial,
+        model=disk.model,
+    )
     if not (known.was_worn_out and disk.serial and disk.condition is DiskCondition.FAILING):
-        return [_fault(_FINDINGS[disk.condition], part, detail)]
+        return [_make_fault(_FINDING_BY_CONDITION[disk.condition], part, detail)]
     if known.is_only_worn_out:
-        return [_fault(DISK_FAILING, part, f"{detail}; a silence for this wear does not hide a later failure")]
-    of_wear = _fault(DISK_FAILING, part, "its rated endurance is used up")
-    return [of_wear, _fault(DISK_FAILING, replace(part, name=_failure_of(part.name)), detail)]
+        return [_make_fault(DISK_FAILING, part, f"{detail}; a silence for this wear does not hide a later failure")]
+    of_wear = _make_fault(DISK_FAILING, part, "its rated endurance is used up")
+    return [of_wear, _make_fault(DISK_FAILING, replace(part, name=_failure_part_name(part.name)), detail)]
 
 
-def _fault(finding: str, part: Part, detail: str) -> PartFault:
+def _make_fault(finding: str, part: Part, detail: str) -> PartFault:
     title = clean_line(f"{part.label} ({part.model or 'unknown model'}, serial number {part.serial or 'unknown'})", 300)
     return PartFault(finding, replace(part, detail=detail), f"{title}: {detail}")
 
 
-def _gone(part: Part, disk: str) -> PartFault:
+def _vanished_disk_fault(part: Part, disk: str) -> PartFault:
     """Return the fault of a failing disk that has vanished. It has not got better. Its name in Linux may now be another
     disk's."""
     text = f"the failing disk {disk} no longer answers, and no other disk has taken its place"

@@ -11,178 +11,199 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from plasmatui.engine.health import disk_faults
-from plasmatui.engine.health.disk_faults import SMART
-from plasmatui.engine.health.machine_monitor import Machines
+from plasmatui.engine.health.disk_faults import SMART_SOURCE
+from plasmatui.engine.health.machine_monitor import MachineMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.model.parts import Reading
-from plasmatui.remote.isolated_queries import TIMEOUT, ask_apart, why_failed
+from plasmatui.remote.isolated_queries import QUERY_TIMEOUT, run_isolated_queries, why_failed
 from plasmatui.storage import smart
-from plasmatui.storage.disk_contents import Layout, read_layout
-from plasmatui.storage.smart import Answer, Device, Report
+from plasmatui.storage.disk_contents import StorageLayout, read_storage_layout
+from plasmatui.storage.smart import SmartAnswer, SmartDevice, SmartReport
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-INTERVAL: Final = 3500.0
+READ_INTERVAL: Final = 3500.0
 """Seconds between two readings: every sixth login. smartd reads every 30 minutes."""
 
-RETRY: Final = 300.0
+RETRY_DELAY: Final = 300.0
 """Least seconds until a reading that had a problem is repeated."""
 
-UNREADABLE_FOR: Final = 600.0
+MAX_UNREADABLE_SECONDS: Final = 600.0
 
-AT_ONCE: Final = 16
+MAX_PARALLEL_NODES: Final = 16
 
-WAIT: Final = TIMEOUT + 5
+WAIT_TIMEOUT: Final = QUERY_TIMEOUT + 5
 """Seconds for which a command waits for a node's reading."""
 
 
 @dataclass
-class _Node:
+class _NodeDiskState:
     """What this engine knows of one node. Times are monotonic seconds.
 
     Attributes:
-        situation: changes with a boot, and when a disk comes or goes.
-        unusable: why smartctl cannot be used, or cannot read the disks. None if it can.
-        hung: when each disk last failed to answer. Each such question may leave a process that nothing can end.
-        last: the last health of each disk that had a status since the last boot or change of disks.
+        configuration_hash: changes with a boot, and when a disk comes or goes.
+        why_unusable: why smartctl cannot be used, or cannot read the disks. None if it can.
+        hung_at_by_device: when each disk last failed to answer. Each such question may leave a process that nothing can
+            end.
+        last_health_by_device: the last health of each disk that had a status since the last boot or change of disks.
     """
 
-    situation: int | None = None
-    due: float = float("-inf")
-    unusable: str | None = None
+    configuration_hash: int | None = None
+    next_reading_at: float = float("-inf")
+    why_unusable: str | None = None
     task: asyncio.Task[None] | None = None
     disks: tuple[DiskHealth, ...] = ()
-    hung: dict[Device, float] = field(default_factory=dict)
-    last: dict[str, DiskHealth] = field(default_factory=dict)
+    hung_at_by_device: dict[SmartDevice, float] = field(default_factory=dict)
+    last_health_by_device: dict[str, DiskHealth] = field(default_factory=dict)
 
 
-class DiskWatch:
+class DiskMonitor:
     """Reads SMART data after a node's logins, and turns it into faults of its disks."""
 
-    def __init__(self, store: Store, inventory: Callable[[], Inventory], machines: Machines) -> None:
+    def __init__(self, store: Store, inventory: Callable[[], Inventory], machines: MachineMonitor) -> None:
         self._store = store
         self._inventory = inventory
-        self._machines = machines
-        self._nodes: dict[str, _Node] = {}
-        self._guard = machines.guard("SMART check")
-        self._turns = asyncio.Semaphore(AT_ONCE)
+        self._machine_monitor = machines
+        self._nodes: dict[str, _NodeDiskState] = {}
+        self._crash_guard = machines.make_crash_guard("SMART check")
+        self._read_slots = asyncio.Semaphore(MAX_PARALLEL_NODES)
 
-    def disks(self, node: str) -> tuple[DiskHealth, ...]:
-        return self._of(node).disks
+    def disk_health_of(self, node: str) -> tuple[DiskHealth, ...]:
+        return self._state_of(node).disks
 
-    def why_unwatched(self, node: str) -> str:
+    def why_unmonitored(self, node: str) -> str:
         """Return why a failing disk of a node would not be noticed, or ""."""
-        if SMART in self._inventory().ignore_sensors.get(node, ()):
+        if SMART_SOURCE in self._inventory().ignore_sensors.get(node, ()):
             return ""
-        return self._of(node).unusable or ""
+        return self._state_of(node).why_unusable or ""
 
     def is_reading(self, node: str) -> bool:
-        task = self._of(node).task
+        task = self._state_of(node).task
         return task is not None and not task.done()
 
-    def request(self, node: str) -> None:
+    def request_reading(self, node: str) -> None:
         """Let the next login read the disks, as when a person asks."""
-        self._of(node).due = float("-inf")
+        self._state_of(node).next_reading_at = float("-inf")
 
-    async def wait(self, node: str) -> None:
+    async def wait_for_reading(self, node: str) -> None:
         """Wait a short while for the reading that runs."""
-        task = self._of(node).task
+        task = self._state_of(node).task
         if task is not None:
-            await asyncio.wait([task], timeout=WAIT)
+            await asyncio.wait([task], timeout=WAIT_TIMEOUT)
 
     def close(self) -> None:
         for each in self._nodes.values():
             if each.task is not None:
                 each.task.cancel()
 
-    def logged_in(self, host: Host, probe: Completed | None, situation: int, release: Callable[[], None]) -> None:
+    def on_login(
+        self, host: Host, probe: Completed | None, configuration_hash: int, release: Callable[[], None]
+    ) -> None:
         """Begin a reading if one is due.
 
         Args:
-            probe: the result of `smart.PROBE_ARGV`. situation: see `_Node`.
+            probe: the result of `smart.PROBE_ARGV`. configuration_hash: see `_NodeDiskState`.
             release: is called when the reading no longer needs the connection.
         """
-        node = self._of(host.node)
+        node = self._state_of(host.node)
         if probe is None or self.is_reading(host.node):
             return
-        unusable = smart.why_unusable(probe)
+        unusable = smart.why_smartctl_unusable(probe)
         if unusable is not None:
-            self._nodes[host.node] = _Node(unusable=unusable)
-            self._guard.passed((host.node,))
-            known = self._machines.parts(host.node)
-            if any(fault.part.source == SMART for fault in known.faults):
-                self._machines.take(host.node, known, (Reading(SMART),), UNREADABLE_FOR)
+            self._nodes[host.node] = _NodeDiskState(why_unusable=unusable)
+            self._crash_guard.record_success((host.node,))
+            known = self._machine_monitor.known_parts(host.node)
+            if any(fault.part.source == SMART_SOURCE for fault in known.faults):
+                self._machine_monitor.add_readings(host.node, known, (Reading(SMART_SOURCE),), MAX_UNREADABLE_SECONDS)
             return
-        if situation != node.situation:
-            node = self._nodes[host.node] = _Node(situation, disks=node.disks)
-        if time.monotonic() >= node.due:
-            node.task = asyncio.create_task(self._read(host, node), name=f"SMART of {host.node}")
+        if configuration_hash != node.configuration_hash:
+            node = self._nodes[host.node] = _NodeDiskState(configuration_hash, disks=node.disks)
+        if time.monotonic() >= node.next_reading_at:
+            node.task = asyncio.create_task(self._read_and_report(host, node), name=f"SMART of {host.node}")
             node.task.add_done_callback(lambda _: release())
 
-    def _of(self, node: str) -> _Node:
-        return self._nodes.setdefault(node, _Node())
+    def _state_of(self, node: str) -> _NodeDiskState:
+        return self._nodes.setdefault(node, _NodeDiskState())
 
-    async def _read(self, host: Host, node: _Node) -> None:
+    async def _read_and_report(self, host: Host, node: _NodeDiskState) -> None:
         try:
-            async with self._turns:
-                reports, problems = await self._ask(host, node)
-                await self._judge(host, node, reports, problems)
+            async with self._read_slots:
+                reports, problems = await self._read_smart_reports(host, node)
+                await self._update_faults(host, node, reports, problems)
         except CommandError:  # the next login reports a lost connection, and tries again
             return
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
-            self._guard.crashed((host.node,), error)
+            self._crash_guard.record_crash((host.node,), error)
             return
-        self._guard.passed((host.node,))
-        node.due = time.monotonic() + (RETRY if problems else INTERVAL)
+        self._crash_guard.record_success((host.node,))
+        node.next_reading_at = time.monotonic() + (RETRY_DELAY if problems else READ_INTERVAL)
 
-    async def _ask(self, host: Host, node: _Node) -> tuple[list[Report], list[str]]:
+    async def _read_smart_reports(self, host: Host, node: _NodeDiskState) -> tuple[list[SmartReport], list[str]]:
         """Return the disks' reports, and why some or all of them could not be read."""
-        (scan,) = await ask_apart(host, (smart.SCAN_ARGV,))
-        node.unusable = None
+        (scan,) = await run_isolated_queries(host, (smart.SCAN_ARGV,))
+        node.why_unusable = None
         devices = None if scan is None else smart.parse_scan(scan.out)
         if devices is None:
-            if scan is not None and not node.last:  # --json is new in smartmontools 7.0
-                node.unusable = why_failed("smartctl --json --scan", scan)
+            if scan is not None and not node.last_health_by_device:  # --json is new in smartmontools 7.0
+                node.why_unusable = why_failed("smartctl --json --scan", scan)
                 return [], []
             return [], [why_failed("smartctl --json --scan", scan)]
         now = time.monotonic()
-        spared = [device for device in devices if device in node.hung and now - node.hung[device] < INTERVAL]
+        spared = [
+            device
+            for device in devices
+            if device in node.hung_at_by_device and now - node.hung_at_by_device[device] < READ_INTERVAL
+        ]
         asked = [device for device in devices if device not in spared]
-        reports = await smart.ask_disks(host, asked)
-        node.hung |= {device: now for device, each in zip(asked, reports, strict=True) if each.answer is Answer.NONE}
-        reports += [smart.report_of(device, None) for device in spared]
-        node.unusable = smart.why_unreadable(reports)
+        reports = await smart.read_disk_reports(host, asked)
+        node.hung_at_by_device |= {
+            device: now for device, each in zip(asked, reports, strict=True) if each.answer is SmartAnswer.TIMED_OUT
+        }
+        reports += [smart.parse_report(device, None) for device in spared]
+        node.why_unusable = smart.why_unreadable(reports)
         problems = []
         for report in reports:
             # Many disks never have a status, such as virtual ones and the volumes of a RAID controller.
-            has_lost_its_status = report.answer is Answer.NO_STATUS and report.health.device in node.last
-            if report.answer is Answer.NONE or has_lost_its_status:
+            has_lost_its_status = (
+                report.answer is SmartAnswer.NO_STATUS and report.health.device in node.last_health_by_device
+            )
+            if report.answer is SmartAnswer.TIMED_OUT or has_lost_its_status:
                 problems.append(f"{report.health.device}: {report.health.reasons[0]}")
         return reports, problems
 
-    async def _judge(self, host: Host, node: _Node, reports: Sequence[Report], problems: Sequence[str]) -> None:
+    async def _update_faults(
+        self, host: Host, node: _NodeDiskState, reports: Sequence[SmartReport], problems: Sequence[str]
+    ) -> None:
         name = host.node
-        answers = disk_faults.answers_of(reports)
-        remembered = disk_faults.with_answers(self._machines.parts(name).disks, answers, time.time())
-        answered = [disk_faults.with_growth(report.health, remembered[key]) for key, report in answers.items()]
+        answers = disk_faults.worst_report_by_disk(reports)
+        remembered = disk_faults.update_known_disks(self._machine_monitor.known_parts(name).disks, answers, time.time())
+        answered = [disk_faults.with_counter_growth(report.health, remembered[key]) for key, report in answers.items()]
         faulty = list(filter(disk_faults.has_fault, answered))
-        layout = await read_layout(host, faulty) if faulty else Layout(None, "", "", {})
+        layout = await read_storage_layout(host, faulty) if faulty else StorageLayout(None, "", "", {})
         if name not in self._store.nodes:  # the inventory was read again
             return
-        node.last |= {disk.device: disk for disk in answered}
-        sleeping = [each.health for each in reports if each.answer is Answer.ASLEEP]
-        as_before = [node.last[disk.device] for disk in sleeping if disk.device in node.last]
-        silent = [each.health for each in reports if each.answer not in (Answer.STATUS, Answer.ASLEEP)]
-        silent += [disk for disk in sleeping if disk.device not in node.last]
-        node.disks = tuple(sorted((*answered, *as_before, *silent), key=lambda disk: (len(disk.device), disk.device)))
+        node.last_health_by_device |= {disk.device: disk for disk in answered}
+        sleeping = [each.health for each in reports if each.answer is SmartAnswer.ASLEEP]
+        as_before = [
+            node.last_health_by_device[disk.device] for disk in sleeping if disk.device in node.last_health_by_device
+        ]
+        without_status = [
+            each.health for each in reports if each.answer not in (SmartAnswer.STATUS, SmartAnswer.ASLEEP)
+        ]
+        without_status += [disk for disk in sleeping if disk.device not in node.last_health_by_device]
+        node.disks = tuple(
+            sorted((*answered, *as_before, *without_status), key=lambda disk: (len(disk.device), disk.device))
+        )
 
-        known = replace(self._machines.parts(name), disks=remembered)
-        reading = disk_faults.reading_of(answered, known, layout.contents, problems, has_sleepers=bool(sleeping))
-        self._machines.take(name, known, (reading,), UNREADABLE_FOR)
+        known = replace(self._machine_monitor.known_parts(name), disks=remembered)
+        reading = disk_faults.build_smart_reading(
+            answered, known, layout.contents_of, problems, has_sleeping_disks=bool(sleeping)
+        )
+        self._machine_monitor.add_readings(name, known, (reading,), MAX_UNREADABLE_SECONDS)
         if (system := self._store.systems.get(name)) is not None and not system.problem:
-            self._store.node_system(replace(system, disks=node.disks))
-        self._machines.judge(name)
+            self._store.update_system(replace(system, disks=node.disks))
+        self._machine_monitor.update_findings(name)

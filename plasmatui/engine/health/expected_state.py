@@ -26,37 +26,39 @@ from plasmatui.model.operation import (
 from plasmatui.model.order import traits_of
 from plasmatui.model.step import Effect, Phase, PhaseState
 from plasmatui.model.words import INSTALLED, Lifecycle, OperationState, Power, PowerAction, StepResult
-from plasmatui.operations.update.generation_marks import known_marks
+from plasmatui.operations.update.generation_marks import load_known_generations
 
-LOGGED_IN: Final = "logged-in:"
-OFF: Final = "off:"
-RESCUE: Final = "rescue:"
+LOGGED_IN_KEY_PREFIX: Final = "logged-in:"
+SWITCHED_OFF_KEY_PREFIX: Final = "off:"
+RESCUE_KEY_PREFIX: Final = "rescue:"
 """Journal key prefixes, before a node's name: its installed system has accepted a login; a person has switched it
 off; a person has booted its installer. They are stored because each may outlast an engine."""
 
-STAGED: Final = "staged:"
+STAGED_KEY_PREFIX: Final = "staged:"
 """Journal key prefix, before a node's name: the id of the boot during which a person has chosen the system of the next
 one."""
 
-COMMAND: Final = "command:"
-"""Journal key prefix, before the name of a node that has run a command of `reboot --run`. The value is `_MAY_RUN` until
-the command was seen to end, and then the time of the node's last login."""
+REBOOT_COMMAND_KEY_PREFIX: Final = "command:"
+"""Journal key prefix, before the name of a node that has run a command of `reboot --run`. The value is
+`_COMMAND_MAY_BE_RUNNING` until the command was seen to end, and then the time of the node's last login."""
 
-_MAY_RUN: Final = b"may run"
+_COMMAND_MAY_BE_RUNNING: Final = b"may run"
 
-_ORDERED: Final = b"ordered"
-_NOT_ORDERED: Final = b"0"
+_REQUESTED: Final = b"ordered"
+_NOT_REQUESTED: Final = b"0"
 
-_OF_MACHINE: Final = frozenset((Effect.POWERS_ON, Effect.INTERRUPTS, Effect.STOPS_MACHINE, Effect.DESTROYS))
-_WITHOUT_SYSTEM: Final = frozenset((Lifecycle.READY, Lifecycle.RESCUE, Lifecycle.RETIRED))
+_MACHINE_DISRUPTING_EFFECTS: Final = frozenset(
+    (Effect.POWERS_ON, Effect.INTERRUPTS, Effect.STOPS_MACHINE, Effect.DESTROYS)
+)
+_LIFECYCLES_WITHOUT_SYSTEM: Final = frozenset((Lifecycle.READY, Lifecycle.RESCUE, Lifecycle.RETIRED))
 
 
 def disrupts_machine(row: NodeRecord) -> bool:
     """Whether an operation has begun to change a node's system or its power."""
-    return not _OF_MACHINE.isdisjoint(_effects(row))
+    return not _MACHINE_DISRUPTING_EFFECTS.isdisjoint(_effects_of_begun_steps(row))
 
 
-def _effects(row: NodeRecord) -> set[Effect]:
+def _effects_of_begun_steps(row: NodeRecord) -> set[Effect]:
     return {step.effect for step in row.steps if step.result is not StepResult.SKIPPED}
 
 
@@ -68,71 +70,77 @@ class Expectations:
         self._memory = memory
         store.on_row.append(self._on_row)
 
-    def of(self, state: NodeState) -> Expected:
-        row = self._row_of(state)
+    def expected_of(self, state: NodeState) -> Expected:
+        row = self._active_row_of(state)
         if row is not None and disrupts_machine(row):
             return Expected.HELD if self._is_held(state, row) else Expected.DISRUPTED
         is_installing = state.lifecycle in (Lifecycle.DEPLOYING, Lifecycle.JOINING)
         is_with_other_engine = state.lifecycle.at_work and row is None
         if is_installing or is_with_other_engine:
             return Expected.DISRUPTED
-        if row is not None and (row.disturbed or Effect.STARTS_SERVICE in _effects(row)):
+        if row is not None and (row.disturbed or Effect.STARTS_SERVICE in _effects_of_begun_steps(row)):
             return Expected.RUNNING
         if state.is_drained:
             return Expected.DRAINED
         if not self._is_in_use(state):
             return Expected.UNUSED
-        if self._memory.get(OFF + state.name) == _ORDERED:
+        if self._memory.get(SWITCHED_OFF_KEY_PREFIX + state.name) == _REQUESTED:
             return Expected.OFF
         return Expected.RESCUE if self._is_in_rescue(state) else Expected.SERVING
 
     def is_bmc_disrupted(self, state: NodeState) -> bool:
         """Whether an operation has begun to restart the node's BMC, or to change its password."""
-        row = self._row_of(state)
-        if row is None or not any(effect.changes for effect in _effects(row)):
+        row = self._active_row_of(state)
+        if row is None or not any(effect.changes for effect in _effects_of_begun_steps(row)):
             return False
         return traits_of(self._store.operations.header(state.operation).order).disrupts_bmc
 
-    def observe(self, state: NodeState) -> None:
+    def update(self, state: NodeState) -> None:
         """Forget what a person has asked for, once the node has left that state. Publish what is expected now."""
-        if not self.of(state).is_changing:
+        if not self.expected_of(state).is_changing:
             if state.power.value is Power.ON:
-                self._forget(OFF, state.name)
+                self._clear_request(SWITCHED_OFF_KEY_PREFIX, state.name)
             if state.stage is not None and state.stage.outcome == "healthy":
-                self.system_seen(state.name)
-        if self._memory.get(COMMAND + state.name) and self._is_well_after_command(state):
-            self._memory.put(COMMAND + state.name, b"")
+                self.note_installed_system_running(state.name)
+        if self._memory.get(REBOOT_COMMAND_KEY_PREFIX + state.name) and self._is_healthy_after_command(state):
+            self._memory.put(REBOOT_COMMAND_KEY_PREFIX + state.name, b"")
         self.publish(state)
 
     def publish(self, state: NodeState) -> None:
-        may_write_firmware = bool(self._memory.get(COMMAND + state.name))
-        has_worked = known_marks(state.name, self._memory).default_has_worked
-        now = (self.of(state), self.is_staged(state.name), may_write_firmware, has_worked)
+        may_write_firmware = bool(self._memory.get(REBOOT_COMMAND_KEY_PREFIX + state.name))
+        has_worked = load_known_generations(state.name, self._memory).default_has_worked
+        now = (self.expected_of(state), self.has_staged_system(state.name), may_write_firmware, has_worked)
         if now != (state.expected, state.is_staged, state.may_write_firmware, state.default_has_worked):
-            self._store.tell(state.name, "health", ExpectedChanged(*now))
+            self._store.apply_event(state.name, "health", ExpectedChanged(*now))
 
-    def command_ended(self, node: str) -> None:
+    def note_reboot_command_ended(self, node: str) -> None:
         """Note a reading in which a node's systemd runs no command of `reboot --run`."""
-        if self._memory.get(COMMAND + node) == _MAY_RUN and not self._store.states[node].operation:
-            self._memory.put(COMMAND + node, b"0")  # the login of this reading counts
+        if (
+            self._memory.get(REBOOT_COMMAND_KEY_PREFIX + node) == _COMMAND_MAY_BE_RUNNING
+            and not self._store.states[node].operation
+        ):
+            self._memory.put(REBOOT_COMMAND_KEY_PREFIX + node, b"0")  # the login of this reading counts
 
-    def _is_well_after_command(self, state: NodeState) -> bool:
+    def _is_healthy_after_command(self, state: NodeState) -> bool:
         """Whether a node has been found healthy since its command of `reboot --run`. Monitoring has excused the node
         during the operation, so only a later login counts."""
-        has_logged_in = self._memory.get(COMMAND + state.name) not in (_MAY_RUN, _last_login(state))
+        has_logged_in = self._memory.get(REBOOT_COMMAND_KEY_PREFIX + state.name) not in (
+            _COMMAND_MAY_BE_RUNNING,
+            _encoded_last_login(state),
+        )
         if state.operation or is_cordoned(state) or not has_logged_in:
             return False
-        return diagnose(evidence_of(state, self._store.groups, time.time())) in (None, Cause.UNIT)
+        return diagnose(evidence_of(state, self._store.raft_group_states, time.time())) in (None, Cause.UNIT)
 
-    def is_staged(self, node: str) -> bool:
+    def has_staged_system(self, node: str) -> bool:
         """Whether a person has chosen the system of the node's next boot, and it has not booted since."""
-        staged = self._memory.get(STAGED + node)
-        return bool(staged) and staged == _boot_id(self._store.states[node])
+        staged = self._memory.get(STAGED_KEY_PREFIX + node)
+        return bool(staged) and staged == _encoded_boot_id(self._store.states[node])
 
-    def system_seen(self, node: str) -> None:
-        self._memory.put(RESCUE + node, _NOT_ORDERED)
+    def note_installed_system_running(self, node: str) -> None:
+        self._memory.put(RESCUE_KEY_PREFIX + node, _NOT_REQUESTED)
 
-    def _row_of(self, state: NodeState) -> NodeRecord | None:
+    def _active_row_of(self, state: NodeState) -> NodeRecord | None:
         row = self._store.operations.row(state.operation, state.name) if state.operation else None
         return None if row is None or row.state.ended else row
 
@@ -144,42 +152,42 @@ class Expectations:
         return row.state is OperationState.HELD
 
     def _is_in_use(self, state: NodeState) -> bool:
-        if state.lifecycle in _WITHOUT_SYSTEM:
+        if state.lifecycle in _LIFECYCLES_WITHOUT_SYSTEM:
             return False
         if state.lifecycle in INSTALLED or self._memory.get(ANSWERED + state.name):  # an image in memory may serve
             return True
         is_blank = not state.holds_system and _is_in_installer(state)
-        return not is_blank and bool(self._memory.get(LOGGED_IN + state.name))
+        return not is_blank and bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
 
     def _is_in_rescue(self, state: NodeState) -> bool:
         """Whether the node runs an installer because a person has booted it. Versions up to 0.8.0 stored no rescue. An
         installer that runs since then counts as one."""
-        is_meant = self._memory.get(RESCUE + state.name) != _NOT_ORDERED
+        is_meant = self._memory.get(RESCUE_KEY_PREFIX + state.name) != _NOT_REQUESTED
         return is_meant and state.holds_system and _is_in_installer(state)
 
-    def _forget(self, prefix: str, node: str) -> None:
-        if self._memory.get(prefix + node) == _ORDERED:
-            self._memory.put(prefix + node, _NOT_ORDERED)
+    def _clear_request(self, prefix: str, node: str) -> None:
+        if self._memory.get(prefix + node) == _REQUESTED:
+            self._memory.put(prefix + node, _NOT_REQUESTED)
 
     def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
         order = record.order
         has_failed = row.state.ended and row.state is not OperationState.DONE
         if isinstance(order, PowerOrder) and (row.steps or row.state is OperationState.DONE):
             switches_off = order.action in (PowerAction.OFF, PowerAction.SOFT) and not _was_refused(row)
-            self._memory.put(OFF + row.node, _ORDERED if switches_off else _NOT_ORDERED)
+            self._memory.put(SWITCHED_OFF_KEY_PREFIX + row.node, _REQUESTED if switches_off else _NOT_REQUESTED)
         elif disrupts_machine(row):
-            self._forget(OFF, row.node)
+            self._clear_request(SWITCHED_OFF_KEY_PREFIX, row.node)
         if disrupts_machine(row):
             begins_rescue = isinstance(order, BootOrder) and not order.disk and not has_failed
-            self._memory.put(RESCUE + row.node, _ORDERED if begins_rescue else _NOT_ORDERED)
+            self._memory.put(RESCUE_KEY_PREFIX + row.node, _REQUESTED if begins_rescue else _NOT_REQUESTED)
         state = self._store.states.get(row.node)
         if state is not None and isinstance(order, UpdateOrder | RollbackOrder):
             if order.next_boot and row.state is OperationState.DONE:
-                self._memory.put(STAGED + row.node, _boot_id(state))
-            elif disrupts_machine(row) and self._memory.get(STAGED + row.node):
-                self._memory.put(STAGED + row.node, b"")
+                self._memory.put(STAGED_KEY_PREFIX + row.node, _encoded_boot_id(state))
+            elif disrupts_machine(row) and self._memory.get(STAGED_KEY_PREFIX + row.node):
+                self._memory.put(STAGED_KEY_PREFIX + row.node, b"")
         if state is not None and isinstance(order, RebootOrder) and order.run and disrupts_machine(row):
-            self._memory.put(COMMAND + row.node, _mark_of_command(row, state))
+            self._memory.put(REBOOT_COMMAND_KEY_PREFIX + row.node, _reboot_command_marker(row, state))
         if state is not None:
             self.publish(state)
 
@@ -190,18 +198,18 @@ def _was_refused(row: NodeRecord) -> bool:
     return row.state.ended and row.state is not OperationState.DONE and not was_sent
 
 
-def _mark_of_command(row: NodeRecord, state: NodeState) -> bytes:
+def _reboot_command_marker(row: NodeRecord, state: NodeState) -> bytes:
     if row.state is OperationState.DONE:
         return b""
     has_succeeded = any(each.phase is Phase.RUN and each.state is PhaseState.DONE for each in row.phases)
-    return _last_login(state) if has_succeeded or row.error == RUN_FAILED else _MAY_RUN
+    return _encoded_last_login(state) if has_succeeded or row.error == RUN_FAILED else _COMMAND_MAY_BE_RUNNING
 
 
-def _last_login(state: NodeState) -> bytes:
+def _encoded_last_login(state: NodeState) -> bytes:
     return str(state.facts.system.at if state.facts.system is not None else 0).encode()
 
 
-def _boot_id(state: NodeState) -> bytes:
+def _encoded_boot_id(state: NodeState) -> bytes:
     return state.facts.system.boot_id.encode() if state.facts.system is not None else b""
 
 

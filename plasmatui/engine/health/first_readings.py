@@ -6,11 +6,11 @@ import time
 from collections.abc import Iterable
 from typing import Final
 
-from plasmatui.engine.health.change_probes import SMALL_SITE
+from plasmatui.engine.health.change_probes import MAX_SMALL_SITE_NODES
 from plasmatui.engine.state.store import Store
 from plasmatui.model.words import Power
 
-FIRST_ANSWERS: Final = 15.0
+STARTUP_GRACE_PERIOD: Final = 15.0
 """Seconds after the engine's start in which a BMC or a service may still show that a node runs a system."""
 
 
@@ -19,34 +19,34 @@ class FirstReadings:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._started = time.monotonic()
-        self._unread = dict.fromkeys(store.nodes)
-        self._urgent: set[str] = set()
-        self._hurried: set[str] = set()
+        self._started_at = time.monotonic()
+        self._unread_nodes = dict.fromkeys(store.nodes)
+        self._urgent_nodes: set[str] = set()
+        self._already_expedited: set[str] = set()
 
     def publish(self) -> None:
-        self._store.unread_systems(tuple(self._unread))
+        self._store.set_unread_systems(tuple(self._unread_nodes))
 
-    def request(self, nodes: Iterable[str]) -> None:
+    def make_urgent(self, nodes: Iterable[str]) -> None:
         """Make these nodes' first readings urgent, unless the site is large."""
-        if len(self._store.nodes) <= SMALL_SITE:
-            self._urgent.update(nodes)
+        if len(self._store.nodes) <= MAX_SMALL_SITE_NODES:
+            self._urgent_nodes.update(nodes)
 
-    def take_urgent(self, node: str) -> bool:
+    def pop_urgent(self, node: str) -> bool:
         """Return whether to read a node now. It is true only once, so that a login which hangs is not repeated."""
-        is_urgent = node in self._unread and node in self._urgent and node not in self._hurried
+        is_urgent = node in self._unread_nodes and node in self._urgent_nodes and node not in self._already_expedited
         if is_urgent:
-            self._hurried.add(node)
+            self._already_expedited.add(node)
         return is_urgent
 
     def mark_read(self, node: str) -> None:
         """Note a reading, or a login that has failed."""
-        if node in self._unread:
-            del self._unread[node]
+        if node in self._unread_nodes:
+            del self._unread_nodes[node]
             self.publish()
 
     def mark_skipped(self, node: str) -> None:
         """Note that a node has no system to read, as far as is known."""
         is_off = self._store.states[node].power.value is Power.OFF
-        if is_off or time.monotonic() - self._started >= FIRST_ANSWERS:
+        if is_off or time.monotonic() - self._started_at >= STARTUP_GRACE_PERIOD:
             self.mark_read(node)

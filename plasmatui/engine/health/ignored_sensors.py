@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from plasmatui.engine.interfaces import ProblemError, known_nodes
+from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.state.notes_and_locks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.text.edit import Edit, EditError, Editor
 from plasmatui.model import wire
@@ -16,43 +16,47 @@ from plasmatui.model.judgement import judge
 from plasmatui.text import shown
 
 
-class Silencing:
+class IgnoredSensorRequests:
     """Answers `SilenceParts`. `refresh` makes the engine read the changed inventory."""
 
     def __init__(
-        self, store: Store, marks: MarkRequests, path: Callable[[], Path], refresh: Callable[[], Awaitable[bool]]
+        self,
+        store: Store,
+        notes_and_locks: NotesAndLocks,
+        path: Callable[[], Path],
+        refresh: Callable[[], Awaitable[bool]],
     ) -> None:
         self._store = store
-        self._marks = marks
-        self._path = path
-        self._refresh = refresh
-        self._editing = asyncio.Lock()
+        self._notes_and_locks = notes_and_locks
+        self._inventory_path = path
+        self._reload_inventory = refresh
+        self._edit_lock = asyncio.Lock()
 
     async def answer(self, session: Session, _: int, body: wire.SilenceParts) -> wire.ReplyBody:
-        (node,) = known_nodes((body.node,), self._store.nodes)
-        await self._marks.refresh()
-        self._marks.refuse(session, (node,))
+        (node,) = require_known_nodes((body.node,), self._store.nodes)
+        await self._notes_and_locks.refresh_from_other_engines()
+        self._notes_and_locks.refuse_if_locked(session, (node,))
         faulty = {part.name for part in judge(self._store.states[node]).silenceable}
         for name in body.add:
             if name not in faulty:
                 raise ProblemError("refused", f"{shown(name)} of {node} has no fault that can be silenced now.")
         # A client that leaves must not keep a written edit out of the audit.
-        return await asyncio.shield(self._change(session, body))
+        return await asyncio.shield(self._edit_inventory(session, body))
 
-    async def _change(self, session: Session, body: wire.SilenceParts) -> wire.SilencedParts:
-        async with self._editing:
+    async def _edit_inventory(self, session: Session, body: wire.SilenceParts) -> wire.SilencedParts:
+        async with self._edit_lock:
             try:
-                names, edit = await asyncio.to_thread(self._edit, body)
+                names, edit = await asyncio.to_thread(self._prepare_edit, body)
                 if body.apply and edit.before != edit.after:
                     await asyncio.to_thread(edit.apply)
                     self._audit(session, body)
-                    await self._refresh()
+                    await self._reload_inventory()
             except EditError as error:
                 raise ProblemError("inventory", str(error)) from None
         return wire.SilencedParts(names, await asyncio.to_thread(edit.diff))
 
-    def _edit(self, body: wire.SilenceParts) -> tuple[tuple[str, ...], Edit]:
-        editor = Editor(self._path())
+    def _prepare_edit(self, body: wire.SilenceParts) -> tuple[tuple[str, ...], Edit]:
+        editor = Editor(self._inventory_path())
         names = editor.silence(body.node, add=body.add, remove=body.remove)
         return names, editor.edit()
 

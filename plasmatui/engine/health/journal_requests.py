@@ -16,17 +16,17 @@ if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
 
 MAX_UNITS: Final = 64
-MAX_UNIT_NAME: Final = 255
+MAX_UNIT_NAME_CHARS: Final = 255
 """See systemd.unit(5)."""
 
 
-async def journal_of(request: wire.AskJournal, inventory: Inventory, hosts: Hosts) -> wire.Journal:
+async def read_node_journal(request: wire.AskJournal, inventory: Inventory, hosts: Hosts) -> wire.Journal:
     """Return the journal lines that a client asks for. Raises `ProblemError`."""
     units = _units_of_service(request, inventory) if request.service else request.units[:MAX_UNITS]
     if request.node not in inventory.nodes:
         raise ProblemError("unknown-node", f"the inventory has no node {clean_line(request.node, 64)}")
     for unit in units:
-        if not 0 < len(unit) <= MAX_UNIT_NAME or not is_clean(unit):
+        if not 0 < len(unit) <= MAX_UNIT_NAME_CHARS or not is_clean(unit):
             raise ProblemError("unsupported", f"{clean_line(unit, 64)!r} is not a valid unit name")
     groups = [units] if request.service else [(unit,) for unit in units]
     try:

@@ -26,135 +26,135 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import Power
 
-LAST_SCREEN: Final = "last-screen:"
+LAST_SCREEN_KEY_PREFIX: Final = "last-screen:"
 """Journal key prefix, before a node's name. It is stored because a shutdown outlasts an engine."""
 
-CONSOLE_PAUSE: Final = 300.0
+MAX_CONSOLE_PAUSE: Final = 300.0
 """Seconds without output after which a console no longer shows life. makedumpfile and e2fsck print their progress far
 more often, and an idle person is not waited for."""
 
-LAST_WORDS: Final = 30.0
+TRAILING_OUTPUT_SECONDS: Final = 30.0
 """Seconds after a boot has stopped in which its console may still print about that."""
 
-TOGETHER: Final = 90.0
+SAME_OUTAGE_WINDOW: Final = 90.0
 """Seconds by which the nodes of one outage may seem to differ in when they became unreachable: a login waits for its
 turn and for its timeout."""
 
-CONVERGENCE: Final = 120.0
+NETWORK_CONVERGENCE_SECONDS: Final = 120.0
 """Seconds after the first node of an outage is back for which the others still belong to it. Spanning tree blocks a
 port for up to 50 s (IEEE 802.1D), and then the node must be asked again."""
 
-OUTDATED: Final = 900.0
+MAX_FAILED_LOGIN_AGE: Final = 900.0
 """Seconds after which a failed login must have been repeated. Monitoring tries even a drained node more often."""
 
-READING: Final = 45.0
+REREAD_TIMEOUT: Final = 45.0
 """Seconds within which a node's system and services have been read again."""
 
-LOCK_UP: Final = 40.0
-LOCK_UP_PAUSE: Final = 120.0
+MIN_LOCKUP_SECONDS: Final = 40.0
+MAX_LOCKUP_REPORT_GAP: Final = 120.0
 """Seconds for which reports of a lock-up must have gone on, and the longest pause between them. A stuck CPU is
 reported again after twice `watchdog_thresh`, 20 s by default. A paused virtual machine reports all its CPUs once."""
 
-_OF_A_BOOT: Final = (SignalKind.PXE_START, SignalKind.DISK_LOADER, SignalKind.KERNEL, SignalKind.LOGIN)
+_BOOT_SIGNALS: Final = (SignalKind.PXE_START, SignalKind.DISK_LOADER, SignalKind.KERNEL, SignalKind.LOGIN)
 
 
 @dataclass
-class _Silence:
-    """A time without a login. It has begun between `earliest` and `latest`. `confirmed`: when a login last failed.
-    Times are monotonic seconds."""
+class _UnreachablePeriod:
+    """A time without a login. It has begun between `earliest_start` and `latest_start`. `last_failed_at`: when a login
+    last failed. Times are monotonic seconds."""
 
-    earliest: float
-    latest: float
-    confirmed: float = -math.inf
+    earliest_start: float
+    latest_start: float
+    last_failed_at: float = -math.inf
     refuses_connections: bool = False
     is_denied: bool = False
     is_in_initrd: bool = False
     has_failed_operation: bool = False
-    outage: int = 0
-    had_fellows: float = -math.inf
+    outage_number: int = 0
+    last_grouped_at: float = -math.inf
 
 
 @dataclass
-class _Node:
+class _NodeActivity:
     """Monotonic seconds of what was last seen of a node, each beside the value whose change is awaited."""
 
-    silence: _Silence | None = None
-    login: float = -math.inf
-    login_stamp: float | None = None
-    came_back: float = -math.inf
-    moved: float = -math.inf
-    movement: object = None
-    stopped: float | None = None
-    service_failed: float = -math.inf
-    services: set[str] = field(default_factory=set)
+    unreachable_period: _UnreachablePeriod | None = None
+    last_login_at: float = -math.inf
+    last_facts_timestamp: float | None = None
+    came_back_at: float = -math.inf
+    power_or_boot_changed_at: float = -math.inf
+    power_and_boot_state: object = None
+    boot_stopped_at: float | None = None
+    service_failed_at: float = -math.inf
+    failed_services: set[str] = field(default_factory=set)
     was_off: bool = False
-    first_lock_up: float = -math.inf
-    last_lock_up: float = -math.inf
+    first_lockup_at: float = -math.inf
+    last_lockup_at: float = -math.inf
 
 
-class LifeSignWatch:
+class LifeSignMonitor:
     """Keeps `NodeState.signs`.
 
     Args:
         services_answer: whether a service shows that a machine runs.
 
     Attributes:
-        last_output: returns the monotonic seconds of the last bytes of a node's console.
-        last_line: returns the last line of text on it.
-        read_soon: asks monitoring to log in to a node.
-        can_unlock: whether the site has a way to open a node's disk.
+        last_console_output_at: returns the monotonic seconds of the last bytes of a node's console.
+        last_console_line: returns the last line of text on it.
+        request_login: asks monitoring to log in to a node.
+        can_unlock_disk: whether the site has a way to open a node's disk.
         has_unread_boot: whether a node's findings are those of an earlier boot.
     """
 
     def __init__(self, store: Store, memory: Memory, services_answer: Callable[[NodeState], bool]) -> None:
         self._store = store
         self._memory = memory
-        self._services_answer = services_answer
-        self._nodes: dict[str, _Node] = {}
-        self._outages = itertools.count(1)
-        self._grouped = -math.inf
-        self.last_output: Callable[[str], float] = lambda _: -math.inf
-        self.last_line: Callable[[str], str] = lambda _: ""
-        self.read_soon: Callable[[str], None] = lambda _: None
-        self.can_unlock: Callable[[str], bool] = lambda _: False
+        self._any_service_answers = services_answer
+        self._nodes: dict[str, _NodeActivity] = {}
+        self._outage_numbers = itertools.count(1)
+        self._grouped_at = -math.inf
+        self.last_console_output_at: Callable[[str], float] = lambda _: -math.inf
+        self.last_console_line: Callable[[str], str] = lambda _: ""
+        self.request_login: Callable[[str], None] = lambda _: None
+        self.can_unlock_disk: Callable[[str], bool] = lambda _: False
         self.has_unread_boot: Callable[[NodeState], bool] = lambda _: False
         store.on_row.append(self._on_row)
 
-    def _node(self, name: str) -> _Node:
-        return self._nodes.get(name) or self._nodes.setdefault(name, _Node())
+    def _activity_of(self, name: str) -> _NodeActivity:
+        return self._nodes.get(name) or self._nodes.setdefault(name, _NodeActivity())
 
     def on_signal(self, node: str, signal: Signal) -> None:
         """Note a shutdown, the firmware's set-up or a prompt on a console. What a BMC reports has no line."""
         if node not in self._store.states:
             return
         if signal.kind is SignalKind.POWER_OFF and signal.evidence.line:
-            self._set_screen(node, LastScreen.SHUTDOWN)
+            self._set_last_screen(node, LastScreen.SHUTDOWN)
         elif signal.kind is SignalKind.CONSOLE_WAITS and signal.code == LastScreen.SETUP:
-            self._set_screen(node, LastScreen.SETUP)
+            self._set_last_screen(node, LastScreen.SETUP)
         elif signal.kind is SignalKind.CONSOLE_WAITS and signal.code == "passphrase":
-            self.read_soon(node)  # a system that runs may ask too, for an optional disk
-        elif signal.kind in _OF_A_BOOT:
-            self._node(node).last_lock_up = -math.inf
-            self._set_screen(node, None)
+            self.request_login(node)  # a system that runs may ask too, for an optional disk
+        elif signal.kind in _BOOT_SIGNALS:
+            self._activity_of(node).last_lockup_at = -math.inf
+            self._set_last_screen(node, None)
 
-    def on_lock_up(self, name: str) -> None:
+    def on_soft_lockup(self, name: str) -> None:
         """Note that a console has just reported a soft lockup."""
-        node, reported = self._node(name), time.monotonic()
-        if reported - node.last_lock_up > LOCK_UP_PAUSE:
-            node.first_lock_up = reported
-        node.last_lock_up = reported
-        self.observe(name)
+        node, reported = self._activity_of(name), time.monotonic()
+        if reported - node.last_lockup_at > MAX_LOCKUP_REPORT_GAP:
+            node.first_lockup_at = reported
+        node.last_lockup_at = reported
+        self.publish_signs(name)
 
-    def _set_screen(self, node: str, screen: LastScreen | None) -> None:
-        if screen is not self._screen(node):
-            self._memory.put(LAST_SCREEN + node, (screen or "").encode())
-            self.observe(node)
+    def _set_last_screen(self, node: str, screen: LastScreen | None) -> None:
+        if screen is not self._last_screen_of(node):
+            self._memory.put(LAST_SCREEN_KEY_PREFIX + node, (screen or "").encode())
+            self.publish_signs(node)
 
-    def _screen(self, node: str) -> LastScreen | None:
-        stored = self._memory.get(LAST_SCREEN + node)
+    def _last_screen_of(self, node: str) -> LastScreen | None:
+        stored = self._memory.get(LAST_SCREEN_KEY_PREFIX + node)
         return next((each for each in LastScreen if each.encode() == stored), None) if stored else None
 
-    def login_failed(
+    def note_failed_login(
         self,
         name: str,
         *,
@@ -165,167 +165,187 @@ class LifeSignWatch:
     ) -> None:
         if name not in self._store.states:
             return
-        self._notice_changes(self._store.states[name])
-        node = self._node(name)
-        node.silence = node.silence or _Silence(max(node.login, node.came_back), time.monotonic())
-        if node.silence.confirmed < node.moved:
-            self._grouped = -math.inf
-        node.silence.confirmed = time.monotonic()
-        node.silence.refuses_connections = refuses_connections
-        node.silence.is_denied = is_denied
-        node.silence.is_in_initrd = is_in_initrd
-        node.silence.has_failed_operation |= of_operation
-        self.observe(name)
+        self._note_state_changes(self._store.states[name])
+        node = self._activity_of(name)
+        node.unreachable_period = node.unreachable_period or _UnreachablePeriod(
+            max(node.last_login_at, node.came_back_at), time.monotonic()
+        )
+        if node.unreachable_period.last_failed_at < node.power_or_boot_changed_at:
+            self._grouped_at = -math.inf
+        node.unreachable_period.last_failed_at = time.monotonic()
+        node.unreachable_period.refuses_connections = refuses_connections
+        node.unreachable_period.is_denied = is_denied
+        node.unreachable_period.is_in_initrd = is_in_initrd
+        node.unreachable_period.has_failed_operation |= of_operation
+        self.publish_signs(name)
 
-    def login_worked(self, name: str) -> None:
+    def note_successful_login(self, name: str) -> None:
         """Note a login that has read no facts. Others are noticed by those."""
-        if name in self._store.states and self._node(name).silence is not None:
-            self._end_silence(name, self._node(name))
-            self.observe(name)
+        if name in self._store.states and self._activity_of(name).unreachable_period is not None:
+            self._mark_reachable(name, self._activity_of(name))
+            self.publish_signs(name)
 
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
         """Note an operation's disruptions and failed logins. A drained node gets no finding for being unreachable, so
         only a failed operation shows that it needs help."""
         if disrupts_machine(row):  # a reset may begin a self-test that nothing else shows
-            self._node(row.node).moved = time.monotonic()
-            self._node(row.node).last_lock_up = -math.inf
+            self._activity_of(row.node).power_or_boot_changed_at = time.monotonic()
+            self._activity_of(row.node).last_lockup_at = -math.inf
         if row.state.ended and row.error in OF_LOGIN and row.node in self._store.states:
-            self.login_failed(row.node, of_operation=True)
-            self.read_soon(row.node)
+            self.note_failed_login(row.node, of_operation=True)
+            self.request_login(row.node)
 
-    def quiet_for(self, name: str) -> float:
+    def seconds_without_sign_of_life(self, name: str) -> float:
         """Return for how many seconds a node has shown nothing: no login, no output, and no change of power or boot."""
-        self.observe(name)
-        node = self._node(name)
-        if node.silence is None:
+        self.publish_signs(name)
+        node = self._activity_of(name)
+        if node.unreachable_period is None:
             return 0.0
-        return time.monotonic() - max(node.silence.latest, node.moved, self.last_output(name))
+        return time.monotonic() - max(
+            node.unreachable_period.latest_start, node.power_or_boot_changed_at, self.last_console_output_at(name)
+        )
 
-    def expected_to_answer(self) -> list[str]:
+    def nodes_expected_to_answer(self) -> list[str]:
         """Return the nodes whose last login has worked, and that should still accept one."""
         states = self._store.states.items()
-        return [name for name, state in states if _is_unexplained(state) and self._node(name).silence is None]
+        return [
+            name
+            for name, state in states
+            if _should_accept_login(state) and self._activity_of(name).unreachable_period is None
+        ]
 
-    def have_others_fallen_silent(self, name: str) -> bool:
+    def are_neighbours_unreachable_too(self, name: str) -> bool:
         """Whether nodes that no operation changes have lost their logins since this one's last."""
-        node = self._node(name)
-        others = (each for each in self._unexplained_silences() if each is not node.silence)
-        return any(each.latest + TOGETHER >= node.login for each in others)
+        node = self._activity_of(name)
+        others = (each for each in self._unexplained_periods() if each is not node.unreachable_period)
+        return any(each.latest_start + SAME_OUTAGE_WINDOW >= node.last_login_at for each in others)
 
-    def observe(self, name: str) -> None:
+    def publish_signs(self, name: str) -> None:
         """Publish the signs of a node. Nothing is asked."""
         state = self._store.states.get(name)
         if state is None:
             return
-        self._notice_changes(state)
-        signs = self._signs(state, self._node(name))
+        self._note_state_changes(state)
+        signs = self._life_signs_of(state, self._activity_of(name))
         if signs.console_moves:
-            signs = replace(signs, last_line=self.last_line(name))
+            signs = replace(signs, last_line=self.last_console_line(name))
         if signs != self._store.states[name].signs:
-            self._store.tell(name, "health", LifeSignsSeen(signs))
+            self._store.apply_event(name, "health", LifeSignsSeen(signs))
 
-    def _notice_changes(self, state: NodeState) -> None:
-        node, now = self._node(state.name), time.monotonic()
+    def _note_state_changes(self, state: NodeState) -> None:
+        node, now = self._activity_of(state.name), time.monotonic()
         stamp = state.facts.system.at if state.facts.system is not None else 0.0
-        if stamp != node.login_stamp:
-            is_recalled = node.login_stamp is None
-            node.login_stamp = stamp
+        if stamp != node.last_facts_timestamp:
+            is_recalled = node.last_facts_timestamp is None
+            node.last_facts_timestamp = stamp
             if not is_recalled:
-                node.login = now
-                self._end_silence(state.name, node)
+                node.last_login_at = now
+                self._mark_reachable(state.name, node)
         outcome = state.stage.outcome if state.stage is not None else ""
         movement = (state.power.since, state.stage.since if state.stage is not None else 0.0, outcome)
-        if movement != node.movement:
-            node.movement, node.moved = movement, now
-            node.stopped = now if outcome == "stopped" else None
+        if movement != node.power_and_boot_state:
+            node.power_and_boot_state, node.power_or_boot_changed_at = movement, now
+            node.boot_stopped_at = now if outcome == "stopped" else None
             if outcome == "stopped":
-                self.read_soon(state.name)  # a login would show that the console is wrong
-            if outcome == "healthy" and node.silence is not None:  # if nothing is monitored, no login follows to end it
-                node.silence.has_failed_operation = False
+                self.request_login(state.name)  # a login would show that the console is wrong
+            # If nothing is monitored, no login follows to end it.
+            if outcome == "healthy" and node.unreachable_period is not None:
+                node.unreachable_period.has_failed_operation = False
         if state.power.value is not Power.UNKNOWN:
             was_off, node.was_off = node.was_off, state.power.value is Power.OFF
             if was_off and not node.was_off:
-                self._set_screen(state.name, None)
-        if state.findings or node.services:
-            before, node.services = node.services, failed_services(state)
-            if node.services - before:  # its cause may be a lost disk, which only a login shows
-                node.service_failed = now
-                self.read_soon(state.name)
+                self._set_last_screen(state.name, None)
+        if state.findings or node.failed_services:
+            before, node.failed_services = node.failed_services, failed_services(state)
+            if node.failed_services - before:  # its cause may be a lost disk, which only a login shows
+                node.service_failed_at = now
+                self.request_login(state.name)
 
-    def _end_silence(self, name: str, node: _Node) -> None:
-        if node.silence is not None:
-            node.silence, node.came_back = None, time.monotonic()
-            self._grouped = -math.inf
-        self._set_screen(name, None)
+    def _mark_reachable(self, name: str, node: _NodeActivity) -> None:
+        if node.unreachable_period is not None:
+            node.unreachable_period, node.came_back_at = None, time.monotonic()
+            self._grouped_at = -math.inf
+        self._set_last_screen(name, None)
 
-    def _signs(self, state: NodeState, node: _Node) -> LifeSigns:
-        now, silence = time.monotonic(), node.silence
-        printed = self.last_output(state.name)
-        screen = self._screen(state.name)
+    def _life_signs_of(self, state: NodeState, node: _NodeActivity) -> LifeSigns:
+        now, silence = time.monotonic(), node.unreachable_period
+        printed = self.last_console_output_at(state.name)
+        screen = self._last_screen_of(state.name)
         if silence is None:
-            is_unread = node.login < node.service_failed and now - node.service_failed < READING
-            is_back = bool(node.services) and now - node.came_back < READING
-            has_gone_on = node.stopped is not None and node.stopped + LAST_WORDS < printed > now - CONSOLE_PAUSE
+            is_unread = node.last_login_at < node.service_failed_at and now - node.service_failed_at < REREAD_TIMEOUT
+            is_back = bool(node.failed_services) and now - node.came_back_at < REREAD_TIMEOUT
+            has_gone_on = (
+                node.boot_stopped_at is not None
+                and node.boot_stopped_at + TRAILING_OUTPUT_SECONDS < printed > now - MAX_CONSOLE_PAUSE
+            )
             awaits_reading = is_unread or is_back or self.has_unread_boot(state)
             return LifeSigns(console_moves=has_gone_on, last_screen=screen, awaits_reading=awaits_reading)
-        failed = silence.latest if node.stopped is None else node.stopped + LAST_WORDS
-        self._group()
-        passphrase = self._passphrase(state, silence)
+        failed = (
+            silence.latest_start if node.boot_stopped_at is None else node.boot_stopped_at + TRAILING_OUTPUT_SECONDS
+        )
+        self._assign_outage_numbers()
+        passphrase = self._awaited_passphrase(state, silence)
         is_locked_up = _is_locked_up(node)
         shows_cause = passphrase is not None or is_locked_up
         return LifeSigns(
-            is_silent=silence.has_failed_operation or bool(node.services) or shows_cause,
-            answers=silence.is_denied or self._services_answer(state),
+            is_silent=silence.has_failed_operation or bool(node.failed_services) or shows_cause,
+            answers=silence.is_denied or self._any_service_answers(state),
             refuses_connections=silence.refuses_connections,
-            console_moves=printed > max(failed, now - CONSOLE_PAUSE),
+            console_moves=printed > max(failed, now - MAX_CONSOLE_PAUSE),
             last_screen=screen,
-            outage=silence.outage if _is_unexplained(state) and not shows_cause else 0,
+            outage=silence.outage_number if _should_accept_login(state) and not shows_cause else 0,
             passphrase=passphrase,
             is_locked_up=is_locked_up,
         )
 
-    def _passphrase(self, state: NodeState, silence: _Silence) -> Passphrase | None:
+    def _awaited_passphrase(self, state: NodeState, silence: _UnreachablePeriod) -> Passphrase | None:
         is_on_console = state.stage is not None and state.stage.asks_for_passphrase
         if state.power.value is Power.OFF or not (is_on_console or silence.is_in_initrd):
             return None
-        return Passphrase.STORED if self.can_unlock(state.name) else Passphrase.NOT_STORED
+        return Passphrase.STORED if self.can_unlock_disk(state.name) else Passphrase.NOT_STORED
 
-    def _group(self) -> None:
+    def _assign_outage_numbers(self) -> None:
         """Give the nodes that may have become unreachable together one number. Do it at most once a second."""
         now = time.monotonic()
-        if now - self._grouped < 1.0:
+        if now - self._grouped_at < 1.0:
             return
-        self._grouped = now
-        for group in _overlapping(sorted(self._unexplained_silences(), key=lambda each: each.earliest)):
+        self._grouped_at = now
+        for group in _group_overlapping(sorted(self._unexplained_periods(), key=lambda each: each.earliest_start)):
             if len(group) > 1:
-                number = min(filter(None, (each.outage for each in group)), default=0) or next(self._outages)
+                number = min(filter(None, (each.outage_number for each in group)), default=0) or next(
+                    self._outage_numbers
+                )
                 for silence in group:
-                    silence.outage, silence.had_fellows = number, now
-            elif now - group[0].had_fellows >= CONVERGENCE:
-                group[0].outage = 0
+                    silence.outage_number, silence.last_grouped_at = number, now
+            elif now - group[0].last_grouped_at >= NETWORK_CONVERGENCE_SECONDS:
+                group[0].outage_number = 0
 
-    def _unexplained_silences(self) -> Iterator[_Silence]:
+    def _unexplained_periods(self) -> Iterator[_UnreachablePeriod]:
         """Yield the unreachable periods that nothing on their own node explains. A login that has failed before the
         last boot, or long ago, says nothing about the present."""
-        oldest = time.monotonic() - OUTDATED
+        oldest = time.monotonic() - MAX_FAILED_LOGIN_AGE
         for name, node in self._nodes.items():
-            state, silence = self._store.states.get(name), node.silence
-            if silence is None or silence.is_denied or silence.confirmed < max(node.moved, oldest):
+            state, silence = self._store.states.get(name), node.unreachable_period
+            if (
+                silence is None
+                or silence.is_denied
+                or silence.last_failed_at < max(node.power_or_boot_changed_at, oldest)
+            ):
                 continue
-            if state is None or _is_locked_up(node) or self._passphrase(state, silence) is not None:
+            if state is None or _is_locked_up(node) or self._awaited_passphrase(state, silence) is not None:
                 continue
-            if _is_unexplained(state):
+            if _should_accept_login(state):
                 yield silence
 
 
-def _is_locked_up(node: _Node) -> bool:
+def _is_locked_up(node: _NodeActivity) -> bool:
     """Whether a console has kept reporting soft lockups, and still does. Reports from before the last login count for
     nothing: an overloaded machine prints them too."""
-    has_lasted = node.last_lock_up - max(node.first_lock_up, node.login) >= LOCK_UP
-    return has_lasted and time.monotonic() - node.last_lock_up <= LOCK_UP_PAUSE
+    has_lasted = node.last_lockup_at - max(node.first_lockup_at, node.last_login_at) >= MIN_LOCKUP_SECONDS
+    return has_lasted and time.monotonic() - node.last_lockup_at <= MAX_LOCKUP_REPORT_GAP
 
 
-def _is_unexplained(state: NodeState) -> bool:
+def _should_accept_login(state: NodeState) -> bool:
     """Whether nothing of a node's own explains why it accepts no login."""
     has_stopped = state.stage is not None and state.stage.outcome == "stopped"
     is_on = state.power.value is not Power.OFF and not state.runs_installer
@@ -333,15 +353,15 @@ def _is_unexplained(state: NodeState) -> bool:
     return state.holds_system and is_on and is_left_alone and not has_stopped
 
 
-def _overlapping(silences: list[_Silence]) -> Iterator[list[_Silence]]:
-    """Yield the groups of periods that may have begun together. They must be sorted by `earliest`."""
-    group: list[_Silence] = []
+def _group_overlapping(periods: list[_UnreachablePeriod]) -> Iterator[list[_UnreachablePeriod]]:
+    """Yield the groups of periods that may have begun together. They must be sorted by `earliest_start`."""
+    group: list[_UnreachablePeriod] = []
     latest = -math.inf
-    for silence in silences:
-        if group and silence.earliest > latest + TOGETHER:
+    for silence in periods:
+        if group and silence.earliest_start > latest + SAME_OUTAGE_WINDOW:
             yield group
             group = []
         group.append(silence)
-        latest = max(latest, silence.latest)
+        latest = max(latest, silence.latest_start)
     if group:
         yield group

@@ -14,15 +14,15 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.engine.health.activity import ActivityReadings
-from plasmatui.engine.health.change_probes import Probes
-from plasmatui.engine.health.check_crashes import CheckGuard
-from plasmatui.engine.health.expected_state import LOGGED_IN as LOGGED_IN  # released under this module
-from plasmatui.engine.health.expected_state import Expectations, disrupts_machine
-from plasmatui.engine.health.life_signs import LifeSignWatch
+from plasmatui.engine.health.change_probes import ChangeProbes
+from plasmatui.engine.health.check_crashes import CrashGuard
+from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX, Expectations, disrupts_machine
+from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX as LOGGED_IN  # noqa: F401 - released here
+from plasmatui.engine.health.life_signs import LifeSignMonitor
 from plasmatui.engine.health.missed_updates import MissedUpdates
-from plasmatui.engine.health.part_faults import NodeParts, findings_of, from_earlier_version, with_reading
-from plasmatui.engine.health.repair_attempts import Attempts
-from plasmatui.engine.health.restart_monitor import Restarts
+from plasmatui.engine.health.part_faults import NodeParts, convert_legacy_findings, findings_by_id, with_reading
+from plasmatui.engine.health.repair_attempts import RepairAttempts
+from plasmatui.engine.health.restart_monitor import RestartMonitor
 from plasmatui.engine.health.switch_ports import SwitchPorts
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
@@ -46,45 +46,46 @@ from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import INSTALLED, Health, OperationState, Power, Severity
-from plasmatui.operations.health_gate.known_faults import PARTS as PARTS  # released under this module
-from plasmatui.operations.recover.migration_risk import note_working
-from plasmatui.operations.runner.plan_contract import WIPED
+from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX
+from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX as PARTS  # noqa: F401 - released here
+from plasmatui.operations.recover.migration_risk import note_working_services
+from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX
 from plasmatui.text import clean_line
 
-FOUND: Final = "findings:"
+FINDINGS_KEY_PREFIX: Final = "findings:"
 """Journal key prefix, before a node's name: its errors."""
 
-FAILED_READINGS: Final = 3
+MIN_FAILED_READINGS: Final = 3
 """Readings in a row after which a source may count as unreadable."""
 
-CRASHING_FOR: Final = 110.0
+MAX_CRASHING_SECONDS: Final = 110.0
 """Seconds for which a check may crash before that is a fault."""
 
-OUTDATED: Final = 3600.0
+MAX_READING_AGE: Final = 3600.0
 """Seconds after which the reading of a system no longer shows that it is healthy."""
 
-POWER_CYCLE: Final = 60.0
+POWER_CYCLE_GRACE_PERIOD: Final = 60.0
 """Seconds after a cancel for which a machine may be off only because the operation's power cycle has not ended.
 IPMI 2.0 (28.3, 28.9) asks for a pause of at least a second, and lets a site set up to 255. A minute is our choice."""
 
-SOURCE: Final = "health"
-_DECODER: Final = msgspec.msgpack.Decoder(tuple[Finding, ...])
+EVENT_SOURCE: Final = "health"
+_FINDINGS_DECODER: Final = msgspec.msgpack.Decoder(tuple[Finding, ...])
 _PARTS_DECODER: Final = msgspec.msgpack.Decoder(NodeParts)
 
 
-def _errors(state: NodeState) -> tuple[Finding, ...]:
+def _error_findings(state: NodeState) -> tuple[Finding, ...]:
     return tuple(each for each in machine_findings(state) if each.severity is Severity.ERROR)
 
 
 @dataclass
-class _Failures:
+class _FailedReadings:
     """Readings of one source that have failed in a row. `since`: monotonic seconds."""
 
     since: float
     count: int = 0
 
 
-class Machines:
+class MachineMonitor:
     """Combines the readings of all monitors into each node's findings, and stores its errors."""
 
     def __init__(self, store: Store, inventory: Callable[[], Inventory], memory: Memory) -> None:
@@ -92,109 +93,112 @@ class Machines:
         self._inventory = inventory
         self._memory = memory
         self.expectations = Expectations(store, memory)
-        self.restarts = Restarts(store, memory)
-        self.restarts.on_cause = self.judge
+        self.restart_monitor = RestartMonitor(store, memory)
+        self.restart_monitor.on_findings_changed = self.update_findings
         self.switch_ports = SwitchPorts(store, memory)
         self.activity = ActivityReadings()
-        self.probes = Probes(inventory)
-        self.probes.on_activity = self.activity.take_system
+        self.change_probes = ChangeProbes(inventory)
+        self.change_probes.on_activity = self.activity.record_cpu_and_memory
         self.missed_updates = MissedUpdates(store, memory)
-        self._attempts = Attempts(store, memory)
-        self.signs = LifeSignWatch(store, memory, self.services_answer)
-        self.signs.can_unlock = self._can_unlock
-        self.signs.has_unread_boot = self._has_unread_boot
-        self._attempts.was_read_since = self._was_read_since
-        self._attempts.read_soon = lambda node: self.signs.read_soon(node)
-        self._services_read: dict[str, float] = {}  # Unix seconds
-        self._read_boots: dict[str, str] = {}  # boot ids
+        self._repair_attempts = RepairAttempts(store, memory)
+        self.life_signs = LifeSignMonitor(store, memory, self.any_service_answers)
+        self.life_signs.can_unlock_disk = self._can_unlock_disk
+        self.life_signs.has_unread_boot = self._has_unread_boot
+        self._repair_attempts.was_read_since = self._was_read_since
+        self._repair_attempts.request_reading = lambda node: self.life_signs.request_login(node)
+        self._services_read_at: dict[str, float] = {}  # Unix seconds
+        self._last_read_boot_ids: dict[str, str] = {}  # boot ids
         store.on_row.append(self._on_row)
-        self._failures: dict[tuple[str, str], _Failures] = {}
-        self._cycling_until: dict[str, float] = {}  # monotonic seconds
+        self._failed_readings: dict[tuple[str, str], _FailedReadings] = {}
+        self._power_cycling_until: dict[str, float] = {}  # monotonic seconds
 
-    def recall(self) -> None:
+    def restore_findings(self) -> None:
         """Show the stored findings without announcing them again: at the start, and after a rename."""
-        self._attempts.recall()
-        self.switch_ports.recall()
-        stored = self._memory.read(FOUND, _DECODER, ())
+        self._repair_attempts.restore()
+        self.switch_ports.restore()
+        stored = self._memory.read(FINDINGS_KEY_PREFIX, _FINDINGS_DECODER, ())
         for node, state in self._store.states.items():
             errors = stored.get(node, ())
-            earlier = tuple(from_earlier_version(errors))
+            earlier = tuple(convert_legacy_findings(errors))
             if earlier:
-                self._keep(node, replace(self.parts(node), faults=earlier))
-            if errors != _errors(state):
+                self._save_parts(node, replace(self.known_parts(node), faults=earlier))
+            if errors != _error_findings(state):
                 for finding in machine_findings(state):
-                    self._store.tell(node, SOURCE, FindingCleared(finding.id))
-                self._store.recall_boot(node, state.stage, (*errors, *self._findings_of_parts(node).values()))
-            self._show_parts(node)
+                    self._store.apply_event(node, EVENT_SOURCE, FindingCleared(finding.id))
+                self._store.restore_boot(node, state.stage, (*errors, *self._findings_of_parts(node).values()))
+            self._publish_part_findings(node)
 
-    def parts(self, node: str) -> NodeParts:
-        return self._memory.read_one(PARTS + node, _PARTS_DECODER.decode, NodeParts()) or NodeParts()
+    def known_parts(self, node: str) -> NodeParts:
+        return self._memory.read_one(PARTS_KEY_PREFIX + node, _PARTS_DECODER.decode, NodeParts()) or NodeParts()
 
-    def installation(self, node: str) -> str:
+    def installation_id(self, node: str) -> str:
         """Return a word that changes whenever an operation wipes the node."""
-        return (self._memory.get(WIPED + node) or b"").decode(errors="replace")
+        return (self._memory.get(WIPED_KEY_PREFIX + node) or b"").decode(errors="replace")
 
-    def _can_unlock(self, node: str) -> bool:
+    def _can_unlock_disk(self, node: str) -> bool:
         from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
 
         return can_unlock(self._inventory(), node)
 
-    def has_logged_in(self, node: str) -> bool:
-        return bool(self._memory.get(LOGGED_IN + node))
+    def has_ever_logged_in(self, node: str) -> bool:
+        return bool(self._memory.get(LOGGED_IN_KEY_PREFIX + node))
 
-    def _keep(self, node: str, parts: NodeParts) -> None:
-        if parts != self.parts(node):
-            self._memory.put(PARTS + node, msgspec.msgpack.encode(parts))
+    def _save_parts(self, node: str, parts: NodeParts) -> None:
+        if parts != self.known_parts(node):
+            self._memory.put(PARTS_KEY_PREFIX + node, msgspec.msgpack.encode(parts))
 
-    def take(self, node: str, known: NodeParts, readings: Iterable[Reading], patience: float) -> None:
-        """Add readings to what is `known` of a node. `patience`: seconds for which a source may be unreadable."""
+    def add_readings(
+        self, node: str, known: NodeParts, readings: Iterable[Reading], max_unreadable_seconds: float
+    ) -> None:
+        """Add readings to what is `known` of a node. `max_unreadable_seconds`: seconds for which a source may be
+        unreadable."""
         now = time.time()
         for reading in readings:
-            known = with_reading(known, self._with_source(node, reading, patience), now)
-        self._keep(node, known)
-        self._show_parts(node)
+            known = with_reading(known, self._with_source_fault(node, reading, max_unreadable_seconds), now)
+        self._save_parts(node, known)
+        self._publish_part_findings(node)
 
-    def guard(self, check: str) -> CheckGuard:
+    def make_crash_guard(self, check: str) -> CrashGuard:
         """Return the error boundary for the periodic check of this name."""
-        return CheckGuard(check, self._take_check)
+        return CrashGuard(check, self._on_check_result)
 
-    def _take_check(self, node: str, reading: Reading) -> None:
+    def _on_check_result(self, node: str, reading: Reading) -> None:
         state = self._store.states.get(node)
         if state is None:
             return
         is_reported = any(reading.source in finding.parts for finding in state.findings)
-        if reading.problem or is_reported or (node, reading.source) in self._failures:
-            self.take(node, self.parts(node), (reading,), CRASHING_FOR)
-            self.judge(node)
+        if reading.problem or is_reported or (node, reading.source) in self._failed_readings:
+            self.add_readings(node, self.known_parts(node), (reading,), MAX_CRASHING_SECONDS)
+            self.update_findings(node)
 
-    def _with_source(self, node: str, reading: Reading, patience: float) -> Reading:
+    def _with_source_fault(self, node: str, reading: Reading, max_unreadable_seconds: float) -> Reading:
         """Return the reading with the health of its source. A source is a part too, which fails by staying
         unreadable."""
         if not reading.problem:
-            self._failures.pop((node, reading.source), None)
+            self._failed_readings.pop((node, reading.source), None)
             return replace(reading, well=reading.well | {reading.source})
-        failures = self._failures.setdefault((node, reading.source), _Failures(time.monotonic()))
+        failures = self._failed_readings.setdefault((node, reading.source), _FailedReadings(time.monotonic()))
         failures.count += 1
-        if failures.count < FAILED_READINGS or time.monotonic() - failures.since < patience:
+        if failures.count < MIN_FAILED_READINGS or time.monotonic() - failures.since < max_unreadable_seconds:
             return reading
         text = clean_line(f"{reading.source}: {reading.problem}", 400)
         fault = PartFault(SOURCE_UNREADABLE, Part(reading.source, PartKind.SOURCE, is_check=reading.is_check), text)
         return replace(reading, faults=(*reading.faults, fault))
 
     def _findings_of_parts(self, node: str) -> dict[str, Finding]:
-        return findings_of(self.parts(node).faults, self._inventory().ignore_sensors.get(node, ()))
+        return findings_by_id(self.known_parts(node).faults, self._inventory().ignore_sensors.get(node, ()))
 
-    def _show_parts(self, node: str) -> None:
+    def _publish_part_findings(self, node: str) -> None:
         findings = self._findings_of_parts(node)
         for before in self._store.states[node].findings:
             if before.parts and before.id not in findings:
-                known = self.parts(node)
+                known = self.known_parts(node)
                 unrepaired = {*known.removed, *(fault.part.name for fault in known.faults)}
-                self._tell(node, FindingCleared(before.id, repaired=unrepaired.isdisjoint(before.parts)))
+                self._publish_and_save(node, FindingCleared(before.id, repaired=unrepaired.isdisjoint(before.parts)))
         for finding in findings.values():
-            self._tell(node, FindingRaised(finding))
+            self._publish_and_save(node, FindingRaised(finding))
 
-    def report(
+    def set_finding(
         self, node: str, id_: str, evidence: tuple[str, ...], subject: Part | None = None, *, operation: int = 0
     ) -> None:
         """Raise or update a finding about a node as a whole. Without evidence, end it."""
@@ -205,33 +209,33 @@ class Machines:
         subjects = () if subject is None else (subject,)
         if not evidence:
             if before is not None:
-                self._tell(node, FindingCleared(id_, repaired=not self.is_away(state)))
+                self._publish_and_save(node, FindingCleared(id_, repaired=not self.is_excused_from_answering(state)))
         elif before is None or (before.evidence, before.subjects) != (evidence, subjects):
             kind = FINDINGS[id_]
             finding = Finding(id_, kind.severity, kind.cause, kind.remedy, time.time(), evidence, subjects=subjects)
-            self._tell(node, FindingRaised(msgspec.structs.replace(finding, operation=operation)))
+            self._publish_and_save(node, FindingRaised(msgspec.structs.replace(finding, operation=operation)))
 
-    def _tell(self, node: str, payload: FindingRaised | FindingCleared) -> None:
-        self._store.tell(node, SOURCE, payload)
-        self._memory.put(FOUND + node, msgspec.msgpack.encode(_errors(self._store.states[node])))
+    def _publish_and_save(self, node: str, payload: FindingRaised | FindingCleared) -> None:
+        self._store.apply_event(node, EVENT_SOURCE, payload)
+        self._memory.put(FINDINGS_KEY_PREFIX + node, msgspec.msgpack.encode(_error_findings(self._store.states[node])))
 
-    def logged_in(self, node: str) -> None:
-        self._memory.put(LOGGED_IN + node, b"1")
+    def note_login(self, node: str) -> None:
+        self._memory.put(LOGGED_IN_KEY_PREFIX + node, b"1")
         if (system := self._store.states[node].facts.system) is not None:
-            self._read_boots[node] = system.boot_id
-        self.expectations.system_seen(node)
+            self._last_read_boot_ids[node] = system.boot_id
+        self.expectations.note_installed_system_running(node)
         for id_ in (LOGIN_LOST, NODE_DOWN, POWER_LOST):  # its BMC may be gone for good
-            self.report(node, id_, ())
+            self.set_finding(node, id_, ())
 
-    def services_read(self, node: str, working: Collection[str]) -> None:
+    def note_services_read(self, node: str, working: Collection[str]) -> None:
         """Note a check of a node's services whose findings have been published."""
-        self._services_read[node] = time.time()
-        note_working(self._store.states[node], working, self._memory)
+        self._services_read_at[node] = time.time()
+        note_working_services(self._store.states[node], working, self._memory)
 
     def _was_read_since(self, state: NodeState, since: float) -> bool:
         system = self._store.systems.get(state.name)
         has_read_system = system is not None and not system.problem and system.at >= since
-        has_read_services = self._services_read.get(state.name, 0.0) >= since
+        has_read_services = self._services_read_at.get(state.name, 0.0) >= since
         expects_services = self.has_services(state.name) and bool(self._memory.get(ANSWERED + state.name))
         return (has_read_system or not self.expects_login(state)) and (has_read_services or not expects_services)
 
@@ -241,7 +245,7 @@ class Machines:
         system = state.facts.system
         if system is None or system.kind is SystemKind.INSTALLER or not accepts_login(state):
             return False
-        last_read = self._read_boots.get(state.name) or self.parts(state.name).boot_id
+        last_read = self._last_read_boot_ids.get(state.name) or self.known_parts(state.name).boot_id
         if not last_read:  # an engine without listeners reads no node, unless a step would start its services
             return state.holds_system and is_cordoned(state)
         return last_read != system.boot_id
@@ -250,22 +254,22 @@ class Machines:
         profile = self._inventory().profiles.get(self._store.nodes[node].profile)
         return profile is not None and bool(profile.services)
 
-    def services_answer(self, state: NodeState) -> bool:
+    def any_service_answers(self, state: NodeState) -> bool:
         """Whether a service shows that the machine runs. A cluster that misses its node does not."""
         known = self._store.services.get(state.name)
         missed = {each.service for each in state.facts.workloads if not each.ready}
         services = known.services if known is not None else ()
         return any(each.status is not Health.UNKNOWN and each.service not in missed for each in services)
 
-    def is_away(self, state: NodeState) -> bool:
+    def is_excused_from_answering(self, state: NodeState) -> bool:
         """Whether no answer is expected of a node's system, or another finding says why it gives none."""
         has_other_finding = state.power.value is Power.OFF or state.runs_installer
-        return has_other_finding or not self.expectations.of(state).runs_system
+        return has_other_finding or not self.expectations.expected_of(state).runs_system
 
     def expects_login(self, state: NodeState) -> bool:
         """Whether a failed login is a fault. Of a node that was found running, only the services may be known."""
-        has_logged_in = state.lifecycle in INSTALLED or bool(self._memory.get(LOGGED_IN + state.name))
-        return has_logged_in and not self.is_away(state)
+        has_logged_in = state.lifecycle in INSTALLED or bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
+        return has_logged_in and not self.is_excused_from_answering(state)
 
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
         """Update a node's findings when its operation ends. An operation that has ended excuses nothing, and its own
@@ -274,62 +278,67 @@ class Machines:
         if state is None or not row.state.ended:
             return
         if row.state is OperationState.CANCELLED and disrupts_machine(row):
-            self._cycling_until[row.node] = time.monotonic() + POWER_CYCLE
+            self._power_cycling_until[row.node] = time.monotonic() + POWER_CYCLE_GRACE_PERIOD
         needs_step = row.state is not OperationState.DONE and self._has_unread_boot(state)
         if needs_step or state.units_down.stopped:  # the operation may have started those again
-            self.signs.read_soon(row.node)
+            self.life_signs.request_login(row.node)
         system = state.facts.system
         if system is not None and system.kind is not SystemKind.INSTALLER:
             for finding in filter(None, map(state.finding, (LOGIN_LOST, NODE_DOWN))):
                 if system.at > max([finding.since, *(part.read for part in finding.subjects)]):
-                    self.report(row.node, finding.id, ())
-        self.judge(row.node)
+                    self.set_finding(row.node, finding.id, ())
+        self.update_findings(row.node)
 
-    def judge_all(self) -> None:
+    def update_all_findings(self) -> None:
         for node in self._store.nodes:
-            self.judge(node)
+            self.update_findings(node)
 
-    def judge(self, node: str) -> None:
+    def update_findings(self, node: str) -> None:
         """Update a node's findings and health from what is known of it. Nothing is asked."""
         state = self._store.states[node]
-        self.expectations.observe(state)
-        if not self.expectations.of(state).is_changing:  # its faults stay until the operation has ended
-            self._compare(state)
-        for id_, evidence in self.restarts.findings(node).items():
-            self.report(node, id_, evidence)
-        missed = self.missed_updates.missed_by(state)
-        self.report(node, MISSED_UPDATE, (f"it was skipped by update {missed}",) if missed else (), operation=missed)
-        self.signs.observe(node)
-        self._attempts.observe(self._store.states[node])
-        if not self.has_services(node) and (health := self._health(self._store.states[node])) is not state.health:
-            self._store.tell(node, SOURCE, HealthSeen(health))
+        self.expectations.update(state)
+        if not self.expectations.expected_of(state).is_changing:  # its faults stay until the operation has ended
+            self._compare_with_expected(state)
+        for id_, evidence in self.restart_monitor.evidence_by_finding(node).items():
+            self.set_finding(node, id_, evidence)
+        missed = self.missed_updates.update_missed_by(state)
+        self.set_finding(
+            node, MISSED_UPDATE, (f"it was skipped by update {missed}",) if missed else (), operation=missed
+        )
+        self.life_signs.publish_signs(node)
+        self._repair_attempts.update(self._store.states[node])
+        if (
+            not self.has_services(node)
+            and (health := self._health_without_services(self._store.states[node])) is not state.health
+        ):
+            self._store.apply_event(node, EVENT_SOURCE, HealthSeen(health))
 
-    def _compare(self, state: NodeState) -> None:
+    def _compare_with_expected(self, state: NodeState) -> None:
         """Compare a node's power and boot with what is expected of it."""
         node = state.name
         power = state.power.value
-        should_run = self.expectations.of(state).runs_system
+        should_run = self.expectations.expected_of(state).runs_system
         is_serving = self.has_services(node) and state.health is not Health.UNKNOWN
         if power is Power.ON or is_serving or not should_run:
-            self.report(node, POWER_LOST, ())
-        elif power is Power.OFF and time.monotonic() >= self._cycling_until.get(node, 0.0):
+            self.set_finding(node, POWER_LOST, ())
+        elif power is Power.OFF and time.monotonic() >= self._power_cycling_until.get(node, 0.0):
             reason = () if state.why_off is None else (state.why_off.sentence(),)
-            self.report(node, POWER_LOST, ("it is off, and no operation of this engine switched it off", *reason))
-        if should_run and state.in_rescue and not self.services_answer(state):
-            self.report(node, IN_INSTALLER, ("its last boot ended in an installer",))
+            self.set_finding(node, POWER_LOST, ("it is off, and no operation of this engine switched it off", *reason))
+        if should_run and state.in_rescue and not self.any_service_answers(state):
+            self.set_finding(node, IN_INSTALLER, ("its last boot ended in an installer",))
         else:
-            self.report(node, IN_INSTALLER, ())
+            self.set_finding(node, IN_INSTALLER, ())
         if state.finding(LOGIN_LOST) and not self.expects_login(state):
-            self.report(node, LOGIN_LOST, ())
-        if state.finding(NODE_DOWN) and (self.is_away(state) or self.services_answer(state)):
-            self.report(node, NODE_DOWN, ())
+            self.set_finding(node, LOGIN_LOST, ())
+        if state.finding(NODE_DOWN) and (self.is_excused_from_answering(state) or self.any_service_answers(state)):
+            self.set_finding(node, NODE_DOWN, ())
 
-    def _health(self, state: NodeState) -> Health:
+    def _health_without_services(self, state: NodeState) -> Health:
         if not self.expects_login(state):
             return Health.UNKNOWN
         system = self._store.systems.get(state.name)
         now = time.time()
-        oldest = max(now - OUTDATED, unless_future(state.stage.begin, now) if state.stage else 0.0)
+        oldest = max(now - MAX_READING_AGE, unless_future(state.stage.begin, now) if state.stage else 0.0)
         is_read = system is not None and not system.problem and system.at >= oldest
         is_lost = state.finding(LOGIN_LOST) or state.finding(NODE_DOWN)
         return health_of(machine_findings(state)) if is_read or is_lost else Health.UNKNOWN

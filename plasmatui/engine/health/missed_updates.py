@@ -18,11 +18,11 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, UpdateOrder
 from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState
 
-SKIPPED_BY_UPDATE: Final = "skipped-by-update:"
+SKIPPED_KEY_PREFIX: Final = "skipped-by-update:"
 """Journal key prefix, before a node's name."""
 
 
-class _Skip(msgspec.Struct, frozen=True):
+class _SkipRecord(msgspec.Struct, frozen=True):
     """The updates that have skipped a node, by their numbers. 0 stands for none.
 
     Attributes:
@@ -37,7 +37,7 @@ class _Skip(msgspec.Struct, frozen=True):
     system: str = ""
 
 
-_DECODER: Final = msgspec.msgpack.Decoder(_Skip)
+_DECODER: Final = msgspec.msgpack.Decoder(_SkipRecord)
 
 
 class MissedUpdates:
@@ -52,7 +52,7 @@ class MissedUpdates:
             for node in filter(self._store.states.__contains__, nodes):
                 self._save(node, replace(self._load(node), pending=record.number))
 
-    def missed_by(self, state: NodeState) -> int:
+    def update_missed_by(self, state: NodeState) -> int:
         """Return the number of the update that a node has missed, once it is back with the same system. Otherwise 0."""
         skip, system = self._load(state.name), state.facts.system
         if not skip.missed or system is None or system.kind is not SystemKind.NIXOS:
@@ -60,7 +60,7 @@ class MissedUpdates:
         if system.at < unless_future(skip.at, time.time()) and not state.finding(MISSED_UPDATE):
             return 0
         if skip.system not in ("", system.base):
-            self._save(state.name, _Skip(pending=skip.pending))
+            self._save(state.name, _SkipRecord(pending=skip.pending))
             return 0
         self._save(state.name, replace(skip, system=system.base))
         return skip.missed if accepts_login(state) else 0
@@ -68,19 +68,21 @@ class MissedUpdates:
     def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
         if not isinstance(record.order, UpdateOrder) or row.state is not OperationState.DONE:
             return
-        self._save(row.node, _Skip())
+        self._save(row.node, _SkipRecord())
         if not _has_changed_system(row):
             return
-        for node, skip in self._memory.read(SKIPPED_BY_UPDATE, _DECODER, _Skip()).items():
+        for node, skip in self._memory.read(SKIPPED_KEY_PREFIX, _DECODER, _SkipRecord()).items():
             if skip.pending and skip.pending in (record.number, record.retry_of) and node in self._store.states:
-                self._save(node, _Skip(0, skip.pending, time.time(), _last_system(self._store.states[node])))
+                self._save(
+                    node, _SkipRecord(0, skip.pending, time.time(), _last_known_system(self._store.states[node]))
+                )
 
-    def _load(self, node: str) -> _Skip:
-        return self._memory.read_one(SKIPPED_BY_UPDATE + node, _DECODER.decode, _Skip()) or _Skip()
+    def _load(self, node: str) -> _SkipRecord:
+        return self._memory.read_one(SKIPPED_KEY_PREFIX + node, _DECODER.decode, _SkipRecord()) or _SkipRecord()
 
-    def _save(self, node: str, skip: _Skip) -> None:
+    def _save(self, node: str, skip: _SkipRecord) -> None:
         if skip != self._load(node):
-            self._memory.put(SKIPPED_BY_UPDATE + node, msgspec.msgpack.encode(skip))
+            self._memory.put(SKIPPED_KEY_PREFIX + node, msgspec.msgpack.encode(skip))
 
 
 def _has_changed_system(row: NodeRecord) -> bool:
@@ -88,6 +90,6 @@ def _has_changed_system(row: NodeRecord) -> bool:
     return row.disturbed or is_staged
 
 
-def _last_system(state: NodeState) -> str:
+def _last_known_system(state: NodeState) -> str:
     system = state.facts.system
     return system.base if system is not None and system.kind is SystemKind.NIXOS else ""

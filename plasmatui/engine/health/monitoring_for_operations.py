@@ -6,10 +6,10 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from plasmatui.engine.health.life_signs import LifeSignWatch
+from plasmatui.engine.health.life_signs import LifeSignMonitor
 from plasmatui.engine.state.store import Store
 
-NEIGHBOURS: Final = 4
+MAX_NEIGHBOURS_ASKED: Final = 4
 """Nodes that are asked whether they are cut off too."""
 
 
@@ -24,7 +24,7 @@ class MonitoringForOperations:
     def __init__(
         self,
         store: Store,
-        signs: Callable[[], LifeSignWatch],
+        signs: Callable[[], LifeSignMonitor],
         read: Callable[[str], Awaitable[None]],
         read_why_off: Callable[[str], Awaitable[None]] = _read_nothing,
         read_services: Callable[[str], Awaitable[None]] = _read_nothing,
@@ -32,11 +32,11 @@ class MonitoringForOperations:
         self._read_services = read_services
         self._read_why_off = read_why_off
         self._store = store
-        self._signs = signs
-        self._read = read
+        self._life_signs = signs
+        self._read_system = read
 
     async def read_system(self, node: str) -> None:
-        await self._read(node)
+        await self._read_system(node)
 
     async def read_why_off(self, node: str) -> None:
         await self._read_why_off(node)
@@ -44,10 +44,10 @@ class MonitoringForOperations:
     async def read_services(self, node: str) -> None:
         await self._read_services(node)
 
-    def login_failed(
+    def note_failed_login(
         self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
     ) -> None:
-        self._signs().login_failed(
+        self._life_signs().note_failed_login(
             node,
             refuses_connections=refuses_connections,
             is_denied=is_denied,
@@ -55,17 +55,17 @@ class MonitoringForOperations:
             of_operation=True,
         )
 
-    def login_worked(self, node: str) -> None:
-        self._signs().login_worked(node)
+    def note_successful_login(self, node: str) -> None:
+        self._life_signs().note_successful_login(node)
 
-    def quiet_for(self, node: str) -> float:
-        return self._signs().quiet_for(node)
+    def seconds_without_sign_of_life(self, node: str) -> float:
+        return self._life_signs().seconds_without_sign_of_life(node)
 
-    async def have_others_fallen_silent(self, node: str) -> bool:
-        signs, entries = self._signs(), self._store.nodes
-        if not signs.have_others_fallen_silent(node):
-            others = (name for name in signs.expected_to_answer() if name != node)
+    async def are_neighbours_unreachable_too(self, node: str) -> bool:
+        signs, entries = self._life_signs(), self._store.nodes
+        if not signs.are_neighbours_unreachable_too(node):
+            others = (name for name in signs.nodes_expected_to_answer() if name != node)
             nearest_first = sorted(others, key=lambda name: entries[name].rack != entries[node].rack)
-            await asyncio.gather(*map(self._read, nearest_first[:NEIGHBOURS]))
-        signs.observe(node)
-        return signs.have_others_fallen_silent(node)
+            await asyncio.gather(*map(self._read_system, nearest_first[:MAX_NEIGHBOURS_ASKED]))
+        signs.publish_signs(node)
+        return signs.are_neighbours_unreachable_too(node)

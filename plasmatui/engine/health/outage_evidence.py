@@ -17,27 +17,27 @@ from msgspec.structs import replace
 from plasmatui.model.power_report import ChassisFlag, PowerEvent, PowerRecord, PowerReport
 from plasmatui.model.why_off import OffReason, WhyOff
 
-NOTICED_WITHIN: Final = 180.0
+MAX_POWER_DETECTION_DELAY: Final = 180.0
 """Seconds for which a machine without power may still count as on: a rare poll, and the timeout of Redfish."""
 
-LOGGED_WITHIN: Final = 180.0
+MAX_BMC_LOGGING_DELAY: Final = 180.0
 """Seconds from a BMC's first answer in which it may still record the loss of mains that has restarted it."""
 
-ROUNDING: Final = 2.0
+TIMESTAMP_TOLERANCE: Final = 2.0
 """Seconds by which the age of a record may be wrong. Stamps and clocks have whole seconds."""
 
-HABIT_AFTER: Final = 3600.0
+FLAG_IRRELEVANT_AFTER_SECONDS: Final = 3600.0
 """Seconds for which a machine must have run with a new flag before that says nothing any more."""
 
-HOT_WITHIN: Final = 900.0
+MAX_HOT_READING_AGE: Final = 900.0
 """Seconds for which a critical temperature counts. The sensors of 1000 nodes are read every ten minutes."""
 
-BRIEF: Final = 600.0
-DAY: Final = 86400.0
+MAX_GAP_IF_AUTO_POWER_ON: Final = 600.0
+MAX_GAP_IF_STAYS_OFF: Final = 86400.0
 """The longest gaps in which we trust that a machine has not run again, unless its log shows that: the first if it
 starts by itself when the mains returns, and the second if it stays off. Both are our choice."""
 
-_OF_FLAGS: Final = {
+_LASTING_REASON_BY_FLAG: Final = {
     ChassisFlag.OVERLOAD: OffReason.POWER_FAULT,
     ChassisFlag.POWER_FAULT: OffReason.POWER_FAULT,
     ChassisFlag.CONTROL_FAULT: OffReason.POWER_FAULT,
@@ -45,8 +45,8 @@ _OF_FLAGS: Final = {
     ChassisFlag.LAST_POWER_FAULT: OffReason.POWER_FAULT,
     ChassisFlag.COOLING_FAULT: OffReason.HEAT,
 }
-_OF_LID: Final = frozenset((ChassisFlag.INTRUSION, ChassisFlag.INTERLOCK, ChassisFlag.LAST_INTERLOCK))
-_OF_EVENTS: Final = {
+_OPEN_LID_FLAGS: Final = frozenset((ChassisFlag.INTRUSION, ChassisFlag.INTERLOCK, ChassisFlag.LAST_INTERLOCK))
+_LASTING_REASON_BY_EVENT: Final = {
     PowerEvent.OVERHEATED: OffReason.HEAT,
     PowerEvent.POWER_FAULT: OffReason.POWER_FAULT,
     PowerEvent.POWER_UNIT_FAILED: OffReason.POWER_FAULT,
@@ -55,19 +55,19 @@ _OF_EVENTS: Final = {
     PowerEvent.SHUTDOWN: OffReason.SHUTDOWN,
     PowerEvent.WATCHDOG: OffReason.WATCHDOG,
 }
-_SHOWN_BY_EVENTS: Final = {
-    **_OF_EVENTS,
+_REASON_BY_EVENT: Final = {
+    **_LASTING_REASON_BY_EVENT,
     PowerEvent.MAINS_LOST: OffReason.MAINS,
     PowerEvent.LID_OPENED: OffReason.OPEN_LID,
 }
-_SHOWN_BY_FLAGS: Final = {
-    **_OF_FLAGS,
-    **dict.fromkeys(_OF_LID, OffReason.OPEN_LID),
+_REASON_BY_FLAG: Final = {
+    **_LASTING_REASON_BY_FLAG,
+    **dict.fromkeys(_OPEN_LID_FLAGS, OffReason.OPEN_LID),
     ChassisFlag.LAST_AC_FAILED: OffReason.MAINS,
 }
 
 
-class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
+class PowerOutage(msgspec.Struct, frozen=True, omit_defaults=True):
     """One time that a machine is off. Times are Unix seconds.
 
     Attributes:
@@ -88,7 +88,7 @@ class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
     had_lid_flag: bool = False
 
 
-class PowerPast(msgspec.Struct, frozen=True, omit_defaults=True):
+class PowerHistory(msgspec.Struct, frozen=True, omit_defaults=True):
     """What was seen of a machine's power. Times are Unix seconds.
 
     Attributes:
@@ -102,74 +102,80 @@ class PowerPast(msgspec.Struct, frozen=True, omit_defaults=True):
     unseen_since: float | None = None
     flags: dict[ChassisFlag, float | None] = {}
     hot_at: float | None = None
-    outage: Outage | None = None
+    outage: PowerOutage | None = None
 
 
-def seen_on(past: PowerPast, now: float) -> PowerPast:
-    if past.outage is not None:
-        return PowerPast(now, flags=past.flags)
-    if past.running_since is None or past.unseen_since is not None:
-        return replace(past, running_since=now, unseen_since=None)
-    return past
+def after_seen_on(history: PowerHistory, now: float) -> PowerHistory:
+    if history.outage is not None:
+        return PowerHistory(now, flags=history.flags)
+    if history.running_since is None or history.unseen_since is not None:
+        return replace(history, running_since=now, unseen_since=None)
+    return history
 
 
-def seen_off(past: PowerPast, now: float, *, is_by_us: bool = False) -> PowerPast:
-    last_seen = now if past.unseen_since is None else min(now, past.unseen_since)
-    if past.outage is not None:
-        outage = replace(past.outage, longest_gap=max(past.outage.longest_gap, now - last_seen))
-    elif past.running_since is None:
-        outage = Outage(now, None, now + LOGGED_WITHIN, DAY)
+def after_seen_off(history: PowerHistory, now: float, *, is_by_us: bool = False) -> PowerHistory:
+    last_seen = now if history.unseen_since is None else min(now, history.unseen_since)
+    if history.outage is not None:
+        outage = replace(history.outage, longest_gap=max(history.outage.longest_gap, now - last_seen))
+    elif history.running_since is None:
+        outage = PowerOutage(now, None, now + MAX_BMC_LOGGING_DELAY, MAX_GAP_IF_STAYS_OFF)
     else:
-        outage = Outage(now, last_seen, now + LOGGED_WITHIN, now - last_seen)
-        if past.hot_at is not None and last_seen - past.hot_at <= HOT_WITHIN:
+        outage = PowerOutage(now, last_seen, now + MAX_BMC_LOGGING_DELAY, now - last_seen)
+        if history.hot_at is not None and last_seen - history.hot_at <= MAX_HOT_READING_AGE:
             outage = replace(outage, reasons=frozenset({OffReason.HEAT}))
     if is_by_us:
         outage = replace(outage, reasons=outage.reasons | {OffReason.COMMAND})
-    return replace(past, unseen_since=None, outage=outage)
+    return replace(history, unseen_since=None, outage=outage)
 
 
-def unseen(past: PowerPast, since: float) -> PowerPast:
+def after_power_unknown(history: PowerHistory, since: float) -> PowerHistory:
     """Return the history once the power is no longer known. A BMC that becomes unreachable while its machine is off may
     be losing its mains only now."""
-    if past.unseen_since is not None or (past.running_since is None and past.outage is None):
-        return past
-    outage = past.outage and replace(past.outage, cause_until=past.outage.seen_at)
-    return replace(past, unseen_since=since, outage=outage)
+    if history.unseen_since is not None or (history.running_since is None and history.outage is None):
+        return history
+    outage = history.outage and replace(history.outage, cause_until=history.outage.seen_at)
+    return replace(history, unseen_since=since, outage=outage)
 
 
-def with_running_flags(past: PowerPast, flags: Mapping[ChassisFlag, bool], now: float) -> PowerPast:
+def with_running_flags(history: PowerHistory, flags: Mapping[ChassisFlag, bool], now: float) -> PowerHistory:
     """Return the history with the flags that a BMC reports while its machine runs. A flag that is set at the first
     reading, or with which the machine has started, counts as always set."""
-    known = dict(past.flags)
+    known = dict(history.flags)
     for flag, is_set in flags.items():
         if not is_set:
             known[flag] = None
-        elif flag not in known or past.outage is not None:
+        elif flag not in known or history.outage is not None:
             known[flag] = 0.0
         elif known[flag] is None:
             known[flag] = now
-    return replace(past, flags=known)
+    return replace(history, flags=known)
 
 
-def explain(past: PowerPast, report: PowerReport, now: float) -> tuple[PowerPast, WhyOff]:
+def explain_why_off(history: PowerHistory, report: PowerReport, now: float) -> tuple[PowerHistory, WhyOff]:
     """Return why a machine is off, and its history with what must be kept of this report."""
-    past = _after_unseen_start(past, report, now)
-    outage = past.outage
+    history = _after_unseen_start(history, report, now)
+    outage = history.outage
     assert outage is not None
-    records = _since_last_start(report.records)
-    begin = _begin(past, outage)
-    losses = [each for each in records if _is_loss_between(begin, outage.cause_until, each, report, now)]
-    records = _without_side_effects([each for each in records if _may_be_since(begin, each, report, now)], losses)
-    if report.flags.get(ChassisFlag.INTRUSION) and _is_habit(ChassisFlag.INTRUSION, past, outage):
+    records = _records_since_last_start(report.records)
+    begin = _earliest_outage_start(history, outage)
+    losses = [each for each in records if _is_mains_loss_between(begin, outage.cause_until, each, report, now)]
+    records = _without_effects_of_mains_loss(
+        [each for each in records if _may_be_logged_since(begin, each, report, now)], losses
+    )
+    if report.flags.get(ChassisFlag.INTRUSION) and _was_long_set_while_running(ChassisFlag.INTRUSION, history, outage):
         records = [each for each in records if not _is_repeated_intrusion(each, outage, report, now)]
     events = [each.event for each in records]
-    new_flags = {flag for flag, is_set in report.flags.items() if is_set and not _is_habit(flag, past, outage)}
+    new_flags = {
+        flag
+        for flag, is_set in report.flags.items()
+        if is_set and not _was_long_set_while_running(flag, history, outage)
+    }
 
-    lasting = {_OF_EVENTS[event] for event in events if event in _OF_EVENTS}
-    lasting |= {_OF_FLAGS[flag] for flag in new_flags if flag in _OF_FLAGS}
+    lasting = {_LASTING_REASON_BY_EVENT[event] for event in events if event in _LASTING_REASON_BY_EVENT}
+    lasting |= {_LASTING_REASON_BY_FLAG[flag] for flag in new_flags if flag in _LASTING_REASON_BY_FLAG}
     shows_lost_mains = report.flags.get(ChassisFlag.LAST_AC_FAILED, False)
-    was_clear = past.flags.get(ChassisFlag.LAST_AC_FAILED, 0.0) is None
-    shows_open_lid = not _OF_LID.isdisjoint(new_flags)
+    was_clear = history.flags.get(ChassisFlag.LAST_AC_FAILED, 0.0) is None
+    shows_open_lid = not _OPEN_LID_FLAGS.isdisjoint(new_flags)
     outage = replace(
         outage,
         reasons=outage.reasons | lasting,
@@ -178,27 +184,27 @@ def explain(past: PowerPast, report: PowerReport, now: float) -> tuple[PowerPast
     )
 
     reasons = set(outage.reasons)
-    if shows_open_lid or (_was_left_open(events) and not outage.had_lid_flag):
+    if shows_open_lid or (_was_lid_left_open(events) and not outage.had_lid_flag):
         reasons.add(OffReason.OPEN_LID)
     if _has_lost_mains(outage, report, has_record=bool(losses)):
         reasons.add(OffReason.MAINS)
-    return replace(past, outage=outage), _with_evidence(reasons, records, new_flags)
+    return replace(history, outage=outage), _why_off_with_evidence(reasons, records, new_flags)
 
 
-def _is_loss_between(begin: float, end: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
-    at = moment(record, report, now)
-    return record.event is PowerEvent.MAINS_LOST and at is not None and begin <= at <= end + ROUNDING
+def _is_mains_loss_between(begin: float, end: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
+    at = record_time_on_our_clock(record, report, now)
+    return record.event is PowerEvent.MAINS_LOST and at is not None and begin <= at <= end + TIMESTAMP_TOLERANCE
 
 
-def _is_repeated_intrusion(record: PowerRecord, outage: Outage, report: PowerReport, now: float) -> bool:
+def _is_repeated_intrusion(record: PowerRecord, outage: PowerOutage, report: PowerReport, now: float) -> bool:
     """Whether a record only repeats an old intrusion. A BMC logs a latched intrusion again when it starts. A record
     from before it lost power is a real one."""
     if record.event is not PowerEvent.LID_OPENED or outage.ran_until is None or not outage.longest_gap:
         return False
-    return _may_be_since(outage.ran_until + ROUNDING, record, report, now)
+    return _may_be_logged_since(outage.ran_until + TIMESTAMP_TOLERANCE, record, report, now)
 
 
-def _without_side_effects(records: list[PowerRecord], losses: Sequence[PowerRecord]) -> list[PowerRecord]:
+def _without_effects_of_mains_loss(records: list[PowerRecord], losses: Sequence[PowerRecord]) -> list[PowerRecord]:
     """Drop the failures of the power unit that precede a loss of mains. Intel boards log a failure of the power unit as
     the voltage drops, and "AC lost" when it is back."""
     last_loss = max((index for index, each in enumerate(records) if each in losses), default=0)
@@ -206,75 +212,82 @@ def _without_side_effects(records: list[PowerRecord], losses: Sequence[PowerReco
     return before + records[last_loss:]
 
 
-def _with_evidence(reasons: set[OffReason], records: Sequence[PowerRecord], flags: set[ChassisFlag]) -> WhyOff:
+def _why_off_with_evidence(reasons: set[OffReason], records: Sequence[PowerRecord], flags: set[ChassisFlag]) -> WhyOff:
     """Give each reason its newest record, or else its flags."""
-    newest = {_SHOWN_BY_EVENTS.get(each.event): each for each in records if each.text}
+    newest = {_REASON_BY_EVENT.get(each.event): each for each in records if each.text}
     unrecorded = reasons - newest.keys()
     return WhyOff(
         tuple(each for each in OffReason if each in reasons),
         tuple(record for reason, record in newest.items() if reason in reasons),
-        tuple(flag for flag in sorted(flags) if _SHOWN_BY_FLAGS[flag] in unrecorded),
+        tuple(flag for flag in sorted(flags) if _REASON_BY_FLAG[flag] in unrecorded),
     )
 
 
-def _after_unseen_start(past: PowerPast, report: PowerReport, now: float) -> PowerPast:
+def _after_unseen_start(past: PowerHistory, report: PowerReport, now: float) -> PowerHistory:
     """Return the history after a start that only the log shows. What was seen before that run says nothing about this
     outage."""
     outage = past.outage
     starts = [each for each in report.records if each.event is PowerEvent.STARTED]
-    started = moment(starts[-1], report, now) if starts else None
-    if outage is None or outage.ran_until is None or started is None or started <= outage.ran_until + ROUNDING:
+    started = record_time_on_our_clock(starts[-1], report, now) if starts else None
+    if (
+        outage is None
+        or outage.ran_until is None
+        or started is None
+        or started <= outage.ran_until + TIMESTAMP_TOLERANCE
+    ):
         return past
     flags = dict(past.flags)
     flags.pop(ChassisFlag.LAST_AC_FAILED, None)
     if started <= outage.seen_at:
-        return PowerPast(started, flags=flags, outage=replace(outage, ran_until=started, has_mains_flag=False))
-    return PowerPast(started, flags=flags, outage=Outage(now, started, now, now - started))
+        return PowerHistory(started, flags=flags, outage=replace(outage, ran_until=started, has_mains_flag=False))
+    return PowerHistory(started, flags=flags, outage=PowerOutage(now, started, now, now - started))
 
 
-def _since_last_start(records: Sequence[PowerRecord]) -> Sequence[PowerRecord]:
+def _records_since_last_start(records: Sequence[PowerRecord]) -> Sequence[PowerRecord]:
     starts = (index for index, each in enumerate(records) if each.event is PowerEvent.STARTED)
     return records[max(starts, default=-1) + 1 :]
 
 
-def _begin(past: PowerPast, outage: Outage) -> float:
+def _earliest_outage_start(past: PowerHistory, outage: PowerOutage) -> float:
     """Return the earliest moment at which the machine may have gone off."""
     if outage.ran_until is None or past.running_since is None:
-        return outage.seen_at - DAY
-    return max(past.running_since - ROUNDING, outage.ran_until - NOTICED_WITHIN)
+        return outage.seen_at - MAX_GAP_IF_STAYS_OFF
+    return max(past.running_since - TIMESTAMP_TOLERANCE, outage.ran_until - MAX_POWER_DETECTION_DELAY)
 
 
-def moment(record: PowerRecord, report: PowerReport, now: float) -> float | None:
+def record_time_on_our_clock(record: PowerRecord, report: PowerReport, now: float) -> float | None:
     """Return when a record was written, on our clock. None if the BMC's clock is unknown, or was set back since."""
-    if record.stamp is None or report.clock is None or record.stamp > report.clock + ROUNDING:
+    if record.stamp is None or report.clock is None or record.stamp > report.clock + TIMESTAMP_TOLERANCE:
         return None
     return now - (report.clock - record.stamp)
 
 
-def _may_be_since(begin: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
+def _may_be_logged_since(begin: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
     """Whether a record may have been written since `begin`. A BMC may lose its clock along with its mains. What it
     wrote before then may have the right time."""
-    at = moment(record, report, now)
+    at = record_time_on_our_clock(record, report, now)
     if at is None:
         at = record.stamp
-    return at is not None and begin <= at <= now + ROUNDING
+    return at is not None and begin <= at <= now + TIMESTAMP_TOLERANCE
 
 
-def _is_habit(flag: ChassisFlag, past: PowerPast, outage: Outage) -> bool:
+def _was_long_set_while_running(flag: ChassisFlag, past: PowerHistory, outage: PowerOutage) -> bool:
     since = past.flags.get(flag)
-    return since is not None and outage.ran_until is not None and outage.ran_until - since >= HABIT_AFTER
+    return (
+        since is not None and outage.ran_until is not None and outage.ran_until - since >= FLAG_IRRELEVANT_AFTER_SECONDS
+    )
 
 
-def _was_left_open(events: Sequence[PowerEvent]) -> bool:
+def _was_lid_left_open(events: Sequence[PowerEvent]) -> bool:
     of_lid = [event for event in events if event in (PowerEvent.LID_OPENED, PowerEvent.LID_CLOSED)]
     return of_lid[-1:] == [PowerEvent.LID_OPENED]
 
 
-def _has_lost_mains(outage: Outage, report: PowerReport, *, has_record: bool) -> bool:
+def _has_lost_mains(outage: PowerOutage, report: PowerReport, *, has_record: bool) -> bool:
     """Whether lost mains is a reason for this outage. In a long gap, the machine may have started after the loss, and
     have gone off again for another reason."""
     logs_starts = any(each.event is PowerEvent.STARTED for each in report.records)
     if has_record and logs_starts:
         return True
-    is_gap_short = outage.longest_gap <= (DAY if report.stays_off else BRIEF)
+    is_gap_short = outage.longest_gap <= (MAX_GAP_IF_STAYS_OFF if report.stays_off else MAX_GAP_IF_AUTO_POWER_ON)
     return is_gap_short and (has_record or outage.has_mains_flag)

@@ -13,14 +13,18 @@ from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.storage.expected import Holdings
 
-SENSORS = "sensors"
+SENSORS_SOURCE = "sensors"
 """The source that is a node's BMC. All others are read over SSH."""
 
-MAX_REMOVED = 64
-_EARLIER_KINDS = {PART_FAILED: PartKind.SENSOR, MIRROR_DEGRADED: PartKind.ARRAY, DISK_FULL: PartKind.FILE_SYSTEM}
+MAX_REMOVED_PARTS = 64
+_LEGACY_KIND_BY_FINDING = {
+    PART_FAILED: PartKind.SENSOR,
+    MIRROR_DEGRADED: PartKind.ARRAY,
+    DISK_FULL: PartKind.FILE_SYSTEM,
+}
 
 
-class Counter(msgspec.Struct, frozen=True, array_like=True):
+class SectorCounter(msgspec.Struct, frozen=True, array_like=True):
     """A disk's count of damaged sectors.
 
     Attributes:
@@ -43,7 +47,7 @@ class KnownDisk(msgspec.Struct, frozen=True, omit_defaults=True):
     """
 
     first_seen: float
-    counters: dict[str, Counter] = {}
+    counters: dict[str, SectorCounter] = {}
     was_worn_out: bool = False
     is_only_worn_out: bool = False
 
@@ -62,7 +66,7 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
             have not recovered since. None until that is known.
         has_systemd: its units have been read.
         disks: by serial number.
-        steady_units: see `steady_runs`. kept_mounts: see `kept_mounts`.
+        steady_units: see `steady_seconds_by_unit`. kept_mounts: see `kept_mounts`.
     """
 
     faults: tuple[PartFault, ...] = ()
@@ -84,7 +88,7 @@ def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:
     faults = [fault for fault in known.faults if fault.part.source != reading.source]
     earlier = {(each.finding, each.part.name): each for each in known.faults if each.part.source == reading.source}
     current = {(each.finding, each.part.name): each for each in reading.faults}
-    faults += [_dated(fault, earlier.get(key), reading.source, now) for key, fault in current.items()]
+    faults += [_with_source_and_times(fault, earlier.get(key), reading.source, now) for key, fault in current.items()]
     failing = {name for fault in reading.faults for name in (fault.part.name, fault.part.alias)}
     removed = [name for name in known.removed if name not in failing and name not in reading.well]
     for key, fault in earlier.items():
@@ -99,10 +103,10 @@ def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:
             faults.append(fault)
         elif not reading.only_faults:
             removed.append(part.name)
-    return replace(known, faults=tuple(faults), removed=tuple(removed[-MAX_REMOVED:]))
+    return replace(known, faults=tuple(faults), removed=tuple(removed[-MAX_REMOVED_PARTS:]))
 
 
-def _dated(fault: PartFault, earlier: PartFault | None, source: str, now: float) -> PartFault:
+def _with_source_and_times(fault: PartFault, earlier: PartFault | None, source: str, now: float) -> PartFault:
     part = replace(fault.part, source=source, since=now, read=now)
     if earlier is not None:
         # A dead disk soon stops reporting its serial number.
@@ -110,16 +114,16 @@ def _dated(fault: PartFault, earlier: PartFault | None, source: str, now: float)
     return replace(fault, part=part)
 
 
-def findings_of(faults: Iterable[PartFault], ignored: Collection[str]) -> dict[str, Finding]:
+def findings_by_id(faults: Iterable[PartFault], ignored: Collection[str]) -> dict[str, Finding]:
     """Return the findings by id. `ignored`: the node's `ignore_sensors`."""
     by_id: dict[str, list[PartFault]] = {}
     for fault in sorted(faults, key=lambda each: (tuple(PartKind).index(each.part.kind), each.part.name)):
         is_silenced = fault.part.name in ignored or fault.part.alias in ignored
         by_id.setdefault(PART_SILENCED if is_silenced else fault.finding, []).append(fault)
-    return {id_: _finding(id_, each) for id_, each in by_id.items()}
+    return {id_: _finding_from_faults(id_, each) for id_, each in by_id.items()}
 
 
-def _finding(id_: str, faults: list[PartFault]) -> Finding:
+def _finding_from_faults(id_: str, faults: list[PartFault]) -> Finding:
     kind = FINDINGS[id_]
     return Finding(
         id_,
@@ -133,19 +137,19 @@ def _finding(id_: str, faults: list[PartFault]) -> Finding:
     )
 
 
-def from_earlier_version(findings: Iterable[Finding]) -> Iterator[PartFault]:
+def convert_legacy_findings(findings: Iterable[Finding]) -> Iterator[PartFault]:
     """Convert what version 0.7.0 has stored. It named only sensors, so other parts have neither name nor source."""
     for finding in findings:
-        if finding.subjects or finding.id not in _EARLIER_KINDS:
+        if finding.subjects or finding.id not in _LEGACY_KIND_BY_FINDING:
             continue
-        part = Part("", _EARLIER_KINDS[finding.id], level=None, since=finding.since, read=finding.since)
+        part = Part("", _LEGACY_KIND_BY_FINDING[finding.id], level=None, since=finding.since, read=finding.since)
         if not finding.parts:
             yield from (PartFault(finding.id, part, line) for line in finding.evidence)
         for name, line in zip(finding.parts, finding.evidence, strict=False):
-            yield PartFault(finding.id, replace(part, name=name, source=SENSORS), line)
+            yield PartFault(finding.id, replace(part, name=name, source=SENSORS_SOURCE), line)
 
 
-def without_unnamed(known: NodeParts, readings: Collection[Reading]) -> NodeParts:
+def without_legacy_faults(known: NodeParts, readings: Collection[Reading]) -> NodeParts:
     """Drop the unnamed faults of version 0.7.0 that these readings of all of a system's sources replace."""
     is_complete = not any(reading.problem for reading in readings)
     found = {fault.finding for reading in readings for fault in reading.faults}

@@ -16,75 +16,78 @@ from plasmatui.journal.memory import Memory
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
 
-OUT: Final = "out:"
+OUT_UNTIL_KEY_PREFIX: Final = "out:"
 """Journal key prefix, before a node's name: until when it counts as out, in Unix seconds."""
 
-TIMEOUT: Final = 120.0
+GO_DOWN_TIMEOUT: Final = 120.0
 """Seconds after an action within which the voter goes down if it does at all. systemd gives a service 90 s to stop
 (DefaultTimeoutStopSec, systemd-system.conf(5))."""
 
 
 @dataclass
-class _Awaited:
-    """A voter that is expected to go down. `since`, `until`: monotonic seconds. `down`: the groups in which the voter
-    was seen down."""
+class _PendingDisruption:
+    """A voter that is expected to go down. `since`, `until`: monotonic seconds. `seen_down_in_groups`: the groups in
+    which the voter was seen down."""
 
     since: float
     until: float
-    acting: bool = False
-    down: set[str] = field(default_factory=set)
+    is_action_running: bool = False
+    seen_down_in_groups: set[str] = field(default_factory=set)
 
 
-class Effects:
+class PendingDisruptions:
     """Tracks the voters that may still go down. `on_change` is called when a voter begins or ceases to count as out."""
 
     def __init__(self, memory: Memory, on_change: Callable[[], None]) -> None:
         self._memory = memory
         self._on_change = on_change
-        self._awaited: dict[str, _Awaited] = {}
+        self._pending_by_node: dict[str, _PendingDisruption] = {}
 
     @property
     def nodes(self) -> frozenset[str]:
-        return frozenset(self._awaited)
+        return frozenset(self._pending_by_node)
 
-    def left(self, node: str) -> float:
+    def seconds_left(self, node: str) -> float:
         """Return for how many more seconds a node counts as out if nothing is seen; 0 if it does not."""
-        return max(0.0, self._awaited[node].until - time.monotonic()) if node in self._awaited else 0.0
+        return max(0.0, self._pending_by_node[node].until - time.monotonic()) if node in self._pending_by_node else 0.0
 
-    def recall(self) -> None:
+    def restore(self) -> None:
         """Continue to wait for what the previous engine waited for, or for a voter under its new name."""
         now = time.monotonic()
-        for node, until in self._memory.under(OUT).items():
-            if node in self._awaited:
+        for node, until in self._memory.under(OUT_UNTIL_KEY_PREFIX).items():
+            if node in self._pending_by_node:
                 continue
-            if until.isdigit() and (left := min(int(until) - time.time(), TIMEOUT)) > 0:
-                self._awaited[node] = _Awaited(now, now + left)
+            if until.isdigit() and (left := min(int(until) - time.time(), GO_DOWN_TIMEOUT)) > 0:
+                self._pending_by_node[node] = _PendingDisruption(now, now + left)
 
-    def expect(self, node: str, *, acting: bool) -> None:
-        """Count a voter as out from now on. While an action on it runs (`acting`), the time does not pass."""
+    def expect_down(self, node: str, *, is_action_running: bool) -> None:
+        """Count a voter as out from now on. While an action on it runs (`is_action_running`), the time does not
+        pass."""
         now = time.monotonic()
-        awaited = self._awaited.get(node)
-        if acting or awaited is None:
-            awaited = self._awaited[node] = _Awaited(now, now)
-        awaited.until, awaited.acting = now + TIMEOUT, acting
-        self._memory.put(OUT + node, b"%d" % (time.time() + TIMEOUT))
+        awaited = self._pending_by_node.get(node)
+        if is_action_running or awaited is None:
+            awaited = self._pending_by_node[node] = _PendingDisruption(now, now)
+        awaited.until, awaited.is_action_running = now + GO_DOWN_TIMEOUT, is_action_running
+        self._memory.put(OUT_UNTIL_KEY_PREFIX + node, b"%d" % (time.time() + GO_DOWN_TIMEOUT))
         self._on_change()
 
-    def observe(self, groups: Iterable[RaftGroup], asked: float) -> None:
-        """Use raft groups whose reading began at the monotonic time `asked`."""
+    def update_from_groups(self, groups: Iterable[RaftGroup], asked_at: float) -> None:
+        """Use raft groups whose reading began at the monotonic time `asked_at`."""
         groups = tuple(groups)
-        for node, awaited in tuple(self._awaited.items()):
+        for node, awaited in tuple(self._pending_by_node.items()):
             members = ((group.name, group.member(node)) for group in groups)
             healthy = {name: member.healthy for name, member in members if member is not None and member.voter}
-            if asked >= awaited.since:
-                awaited.down.update(name for name, well in healthy.items() if not well)
+            if asked_at >= awaited.since:
+                awaited.seen_down_in_groups.update(name for name, well in healthy.items() if not well)
             no_voter = not healthy and all(group.readable for group in groups)
-            back = not awaited.acting and all(healthy.values())  # only one of its services was restarted
-            seen = bool(awaited.down and healthy) and (awaited.down >= healthy.keys() or back)
-            if no_voter or seen or (not awaited.acting and time.monotonic() >= awaited.until):
-                self.end(node)
+            back = not awaited.is_action_running and all(healthy.values())  # only one of its services was restarted
+            seen = bool(awaited.seen_down_in_groups and healthy) and (
+                awaited.seen_down_in_groups >= healthy.keys() or back
+            )
+            if no_voter or seen or (not awaited.is_action_running and time.monotonic() >= awaited.until):
+                self.stop_expecting(node)
 
-    def end(self, node: str) -> None:
-        if self._awaited.pop(node, None) is not None:
-            self._memory.put(OUT + node, b"")
+    def stop_expecting(self, node: str) -> None:
+        if self._pending_by_node.pop(node, None) is not None:
+            self._memory.put(OUT_UNTIL_KEY_PREFIX + node, b"")
             self._on_change()

@@ -7,31 +7,31 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
-from plasmatui.engine.health.check_crashes import CheckGuard
+from plasmatui.engine.health.check_crashes import CrashGuard
 from plasmatui.engine.state.store import Store
 
-FIRST: Final = 60.0
+MAX_FIRST_CHECK_DELAY: Final = 60.0
 """Most seconds from the engine's start to the first check."""
 
-TICK: Final = 2.0
-TOGETHER: Final = 4
+TICK_INTERVAL: Final = 2.0
+MAX_CHECKS_PER_TICK: Final = 4
 """At most this many checks begin in one tick. Each takes 10 to 20 ms of CPU, so 1000 at once would stall the engine."""
 
-URGENT_TOGETHER: Final = 16
+MAX_URGENT_CHECKS_PER_TICK: Final = 16
 """The limit for one tick if checks are urgent, so that a fault of 50 nodes shows within seconds."""
 
-AFTER_CRASH: Final = 60.0
+CRASH_RETRY_DELAY: Final = 60.0
 """Seconds until a check that has crashed is repeated."""
 
-SPACING: Final = 0.6
+MIN_SECONDS_PER_NODE: Final = 0.6
 """Least seconds of the interval for each node. It leaves room for checks out of turn."""
 
-SETTLE: Final = 10.0
+DELAY_AFTER_SKIP: Final = 10.0
 """Seconds until the check of a node that could not be checked before, as during an operation."""
 
 
-class Rounds:
-    """Calls `check` for each node that `wanted` accepts. A slow check delays no other.
+class PeriodicChecks:
+    """Calls `check` for each node that `should_check` accepts. A slow check delays no other.
 
     `check` returns whether it has read the node. Only that shows that an earlier crash is over.
     """
@@ -40,88 +40,88 @@ class Rounds:
         self,
         store: Store,
         interval: float,
-        wanted: Callable[[str], bool],
+        should_check: Callable[[str], bool],
         check: Callable[[str], Awaitable[bool]],
-        guard: CheckGuard,
+        guard: CrashGuard,
         *,
-        first: float = FIRST,
+        first_delay: float = MAX_FIRST_CHECK_DELAY,
     ) -> None:
         self._store = store
         self._interval = interval
-        self._wanted = wanted
+        self._should_check = should_check
         self._check = check
-        self._guard = guard
-        self._urgent: set[str] = set()
+        self._crash_guard = guard
+        self._urgent_nodes: set[str] = set()
         self._skipped_until: dict[str, float] = {}
-        self._started = time.monotonic()
-        self._due = dict.fromkeys(store.nodes, self._started + min(first, FIRST))
-        self._running: set[str] = set()
+        self._started_at = time.monotonic()
+        self._next_check_at = dict.fromkeys(store.nodes, self._started_at + min(first_delay, MAX_FIRST_CHECK_DELAY))
+        self._nodes_being_checked: set[str] = set()
         self._requested_until = float("-inf")
 
-    def within(self, node: str, seconds: float) -> None:
+    def check_within(self, node: str, seconds: float) -> None:
         """Check a node out of turn."""
-        self._due[node] = min(self._due.get(node, 0.0), time.monotonic() + seconds)
+        self._next_check_at[node] = min(self._next_check_at.get(node, 0.0), time.monotonic() + seconds)
 
-    def hurry(self, node: str) -> None:
+    def check_urgently(self, node: str) -> None:
         """Check a node at the next tick, even if many others are due."""
-        self._urgent.add(node)
-        self.within(node, 0.0)
+        self._urgent_nodes.add(node)
+        self.check_within(node, 0.0)
 
-    def request(self, urgent: Iterable[str]) -> None:
+    def request_one_round(self, urgent: Iterable[str]) -> None:
         """Continue for one round although nobody listens, and check these nodes first."""
-        self._requested_until = time.monotonic() + self._round
+        self._requested_until = time.monotonic() + self._round_seconds
         for node in urgent:
-            if node not in self._running:
-                self.within(node, 0.0)
+            if node not in self._nodes_being_checked:
+                self.check_within(node, 0.0)
 
     @property
-    def _round(self) -> float:
+    def _round_seconds(self) -> float:
         """Seconds in which each node is checked once."""
-        return max(self._interval, len(self._store.nodes) * SPACING)
+        return max(self._interval, len(self._store.nodes) * MIN_SECONDS_PER_NODE)
 
-    async def run(self, heard: Callable[[], bool]) -> None:
-        """Check until cancelled, but only while `heard` returns true, or after a `request`."""
+    async def run(self, has_listeners: Callable[[], bool]) -> None:
+        """Check until cancelled, but only while `has_listeners` returns true, or after a `request_one_round`."""
         async with asyncio.TaskGroup() as tasks:
             while True:
-                await asyncio.sleep(TICK)
-                is_wanted = heard() or time.monotonic() < self._requested_until
-                for node in self._take_due() if is_wanted else ():
-                    self._running.add(node)
-                    tasks.create_task(self._guarded(node), name=f"periodic check of {node}")
+                await asyncio.sleep(TICK_INTERVAL)
+                is_wanted = has_listeners() or time.monotonic() < self._requested_until
+                for node in self._pop_due_nodes() if is_wanted else ():
+                    self._nodes_being_checked.add(node)
+                    tasks.create_task(self._check_with_crash_guard(node), name=f"periodic check of {node}")
 
-    def _take_due(self) -> list[str]:
+    def _pop_due_nodes(self) -> list[str]:
         now, count = time.monotonic(), len(self._store.nodes)
-        interval = self._round
+        interval = self._round_seconds
         due = []
-        for place, node in enumerate(self._store.nodes):
-            if not self._is_wanted(node, now):
-                self._due[node] = now + SETTLE
-            elif self._due.setdefault(node, now) <= now and node not in self._running:
-                due.append((self._due[node], place, node))
+        for index, node in enumerate(self._store.nodes):
+            if not self._is_eligible(node, now):
+                self._next_check_at[node] = now + DELAY_AFTER_SKIP
+            elif self._next_check_at.setdefault(node, now) <= now and node not in self._nodes_being_checked:
+                due.append((self._next_check_at[node], index, node))
         due.sort()
-        urgent = [each for each in due[TOGETHER:] if each[2] in self._urgent]
-        taken = (due[:TOGETHER] + urgent)[:URGENT_TOGETHER]
-        for _, place, node in taken:
-            self._urgent.discard(node)
-            self._due[node] = now + interval - (now - self._started - interval * place / count) % interval
+        urgent = [each for each in due[MAX_CHECKS_PER_TICK:] if each[2] in self._urgent_nodes]
+        taken = (due[:MAX_CHECKS_PER_TICK] + urgent)[:MAX_URGENT_CHECKS_PER_TICK]
+        for _, index, node in taken:
+            self._urgent_nodes.discard(node)
+            self._next_check_at[node] = now + interval - (now - self._started_at - interval * index / count) % interval
         return [node for _, _, node in taken]
 
-    def _is_wanted(self, node: str, now: float) -> bool:
+    def _is_eligible(self, node: str, now: float) -> bool:
         if self._skipped_until.get(node, now) > now:
             return False
         try:
-            return self._wanted(node)
+            return self._should_check(node)
         except Exception as error:  # noqa: BLE001 - one node must not end the checks of all
-            self._guard.crashed((node,), error)
-            self._skipped_until[node] = now + AFTER_CRASH
+            self._crash_guard.record_crash((node,), error)
+            self._skipped_until[node] = now + CRASH_RETRY_DELAY
             return False
 
-    async def _guarded(self, node: str) -> None:
+    async def _check_with_crash_guard(self, node: str) -> None:
         try:
             if await self._check(node):
-                self._guard.passed((node,))
+                self._crash_guard.record_success((node,))
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
-            self._guard.crashed((node,), error)
-            self.within(node, AFTER_CRASH)
+            self._crash_guard.record_crash((node,), error)
+            self.check_within(node, CRASH_RETRY_DELAY)
         finally:
-            self._running.discard(node)
+            self._nodes_being_checked.discard(node)

@@ -9,20 +9,20 @@ from plasmatui.model.event import FindingCleared, FindingRaised
 from plasmatui.model.node import Finding
 
 
-class Raised:
+class RaisedFindings:
     """Findings of one monitor. Those of others are not touched. `source`: event source of the findings."""
 
     def __init__(self, store: Store, source: str) -> None:
         self._store = store
-        self._source = source
+        self._event_source = source
         self._raised: dict[tuple[str, str], Finding] = {}
 
-    def forget(self) -> None:
+    def forget_removed_nodes(self) -> None:
         """Drop nodes that are no longer in the inventory."""
         for key in [key for key in self._raised if key[0] not in self._store.nodes]:
             del self._raised[key]
 
-    def settle(self, node: str, ids: tuple[str, ...], found: Mapping[str, Finding]) -> None:
+    def update(self, node: str, ids: tuple[str, ...], found: Mapping[str, Finding]) -> None:
         """Raise new findings and clear those that are over, among these ids."""
         bmc = self._store.states[node].bmc.finding
         for id_ in ids:
@@ -31,7 +31,7 @@ class Raised:
                 continue
             if after is None:
                 del self._raised[node, id_]
-                self._store.tell(node, self._source, FindingCleared(id_))
+                self._store.apply_event(node, self._event_source, FindingCleared(id_))
             elif before is None or (before.evidence, before.severity) != (after.evidence, after.severity):
                 self._raised[node, id_] = after
-                self._store.tell(node, self._source, FindingRaised(after))
+                self._store.apply_event(node, self._event_source, FindingRaised(after))

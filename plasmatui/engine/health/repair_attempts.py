@@ -21,53 +21,54 @@ from plasmatui.model.order import traits_of
 from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState, Power
 
-ATTEMPTS: Final = "attempts:"
+ATTEMPTS_KEY_PREFIX: Final = "attempts:"
 """Journal key prefix, before a node's name."""
 
-DAY: Final = 86400.0
+RETENTION_SECONDS: Final = 86400.0
 """Seconds for which a repair is remembered after its cause has gone."""
 
-MOST: Final = 40
+MAX_ATTEMPTS_PER_NODE: Final = 40
 
-_REFUSALS: Final = ("refused", "locked", "busy")
+_REFUSAL_ERROR_IDS: Final = ("refused", "locked", "busy")
 """The planner is asked about these before each step, so they need not be remembered."""
 
-_OF_POWER: Final = (Cause.SHUT_DOWN, Cause.POWER, Cause.MAINS_LOST)
+_POWER_CAUSES: Final = (Cause.SHUT_DOWN, Cause.POWER, Cause.MAINS_LOST)
 """The BMC shows their end."""
 
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[Attempt, ...])
 
 
-class Attempts:
+class RepairAttempts:
     """Keeps `NodeState.attempts`.
 
     Attributes:
         was_read_since: whether monitoring has read a node's system and services after a time in Unix seconds.
-        read_soon: asks it to.
+        request_reading: asks it to.
     """
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
         self._memory = memory
-        self._causes: dict[tuple[int, str], Cause | None] = {}  # when each operation began on each node
+        # When each operation began on each node.
+        self._cause_at_operation_start: dict[tuple[int, str], Cause | None] = {}
         self.was_read_since: Callable[[NodeState, float], bool] = lambda _, __: True
-        self.read_soon: Callable[[str], None] = lambda _: None
+        self.request_reading: Callable[[str], None] = lambda _: None
         store.on_row.append(self._on_row)
 
-    def recall(self) -> None:
-        stored = self._memory.read(ATTEMPTS, _DECODER, ())
+    def restore(self) -> None:
+        stored = self._memory.read(ATTEMPTS_KEY_PREFIX, _DECODER, ())
         for node in self._store.nodes:
-            self._store.tell(node, "journal", AttemptsChanged(stored.get(node, ())))
+            self._store.apply_event(node, "journal", AttemptsChanged(stored.get(node, ())))
 
-    def _set(self, node: str, attempts: tuple[Attempt, ...]) -> None:
-        self._store.tell(node, "health", AttemptsChanged(attempts))
-        self._memory.put(ATTEMPTS + node, msgspec.msgpack.encode(attempts))
+    def _publish_and_save(self, node: str, attempts: tuple[Attempt, ...]) -> None:
+        self._store.apply_event(node, "health", AttemptsChanged(attempts))
+        self._memory.put(ATTEMPTS_KEY_PREFIX + node, msgspec.msgpack.encode(attempts))
 
-    def _cause_of(self, state: NodeState) -> Cause | None:
+    def _diagnose_cause(self, state: NodeState) -> Cause | None:
         if not state.holds_system:
             return None
         is_rented = bool(self._store.nodes[state.name].outside_address)
-        return diagnose(evidence_of(state, self._store.groups, time.time(), is_rented=is_rented))
+        return diagnose(evidence_of(state, self._store.raft_group_states, time.time(), is_rented=is_rented))
 
     def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
         """Record an ended operation as an attempt. An operation that was cancelled or refused has not shown whether it
@@ -75,11 +76,11 @@ class Attempts:
         state = self._store.states.get(row.node)
         key = (record.number, row.node)
         if not row.state.ended:
-            if state is not None and key not in self._causes:
-                self._causes[key] = self._cause_of(state)
+            if state is not None and key not in self._cause_at_operation_start:
+                self._cause_at_operation_start[key] = self._diagnose_cause(state)
             return
-        cause = self._causes.pop(key, None)
-        if state is None or row.state is OperationState.CANCELLED or row.error in _REFUSALS:
+        cause = self._cause_at_operation_start.pop(key, None)
+        if state is None or row.state is OperationState.CANCELLED or row.error in _REFUSAL_ERROR_IDS:
             return
         if is_skip_for_lost_storage(traits_of(record.order), row.error, is_disturbed=row.disturbed):
             return
@@ -87,40 +88,40 @@ class Attempts:
             return
         succeeded = row.state is OperationState.DONE
         message = "" if succeeded else row.message
-        could_run = _could_run(record, row, state)
+        could_run = _was_repair_really_tried(record, row, state)
         attempt = Attempt(order_words(record.order), time.time(), succeeded, cause, message, record.number, could_run)
         others = (each for each in state.attempts if each.over or (each.words, each.cause) != (attempt.words, cause))
-        self._set(row.node, (*others, attempt)[-MOST:])
+        self._publish_and_save(row.node, (*others, attempt)[-MAX_ATTEMPTS_PER_NODE:])
         if cause is not None:
-            self.read_soon(row.node)
+            self.request_reading(row.node)
 
-    def observe(self, state: NodeState) -> None:
+    def update(self, state: NodeState) -> None:
         """Close the attempts whose cause is gone, and forget the old ones."""
         if not state.attempts or state.operation:
             return
-        now, cause = time.time(), self._cause_of(state)
+        now, cause = time.time(), self._diagnose_cause(state)
         is_blank = not state.holds_system and not state.runs_installer
         attempts = (
             replace(each, over=now) if not is_blank and self._has_just_helped(each, state, cause) else each
             for each in state.attempts
         )
-        kept = tuple(each for each in attempts if _still_counts(each, state, now))
+        kept = tuple(each for each in attempts if _is_still_relevant(each, state, now))
         if kept != state.attempts:
-            self._set(state.name, kept)
+            self._publish_and_save(state.name, kept)
 
     def _has_just_helped(self, attempt: Attempt, state: NodeState, cause: Cause | None) -> bool:
         """Whether the cause of an open attempt is gone now. An operation excuses the faults of its node, so their
         absence shows nothing until it was read again."""
-        if attempt.over or _may_last(attempt.cause, cause):
+        if attempt.over or _may_cause_persist(attempt.cause, cause):
             return False
         if attempt.cause is None:
             return True
-        if attempt.cause in _OF_POWER:
+        if attempt.cause in _POWER_CAUSES:
             return state.power.value is Power.ON
         return self.was_read_since(state, unless_future(attempt.end, time.time()))
 
 
-def _could_run(record: OperationRecord, row: NodeRecord, state: NodeState) -> bool:
+def _was_repair_really_tried(record: OperationRecord, row: NodeRecord, state: NodeState) -> bool:
     """Whether an operation came far enough to try its repair. `recover` boots from the network only to select a
     generation. If that boot fails, it has not tried one. What fails in the installer is a fault of the node's own disks
     or boot menu."""
@@ -129,7 +130,7 @@ def _could_run(record: OperationRecord, row: NodeRecord, state: NodeState) -> bo
     return not (isinstance(record.order, RecoverOrder) and has_failed_netboot)
 
 
-def _may_last(then: Cause | None, now: Cause | None) -> bool:
+def _may_cause_persist(then: Cause | None, now: Cause | None) -> bool:
     """Whether the cause `then` may still hold. A cause that comes earlier in the diagnosis hides the later ones. An
     attempt without a cause counts for as long as the node does not do its work."""
     if now is None:
@@ -139,7 +140,7 @@ def _may_last(then: Cause | None, now: Cause | None) -> bool:
     return not then.precedes(now)
 
 
-def _still_counts(attempt: Attempt, state: NodeState, now: float) -> bool:
+def _is_still_relevant(attempt: Attempt, state: NodeState, now: float) -> bool:
     if attempt.over:
-        return attempt.cause is not None and abs(now - attempt.over) < DAY
+        return attempt.cause is not None and abs(now - attempt.over) < RETENTION_SECONDS
     return attempt.succeeded or not state.bmc.finding  # without its BMC, it could not run

@@ -11,25 +11,25 @@ import msgspec
 from plasmatui.engine.health import outage_evidence
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.power_report import PowerEvent, PowerReport
-from plasmatui.remote.crash_traces import Dump, Traces
+from plasmatui.remote.crash_traces import CrashDump, CrashTraces
 from plasmatui.text import clean_line
 
-NOT_KNOWN: Final = "the cause is unknown; its journal ends without a shutdown"
+UNKNOWN_CAUSE_TEXT: Final = "the cause is unknown; its journal ends without a shutdown"
 
-LAST_SECONDS: Final = 60.0
+DUMP_TAIL_SECONDS: Final = 60.0
 """The log of a quiet kernel reaches back for weeks. Only so much of its end may have led to the crash."""
 
-LAST_LINES: Final = 500
-EARLIER_LINES: Final = 2
+DUMP_TAIL_LINES: Final = 500
+MAX_LINES_BEFORE_PANIC: Final = 2
 """Lines that are shown beside the panic's own."""
 
-PRE_INIT: Final = 0x20000000
+MAX_PRE_INIT_TIMESTAMP: Final = 0x20000000
 """Stamps up to this count from the start of a BMC that does not know the date yet (IPMI 2.0, section 37.1)."""
 
-_OF_KERNEL: Final = re.compile(r"^<[0-7]>(?:\[ *(\d{1,12}\.\d{1,9})\])?(?:\[ *[TC]\d+\])? ?(.*)", re.MULTILINE)
+_KERNEL_LINE_RE: Final = re.compile(r"^<[0-7]>(?:\[ *(\d{1,12}\.\d{1,9})\])?(?:\[ *[TC]\d+\])? ?(.*)", re.MULTILINE)
 """Level, time, caller and text of a line (print_prefix in kernel/printk/printk.c). Programs have higher levels."""
 
-_OF_A_BOOT: Final = (
+_BOOT_SIGNALS: Final = (
     SignalKind.FIRMWARE,
     SignalKind.DISK_LOADER,
     SignalKind.KERNEL,
@@ -37,14 +37,14 @@ _OF_A_BOOT: Final = (
     SignalKind.LOGIN,
 )
 
-_FAULTS: Final = {
+_TEXT_BY_FAULT_EVENT: Final = {
     PowerEvent.MEMORY_ERROR: "an uncorrectable memory error",
     PowerEvent.PROCESSOR_ERROR: "a fatal processor error",
     PowerEvent.BUS_ERROR: "a fatal bus error",
     PowerEvent.SYSTEM_CRASH: "an operating system crash",
     PowerEvent.WATCHDOG_RESET: "a watchdog reset",
 }
-_OF_POWER: Final = {
+_TEXT_BY_POWER_EVENT: Final = {
     PowerEvent.MAINS_LOST: "a loss of mains power",
     PowerEvent.OVERHEATED: "a critical temperature",
     PowerEvent.POWER_FAULT: "a power fault",
@@ -64,7 +64,7 @@ class BootEnd(msgspec.Struct, frozen=True):
         logged: by its BMC, between the last login and the next boot.
     """
 
-    traces: Traces
+    traces: CrashTraces
     console_panic: str = ""
     console: tuple[str, ...] = ()
     logged: tuple[PowerEvent, ...] = ()
@@ -77,47 +77,51 @@ class BootEnd(msgspec.Struct, frozen=True):
     @property
     def has_hidden_crash(self) -> bool:
         """Whether the machine has crashed without showing that on its console."""
-        has_fault = self.has_panicked or self.traces.was_reset_by_watchdog or not _FAULTS.keys().isdisjoint(self.logged)
+        has_fault = (
+            self.has_panicked
+            or self.traces.was_reset_by_watchdog
+            or not _TEXT_BY_FAULT_EVENT.keys().isdisjoint(self.logged)
+        )
         return has_fault and not self.console_panic
 
     @property
-    def logged_causes(self) -> list[str]:
-        words = _FAULTS | _OF_POWER
+    def causes_logged_by_bmc(self) -> list[str]:
+        words = _TEXT_BY_FAULT_EVENT | _TEXT_BY_POWER_EVENT
         return [f"its BMC has logged {words[event]}" for event in dict.fromkeys(self.logged) if event in words]
 
     def evidence(self) -> tuple[str, ...]:
         """Return the decisive line first. An oops without a panic is shown, but need not have ended the boot."""
         dump = self.traces.dump
-        of_dump = [] if dump is None else [f"pstore: {line}" for line in decisive_lines(dump)]
+        of_dump = [] if dump is None else [f"pstore: {line}" for line in panic_lines_of_dump(dump)]
         causes = [clean_line(self.console_panic, 300)] if self.console_panic else []
         if dump is not None and dump.is_panic:
             causes += of_dump
         if self.recorded_panic and not causes:
             causes.append(f"console: {self.recorded_panic}")
-        causes += self.logged_causes
+        causes += self.causes_logged_by_bmc
         if self.traces.was_reset_by_watchdog:
             causes.append("its watchdog reports that it has reset the machine")
         console = [f"console: {line}" for line in self.console]
-        return tuple(dict.fromkeys([*(causes or [NOT_KNOWN]), *of_dump, *console]))
+        return tuple(dict.fromkeys([*(causes or [UNKNOWN_CAUSE_TEXT]), *of_dump, *console]))
 
 
-def decisive_lines(dump: Dump) -> list[str]:
+def panic_lines_of_dump(dump: CrashDump) -> list[str]:
     """Return the line of the panic, and then the troubles before it that the rules for consoles know."""
     from plasmatui.watch.console.reader import ConsoleReader  # an engine starts without it
 
-    lines = _OF_KERNEL.findall(dump.log)[-LAST_LINES:]
+    lines = _KERNEL_LINE_RE.findall(dump.log)[-DUMP_TAIL_LINES:]
     end = float(lines[-1][0] or 0) if lines else 0.0
-    recent = (text for seconds, text in lines if end - float(seconds or end) <= LAST_SECONDS)
+    recent = (text for seconds, text in lines if end - float(seconds or end) <= DUMP_TAIL_SECONDS)
     reader = ConsoleReader("", "pstore", excerpt=True)
     signals = reader.feed("".join(f"{clean_line(text, 300)}\r\n" for text in recent).encode(), None)
     panics = [each.evidence.text for each in signals if each.kind is SignalKind.PANIC]
     troubles = [each.evidence.text for each in signals if each.kind in (SignalKind.TROUBLE, SignalKind.OUT_OF_MEMORY)]
     # A long list of tasks may have pushed the panic's own line out of the record.
     panic = (panics[-1:] or ["the kernel has panicked"]) if dump.is_panic else []
-    return list(dict.fromkeys([*panic, *troubles[:EARLIER_LINES]]))
+    return list(dict.fromkeys([*panic, *troubles[:MAX_LINES_BEFORE_PANIC]]))
 
 
-def final_panic(console: Sequence[str]) -> str:
+def find_final_panic(console: Sequence[str]) -> str:
     """Return the line of the panic in which these lines of a console end, or "" if there is none, or a boot follows."""
     from plasmatui.watch.console.reader import ConsoleReader  # an engine starts without it
 
@@ -126,25 +130,27 @@ def final_panic(console: Sequence[str]) -> str:
     for signal in reader.feed("".join(f"{line}\r\n" for line in console).encode(), None):
         if signal.kind is SignalKind.PANIC:
             panic = panic or signal.evidence.text
-        elif signal.kind in _OF_A_BOOT:
+        elif signal.kind in _BOOT_SIGNALS:
             panic = ""
     return clean_line(panic, 300)
 
 
-def logged_events(report: PowerReport, seen_at: float, booted_at: float, now: float) -> tuple[PowerEvent, ...]:
+def bmc_events_between_boots(
+    report: PowerReport, seen_at: float, booted_at: float, now: float
+) -> tuple[PowerEvent, ...]:
     """Return what a BMC has logged between the last login and the present boot, the earliest first."""
     events: list[PowerEvent] = []
     following = now
     for record in reversed(report.records):
-        if record.stamp is None or record.stamp <= PRE_INIT < (report.clock or 0):
+        if record.stamp is None or record.stamp <= MAX_PRE_INIT_TIMESTAMP < (report.clock or 0):
             continue  # it may be of any day
         at = (
-            outage_evidence.moment(record, report, now) or record.stamp
+            outage_evidence.record_time_on_our_clock(record, report, now) or record.stamp
         )  # a BMC may lose its clock along with its mains
         # A record that seems newer than the one after it was written before the BMC's clock was set back.
-        if not seen_at - outage_evidence.ROUNDING <= at <= following + outage_evidence.ROUNDING:
+        if not seen_at - outage_evidence.TIMESTAMP_TOLERANCE <= at <= following + outage_evidence.TIMESTAMP_TOLERANCE:
             break
         following = at
-        if at <= booted_at + outage_evidence.LOGGED_WITHIN:
+        if at <= booted_at + outage_evidence.MAX_BMC_LOGGING_DELAY:
             events.insert(0, record.event)
     return tuple(events)

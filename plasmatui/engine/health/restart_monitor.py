@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.engine.health.expected_state import disrupts_machine
-from plasmatui.engine.health.restart_causes import BootEnd, final_panic, logged_events
+from plasmatui.engine.health.restart_causes import BootEnd, bmc_events_between_boots, find_final_panic
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.health import KEEPS_RESTARTING, RESTARTED
@@ -23,43 +23,44 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import BmcStatus
-from plasmatui.operations.health_gate.judged_system import CONSOLE_BYTES, before_firmware
-from plasmatui.remote.crash_traces import ask_traces
-from plasmatui.remote.shutdowns import Shutdown, ask_shutdown, why_shutdown_is_not_recorded
+from plasmatui.operations.health_gate.judged_system import MAX_CONSOLE_BYTES, cut_off_firmware_output
+from plasmatui.remote.crash_traces import read_crash_traces
+from plasmatui.remote.shutdowns import ShutdownEvidence, read_shutdown_evidence, why_shutdown_is_not_recorded
 from plasmatui.text import last_lines
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-RESTARTS: Final = "restarts:"
+RESTARTS_KEY_PREFIX: Final = "restarts:"
 """Journal key prefix, before a node's name."""
 
-JOURNAL: Final = "journal"
+JOURNAL_SENSOR_NAME: Final = "journal"
 """In `ignore_sensors`, this accepts a journal that cannot tell a crash from a clean reboot."""
 
-STEADY: Final = 3600.0
+REPEAT_WINDOW: Final = 3600.0
 """Seconds for which a node must run after an unplanned restart. Another one within that time is a repeat."""
 
-REPORTED_OUTAGE: Final = 90.0
+MIN_REPORTED_OUTAGE_SECONDS: Final = 90.0
 """Seconds after which an outage has had an alert of its own, so that a reset may have been its repair."""
 
-BMC_INTERVAL: Final = 5.0
+BMC_RETRY_INTERVAL: Final = 5.0
 BMC_TIMEOUT: Final = 60.0
 """Seconds for which the finding and its alert wait for the BMC's event log."""
 
-PANIC_LINES: Final = 100
+PANIC_SEARCH_LINES: Final = 100
 """A panic's own line comes before its call trace."""
 
-CONSOLE_LINES: Final = 4
+CONSOLE_EVIDENCE_LINES: Final = 4
 
 
-class _Record(msgspec.Struct, frozen=True):
+class _RestartRecord(msgspec.Struct, frozen=True):
     """What is known of a node's restarts.
 
     Attributes:
         boot_id: at the last login. seen_at: its Unix seconds.
         is_explained: an operation has come since then. had_outage: a reported outage has.
-        count: unplanned restarts in a row, each within `STEADY` of the one before. first, last: their Unix seconds.
+        count: unplanned restarts in a row, each within `REPEAT_WINDOW` of the one before. first, last: their Unix
+            seconds.
         evidence: of the last one. had_own_alert: the first one was already reported as a panic.
         is_unclear: nothing has shown whether a crash or a clean reboot has begun the present boot.
         dump_at: the time of the last dump that was read from pstore, on the node's clock.
@@ -78,98 +79,98 @@ class _Record(msgspec.Struct, frozen=True):
     dump_at: float = 0.0
 
 
-_DECODER: Final = msgspec.msgpack.Decoder(_Record)
+_DECODER: Final = msgspec.msgpack.Decoder(_RestartRecord)
 
 
-async def _no_console(node: str, wall: float, limit: int) -> tuple[int, bytes]:
+async def _no_console_output(node: str, timestamp: float, max_bytes: int) -> tuple[int, bytes]:
     return 0, b""
 
 
-async def _no_bmc(node: str) -> PowerReport | None:
+async def _no_power_report(node: str) -> PowerReport | None:
     return None
 
 
-class Restarts:
+class RestartMonitor:
     """Compares the boot id at each login with the one before.
 
     Attributes:
-        console_until: see `ConsoleHub.until`. power_report: see `WhyOffWatch.report`.
-        on_cause: is called when a node's findings have changed between two logins.
+        read_console_until: see `ConsoleHub.read_until`. read_power_report: see `WhyOffMonitor.read_power_report`.
+        on_findings_changed: is called when a node's findings have changed between two logins.
     """
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
         self._memory = memory
-        self._panics: dict[str, str] = {}
-        self._up: set[str] = set()
-        self._crashed: set[str] = set()  # their kernel has panicked after a good boot, and during no operation
-        self._requested: set[str] = set()
+        self._panic_causes: dict[str, str] = {}
+        self._up_nodes: set[str] = set()
+        self._crashed_nodes: set[str] = set()  # their kernel has panicked after a good boot, and during no operation
+        self._journal_checks_requested: set[str] = set()
         self._journal_problems: dict[str, str] = {}
-        self._asking_bmc: dict[str, asyncio.Task[None]] = {}
-        self.power_report: Callable[[str], Awaitable[PowerReport | None]] = _no_bmc
-        self.on_cause: Callable[[str], None] = lambda _: None
-        self.console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = _no_console
+        self._event_log_tasks: dict[str, asyncio.Task[None]] = {}
+        self.read_power_report: Callable[[str], Awaitable[PowerReport | None]] = _no_power_report
+        self.on_findings_changed: Callable[[str], None] = lambda _: None
+        self.read_console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = _no_console_output
         store.on_row.append(self._on_row)
 
-    def _record(self, node: str) -> _Record:
-        return self._memory.read_one(RESTARTS + node, _DECODER.decode, _Record()) or _Record()
+    def _load(self, node: str) -> _RestartRecord:
+        return self._memory.read_one(RESTARTS_KEY_PREFIX + node, _DECODER.decode, _RestartRecord()) or _RestartRecord()
 
-    def _save(self, node: str, record: _Record) -> None:
-        self._memory.put(RESTARTS + node, msgspec.msgpack.encode(record))
+    def _save(self, node: str, record: _RestartRecord) -> None:
+        self._memory.put(RESTARTS_KEY_PREFIX + node, msgspec.msgpack.encode(record))
 
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
         if disrupts_machine(row):
-            self._save(row.node, replace(self._record(row.node), is_explained=True))
+            self._save(row.node, replace(self._load(row.node), is_explained=True))
 
-    def observe(self, state: NodeState) -> None:
+    def note_state(self, state: NodeState) -> None:
         """Note what a node shows between two logins."""
-        was_up = state.name in self._up
+        was_up = state.name in self._up_nodes
         if state.stage is None or state.stage.outcome == "healthy":
-            self._up.add(state.name)
+            self._up_nodes.add(state.name)
         else:
-            self._up.discard(state.name)
+            self._up_nodes.discard(state.name)
         if not state.findings:
             return
         if (panic := state.finding("kernel-panic")) is not None:
-            self._panics[state.name] = panic.cause
+            self._panic_causes[state.name] = panic.cause
             if was_up and not state.operation:
-                self._crashed.add(state.name)
+                self._crashed_nodes.add(state.name)
         outages = [fault for fault in judge(state).faults if fault.verdict is Verdict.DOWN]
         if (stopped := boot_fault(state)) is not None and not state.may_go_on_to_disk:
             outages.append(stopped)
-        if any(time.time() - fault.finding.since >= REPORTED_OUTAGE for fault in outages):
-            self._save(state.name, replace(self._record(state.name), had_outage=True))
+        if any(time.time() - fault.finding.since >= MIN_REPORTED_OUTAGE_SECONDS for fault in outages):
+            self._save(state.name, replace(self._load(state.name), had_outage=True))
 
-    def request(self, node: str) -> None:
+    def request_journal_check(self, node: str) -> None:
         """Let the next login find out whether the node's journal would show a crash."""
-        self._requested.add(node)
+        self._journal_checks_requested.add(node)
 
-    def why_unwatched(self, node: str, ignored: Collection[str]) -> str:
+    def why_unmonitored(self, node: str, ignored: Collection[str]) -> str:
         """Return why a crash of a node would look like a clean reboot, or "". `ignored`: its `ignore_sensors`."""
         problem = self._journal_problems.get(node, "")
-        if not problem and self._record(node).is_unclear:  # as on a root file system that each boot rolls back
+        if not problem and self._load(node).is_unclear:  # as on a root file system that each boot rolls back
             problem = "its journal does not show how the previous boot ended"
-        if not problem or JOURNAL in ignored:
+        if not problem or JOURNAL_SENSOR_NAME in ignored:
             return ""
         return f"{problem}, so it is unknown whether a restart was a crash"
 
-    async def logged_in(self, host: Host, boot_id: str, *, should_run: bool) -> None:
+    async def on_login(self, host: Host, boot_id: str, *, should_run: bool) -> None:
         """Find out how the boot before has ended, if this is another one."""
         node = host.node
-        if node in self._requested:
+        if node in self._journal_checks_requested:
             self._journal_problems[node] = await why_shutdown_is_not_recorded(host)
-            self._requested.discard(node)
-        record = self._record(node)
-        panic = self._panics.pop(node, "")
-        has_crashed = node in self._crashed
-        self._crashed.discard(node)
+            self._journal_checks_requested.discard(node)
+        record = self._load(node)
+        panic = self._panic_causes.pop(node, "")
+        has_crashed = node in self._crashed_nodes
+        self._crashed_nodes.discard(node)
         has_restarted = record.boot_id not in ("", boot_id)
         if has_restarted:
             record = replace(record, is_unclear=False)
         before = record
         if has_restarted and should_run and (has_crashed or record.had_outage or not record.is_explained):
-            record = await self._after_restart(host, record, panic, has_crashed=has_crashed)
-        meanwhile = self._record(node)
+            record = await self._investigate_restart(host, record, panic, has_crashed=has_crashed)
+        meanwhile = self._load(node)
         record = replace(
             record,
             is_explained=meanwhile.is_explained and not before.is_explained,
@@ -177,96 +178,100 @@ class Restarts:
         )
         self._save(node, replace(record, boot_id=boot_id, seen_at=time.time()))
 
-    async def _after_restart(self, host: Host, record: _Record, panic: str, *, has_crashed: bool) -> _Record:
+    async def _investigate_restart(
+        self, host: Host, record: _RestartRecord, panic: str, *, has_crashed: bool
+    ) -> _RestartRecord:
         """Return the record with this restart, if it was a crash."""
         node = host.node
         is_announced = record.is_explained or record.had_outage
-        shutdown = await ask_shutdown(host, record.boot_id)
+        shutdown = await read_shutdown_evidence(host, record.boot_id)
         if not is_announced:
-            record = replace(record, is_unclear=shutdown is Shutdown.UNKNOWN)
-        if shutdown is Shutdown.CLEAN and not (is_announced and has_crashed):
+            record = replace(record, is_unclear=shutdown is ShutdownEvidence.UNKNOWN)
+        if shutdown is ShutdownEvidence.CLEAN and not (is_announced and has_crashed):
             return record
-        seen_at = record.seen_at or time.time() - STEADY  # version 0.10.0 has not stored it
-        traces = await ask_traces(host, record.boot_id, time.time() - seen_at, record.dump_at)
-        console = await self._console_lines(node)
-        end = BootEnd(traces, panic, console[-CONSOLE_LINES:], recorded_panic=final_panic(console))
+        seen_at = record.seen_at or time.time() - REPEAT_WINDOW  # version 0.10.0 has not stored it
+        traces = await read_crash_traces(host, record.boot_id, time.time() - seen_at, record.dump_at)
+        console = await self._console_lines_before_boot(node)
+        end = BootEnd(traces, panic, console[-CONSOLE_EVIDENCE_LINES:], recorded_panic=find_final_panic(console))
         if traces.dump is not None:
             record = replace(record, dump_at=traces.dump.at)
         # Some watchdogs also carry out a clean reboot, so without the journal only a panic proves a crash.
-        if shutdown is Shutdown.UNKNOWN and not end.has_panicked:
+        if shutdown is ShutdownEvidence.UNKNOWN and not end.has_panicked:
             return record
         # An operation's reset leaves no shutdown either. Then only a trace shows that the node had crashed before.
         is_counted = not record.is_explained or has_crashed or end.has_hidden_crash
         if is_counted:
             record = _with_restart(record, end.evidence(), had_own_alert=is_announced and bool(panic))
-        if (earlier := self._asking_bmc.pop(node, None)) is not None:
+        if (earlier := self._event_log_tasks.pop(node, None)) is not None:
             earlier.cancel()
-        if self._bmc_of(node) is not BmcStatus.NONE:
-            asking = self._add_event_log(node, end, seen_at, is_counted=is_counted)
-            self._asking_bmc[node] = asyncio.create_task(asking, name=f"why {node} has restarted")
+        if self._bmc_status_of(node) is not BmcStatus.NONE:
+            asking = self._add_bmc_evidence(node, end, seen_at, is_counted=is_counted)
+            self._event_log_tasks[node] = asyncio.create_task(asking, name=f"why {node} has restarted")
         return record
 
-    def _bmc_of(self, node: str) -> BmcStatus:
+    def _bmc_status_of(self, node: str) -> BmcStatus:
         state = self._store.states.get(node)
         return BmcStatus.NONE if state is None else state.bmc.status
 
-    async def _console_lines(self, node: str) -> tuple[str, ...]:
+    async def _console_lines_before_boot(self, node: str) -> tuple[str, ...]:
         state = self._store.states.get(node)
         if state is None or state.stage is None or not state.stage.begin:
             return ()
-        _, output = await self.console_until(node, state.stage.begin - 0.001, CONSOLE_BYTES)
-        return last_lines(before_firmware(output).replace(b"\r", b"\n"), PANIC_LINES)
+        _, output = await self.read_console_until(node, state.stage.begin - 0.001, MAX_CONSOLE_BYTES)
+        return last_lines(cut_off_firmware_output(output).replace(b"\r", b"\n"), PANIC_SEARCH_LINES)
 
-    async def _add_event_log(self, node: str, end: BootEnd, seen_at: float, *, is_counted: bool) -> None:
+    async def _add_bmc_evidence(self, node: str, end: BootEnd, seen_at: float, *, is_counted: bool) -> None:
         """Add what the BMC has logged to the evidence of a restart. This is a task of its own, because a slow BMC must
         not hold up the logins to other nodes."""
         booted_at = max(seen_at, time.time() - end.traces.uptime)
-        report = await self._wait_for_report(node)
-        del self._asking_bmc[node]
+        report = await self._wait_for_power_report(node)
+        del self._event_log_tasks[node]
         if node not in self._store.states:
             return
-        end = replace(end, logged=logged_events(report, seen_at, booted_at, time.time()))
+        end = replace(end, logged=bmc_events_between_boots(report, seen_at, booted_at, time.time()))
         if is_counted:
-            self._save(node, replace(self._record(node), evidence=end.evidence()))
+            self._save(node, replace(self._load(node), evidence=end.evidence()))
         elif end.has_hidden_crash:
-            self._save(node, _with_restart(self._record(node), end.evidence(), had_own_alert=False))
-        elif end.logged_causes:
-            self._store.note(f"it has restarted without a shutdown; {'; '.join(end.logged_causes)}", node)
-        self.on_cause(node)
+            self._save(node, _with_restart(self._load(node), end.evidence(), had_own_alert=False))
+        elif end.causes_logged_by_bmc:
+            self._store.publish_note(
+                f"it has restarted without a shutdown; {'; '.join(end.causes_logged_by_bmc)}", node
+            )
+        self.on_findings_changed(node)
 
-    async def _wait_for_report(self, node: str) -> PowerReport:
+    async def _wait_for_power_report(self, node: str) -> PowerReport:
         """Return the BMC's report, or an empty one if it gives none in time. A BMC that has lost its mains too is only
         tried again after a pause."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(BMC_TIMEOUT):
                 while True:
-                    report = await self.power_report(node)
-                    if report is not None or self._bmc_of(node) is not BmcStatus.WAITING:
+                    report = await self.read_power_report(node)
+                    if report is not None or self._bmc_status_of(node) is not BmcStatus.WAITING:
                         return report or PowerReport()
-                    await asyncio.sleep(BMC_INTERVAL)
+                    await asyncio.sleep(BMC_RETRY_INTERVAL)
         return PowerReport()
 
-    def is_undecided(self, node: str, since: float) -> bool:
+    def is_restart_undecided(self, node: str, since: float) -> bool:
         """Whether a login or the BMC has yet to show if a node has restarted after this Unix time, and why."""
-        record = self._record(node)
-        return node in self._asking_bmc or (bool(record.boot_id) and record.seen_at < since)
+        record = self._load(node)
+        return node in self._event_log_tasks or (bool(record.boot_id) and record.seen_at < since)
 
-    async def wait(self, node: str) -> None:
+    async def wait_for_cause(self, node: str) -> None:
         """Wait until the cause of a restart is known, if its BMC is being asked."""
-        if node in self._asking_bmc:
-            await asyncio.wait([self._asking_bmc[node]])
+        if node in self._event_log_tasks:
+            await asyncio.wait([self._event_log_tasks[node]])
 
     def close(self) -> None:
-        for task in self._asking_bmc.values():
+        for task in self._event_log_tasks.values():
             task.cancel()
 
-    def findings(self, node: str) -> dict[str, tuple[str, ...]]:
+    def evidence_by_finding(self, node: str) -> dict[str, tuple[str, ...]]:
         """Return the evidence for each of its findings. It is empty for one that does not hold."""
-        if node in self._asking_bmc:  # an alert is sent only once, so it waits for the cause
+        if node in self._event_log_tasks:  # an alert is sent only once, so it waits for the cause
             return {}
-        record = self._record(node)
+        record = self._load(node)
         found: dict[str, tuple[str, ...]] = {RESTARTED: (), KEEPS_RESTARTING: ()}
-        if not record.count or time.time() - record.last >= STEADY:
+        if not record.count or time.time() - record.last >= REPEAT_WINDOW:
             return found
         if record.count == 1:
             found[RESTARTED] = () if record.had_own_alert else record.evidence
@@ -276,8 +281,8 @@ class Restarts:
         return found
 
 
-def _with_restart(record: _Record, evidence: tuple[str, ...], *, had_own_alert: bool) -> _Record:
+def _with_restart(record: _RestartRecord, evidence: tuple[str, ...], *, had_own_alert: bool) -> _RestartRecord:
     now = time.time()
-    if record.count and now - record.last < STEADY:
+    if record.count and now - record.last < REPEAT_WINDOW:
         return replace(record, count=record.count + 1, last=now, evidence=evidence)
     return replace(record, count=1, first=now, last=now, evidence=evidence, had_own_alert=had_own_alert)

@@ -8,48 +8,48 @@ from typing import Final
 
 from plasmatui.model.bmc import SensorReading
 
-_CELSIUS: Final = ("C", "°C")
+_CELSIUS_UNITS: Final = ("C", "°C")
 _MAX_CELSIUS: Final = 127
 _MAX_WATTS: Final = 100_000
 """Some BMCs report the largest number of their data type for a sensor without a reading."""
 
-_NO_MEASUREMENT: Final = re.compile(r"limit|margin|mgn|dts|tjmax|tcontrol|tthrottle", re.IGNORECASE)
+_LIMIT_SENSOR_RE: Final = re.compile(r"limit|margin|mgn|dts|tjmax|tcontrol|tthrottle", re.IGNORECASE)
 """Intel's and NVIDIA's boards list limits, and distances to them, as temperatures."""
 
-_OF_PROCESSOR: Final = re.compile(r"(?!.*(?:vr|dimm|mem))(?:.*cpu|.*\bproc|p\d[ _])", re.IGNORECASE)
-_OF_MACHINE: Final = re.compile(
+_CPU_SENSOR_RE: Final = re.compile(r"(?!.*(?:vr|dimm|mem))(?:.*cpu|.*\bproc|p\d[ _])", re.IGNORECASE)
+_TOTAL_POWER_RE: Final = re.compile(
     r"power|.*power ?control|(?:system board )?(?:power|pwr|pw)[ _](?:consumption|meter)"
     r"|(?:total|system|sys|server|node)[ _](?:power|pwr|level)",
     re.IGNORECASE,
 )
-_OF_SUPPLY: Final = re.compile(r"(?:psu?|power supply)[ _]?\d", re.IGNORECASE)
-_OUTPUT: Final = re.compile(r"out", re.IGNORECASE)
+_POWER_SUPPLY_RE: Final = re.compile(r"(?:psu?|power supply)[ _]?\d", re.IGNORECASE)
+_OUTPUT_POWER_RE: Final = re.compile(r"out", re.IGNORECASE)
 
 
-def temperature_of(sensors: Iterable[SensorReading]) -> float | None:
+def machine_temperature(sensors: Iterable[SensorReading]) -> float | None:
     """Return the temperature of the hottest processor, or else of the hottest part. A BMC's own chip is often the
     hottest."""
     measured = [
         (sensor.name, sensor.value)
         for sensor in sensors
-        if sensor.units in _CELSIUS and sensor.value is not None and 0 < sensor.value < _MAX_CELSIUS
-        if not _NO_MEASUREMENT.search(sensor.name)
+        if sensor.units in _CELSIUS_UNITS and sensor.value is not None and 0 < sensor.value < _MAX_CELSIUS
+        if not _LIMIT_SENSOR_RE.search(sensor.name)
     ]
-    of_processors = [(name, value) for name, value in measured if _OF_PROCESSOR.match(name)]
+    of_processors = [(name, value) for name, value in measured if _CPU_SENSOR_RE.match(name)]
     return max((value for _, value in of_processors or measured), default=None)
 
 
-def watts_of(sensors: Iterable[SensorReading]) -> float | None:
+def machine_watts(sensors: Iterable[SensorReading]) -> float | None:
     """Return the machine's total, or else the sum of its power supplies. That of other parts would be too low."""
     totals, inputs, outputs = [], [], []
     for sensor in sensors:
         if sensor.units != "W" or sensor.value is None or not 0 < sensor.value < _MAX_WATTS:
             continue
-        if _OF_MACHINE.fullmatch(sensor.name):
+        if _TOTAL_POWER_RE.fullmatch(sensor.name):
             totals.append(sensor.value)
-        elif sensor.kind.lower() != "power supply" and not _OF_SUPPLY.match(sensor.name):
+        elif sensor.kind.lower() != "power supply" and not _POWER_SUPPLY_RE.match(sensor.name):
             continue
-        elif _OUTPUT.search(sensor.name):
+        elif _OUTPUT_POWER_RE.search(sensor.name):
             outputs.append(sensor.value)
         else:
             inputs.append(sensor.value)

@@ -6,17 +6,17 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-from plasmatui.engine.health.part_faults import SENSORS, NodeParts
+from plasmatui.engine.health.part_faults import SENSORS_SOURCE, NodeParts
 from plasmatui.model.bmc import STORAGE, SUMMARY, UNREADABLE, SensorReading
 from plasmatui.model.health import HARDWARE_WARNING, PART_FAILED
 from plasmatui.model.parts import Defect, Part, PartFault, PartKind, Reading
 
-_NO_PARTS: Final = frozenset(
+_EVENT_SENSOR_KINDS: Final = frozenset(
     ("Physical Security", "Platform Security", "Boot Error", "OS Boot", "OS Stop", "Watchdog", "Session")
 )
 """Kinds of sensors that record an event, and often stay set after it (IPMI 2.0, table 42-3, in pyghmi's words)."""
 
-_KINDS: Final = {
+_PART_KIND_BY_SENSOR_KIND: Final = {
     "power supply": PartKind.SUPPLY,
     "power unit": PartKind.SUPPLY,
     "psu redundancy": PartKind.SUPPLY,
@@ -29,96 +29,101 @@ _KINDS: Final = {
     "volume": PartKind.ARRAY,
     STORAGE.lower(): PartKind.ARRAY,
 }
-_WARNINGS_COUNT: Final = ("power supply", "drive", "drive bay")
+_KINDS_WITH_PREDICTIVE_WARNINGS: Final = ("power supply", "drive", "drive bay")
 """A warning of these parts predicts their failure. That of a temperature or a fan's speed comes and goes."""
 
-_LEVELS: Final = {"warning": 1, "critical": 2, "failed": 3}
-GONE: Final = 4
-_COLD: Final = 20.0
+_LEVEL_BY_HEALTH: Final = {"warning": 1, "critical": 2, "failed": 3}
+MISSING_PART_LEVEL: Final = 4
+_ROOM_TEMPERATURE: Final = 20.0
 """Degrees Celsius. No upper threshold is below a cool room, and no lower one above it."""
-_REDUNDANCY: Final = "redundancy"
-_INPUT_LOST: Final = "Power input lost"
+_REDUNDANCY_KEY: Final = "redundancy"
+_INPUT_LOST_STATE: Final = "Power input lost"
 """The state of a power supply without AC (IPMI 2.0, table 42-3, in pyghmi's words)."""
 
 
-class Sensors:
+class SensorSample:
     """One answer of a BMC, beside what is `known` of the node's parts. `ignored`: its `ignore_sensors`."""
 
     def __init__(self, readings: Sequence[SensorReading], known: NodeParts, ignored: Collection[str] = ()) -> None:
-        self._ignored = ignored
-        self._known = known
-        self._standing = {each.part.name: each.part for each in known.faults if each.finding == PART_FAILED}
-        self._unreadable = [each for each in readings if each.kind == UNREADABLE]
-        self._sensors = self._by_name([each for each in readings if each.kind != UNREADABLE])
+        self._ignored_sensors = ignored
+        self._known_parts = known
+        self._already_failed_parts = {each.part.name: each.part for each in known.faults if each.finding == PART_FAILED}
+        self._unreadable_sensors = [each for each in readings if each.kind == UNREADABLE]
+        self._sensors = self._by_unique_name([each for each in readings if each.kind != UNREADABLE])
         # A sensor that is unreadable by itself has its own name. Anything else may hide any part.
-        self._is_partial = not readings or any(each.present is None for each in self._unreadable)
-        self.expected = self._expect()
+        self._is_partial = not readings or any(each.present is None for each in self._unreadable_sensors)
+        self.expected_parts = self._find_expected_parts()
 
-    def _by_name(self, readings: Sequence[SensorReading]) -> dict[str, SensorReading]:
+    def _by_unique_name(self, readings: Sequence[SensorReading]) -> dict[str, SensorReading]:
         """Return the sensors by a unique name. Dell calls the sensors of both power supplies and processors "Status".
         Such names get their kind, and keep it."""
         count = Counter(each.name for each in readings)
-        in_use = {*self._standing, *(name for names in self._known.expected.values() for name in names)}
+        in_use = {
+            *self._already_failed_parts,
+            *(name for names in self._known_parts.expected.values() for name in names),
+        }
         named = {}
         for each in readings:
             with_kind = f"{each.name} ({each.kind})"
             named[with_kind if count[each.name] > 1 or with_kind in in_use else each.name] = each
         return named
 
-    def _present(self, kind: PartKind) -> set[str]:
-        return {name for name, each in self._sensors.items() if each.present and _kind_of(each) is kind}
+    def _present_parts(self, kind: PartKind) -> set[str]:
+        return {name for name, each in self._sensors.items() if each.present and _part_kind_of(each) is kind}
 
-    def _expect(self) -> dict[str, tuple[str, ...]]:
+    def _find_expected_parts(self) -> dict[str, tuple[str, ...]]:
         """Return the parts that the machine should have: all that it has shown."""
         expected: dict[str, set[str]] = {}
         for kind in (PartKind.SUPPLY, PartKind.FAN):
-            before = set(self._known.expected.get(kind, ()))
-            present = self._present(kind)
+            before = set(self._known_parts.expected.get(kind, ()))
+            present = self._present_parts(kind)
             # Another firmware, board or driver has other names, and a part may move to another bay.
             is_renamed = bool(present) and (len(present) >= len(before) or before.isdisjoint(self._sensors))
             expected[kind.value] = present if is_renamed else before | present
         redundant = {name for name, each in self._sensors.items() if each.redundancy and each.health == "ok"}
-        expected[_REDUNDANCY] = redundant.union(self._known.expected.get(_REDUNDANCY, ()))
+        expected[_REDUNDANCY_KEY] = redundant.union(self._known_parts.expected.get(_REDUNDANCY_KEY, ()))
         return {kind: tuple(sorted(names)) for kind, names in expected.items() if names}
 
-    def reading(self) -> Reading:
-        faults = {name: _fault(name, each) for name, each in self._sensors.items() if _has_failed(each)}
-        faults |= self._gone()
+    def to_reading(self) -> Reading:
+        faults = {name: _fault_from_sensor(name, each) for name, each in self._sensors.items() if _has_failed(each)}
+        faults |= self._missing_part_faults()
         faults |= self._lost_redundancies(faults)
         faults |= self._failed_controllers(faults)
         summary = {name: each for name, each in self._sensors.items() if each.kind == SUMMARY}
         if not faults:
-            faults = {name: _fault(name, each, HARDWARE_WARNING) for name, each in summary.items()}
-        well = self._well() - faults.keys()
-        named = self._sensors.keys() | {each.name for each in self._unreadable}
+            faults = {name: _fault_from_sensor(name, each, HARDWARE_WARNING) for name, each in summary.items()}
+        healthy = self._healthy_parts() - faults.keys()
+        named = self._sensors.keys() | {each.name for each in self._unreadable_sensors}
         empty_bays = {name for name, each in self._sensors.items() if each.present is False}
-        unknown = named - well - faults.keys() - empty_bays
-        needed = {name for kind in (PartKind.SUPPLY, PartKind.FAN) for name in self.expected.get(kind, ())}
-        needed |= {name for name in self._standing if self._is_partial or not self._is_measured(name, unknown)}
-        hidden = needed - well - faults.keys()
+        unknown = named - healthy - faults.keys() - empty_bays
+        needed = {name for kind in (PartKind.SUPPLY, PartKind.FAN) for name in self.expected_parts.get(kind, ())}
+        needed |= {
+            name for name in self._already_failed_parts if self._is_partial or not self._is_measured(name, unknown)
+        }
+        hidden = needed - healthy - faults.keys()
         return Reading(
-            SENSORS,
+            SENSORS_SOURCE,
             tuple(faults.values()),
-            well=frozenset(well),
+            well=frozenset(healthy),
             unknown=frozenset(unknown | hidden),
-            problem=self._problem(hidden.difference(self._ignored)),
+            problem=self._reading_problem(hidden.difference(self._ignored_sensors)),
         )
 
     def _is_measured(self, name: str, unknown: set[str]) -> bool:
         sensor = self._sensors.get(name)
         return name not in unknown or (sensor is not None and sensor.health != "unknown")
 
-    def _gone(self) -> dict[str, PartFault]:
+    def _missing_part_faults(self) -> dict[str, PartFault]:
         gone = {}
-        unreadable = {each.name for each in self._unreadable}
+        unreadable = {each.name for each in self._unreadable_sensors}
         for kind in (PartKind.SUPPLY, PartKind.FAN):
-            if not self._present(kind):  # no machine runs without any, so the BMC has lost sight of them
+            if not self._present_parts(kind):  # no machine runs without any, so the BMC has lost sight of them
                 continue
-            for name in self.expected.get(kind, ()):
+            for name in self.expected_parts.get(kind, ()):
                 sensor = self._sensors.get(name)
                 is_unlisted = sensor is None and not self._is_partial and name not in unreadable
                 if is_unlisted or (sensor is not None and sensor.present is False):
-                    part = Part(name, kind, GONE, label=_label(name))
+                    part = Part(name, kind, MISSING_PART_LEVEL, label=_part_label(name))
                     gone[name] = PartFault(PART_FAILED, part, f"{name}: no longer present")
         return gone
 
@@ -130,16 +135,16 @@ class Sensors:
             explained.add(PartKind.ARRAY)
         if PartKind.SUPPLY in explained or PartKind.FAN in explained:
             explained.add(PartKind.SENSOR)  # a redundancy that does not say of what
-        has_one_supply = len(self.expected.get(PartKind.SUPPLY, ())) == 1
+        has_one_supply = len(self.expected_parts.get(PartKind.SUPPLY, ())) == 1
         lost = {}
         for name, each in self._sensors.items():
-            if not each.redundancy or each.health not in _LEVELS:
+            if not each.redundancy or each.health not in _LEVEL_BY_HEALTH:
                 continue
-            kind = _kind_of(each)
-            was_redundant = name in self.expected.get(_REDUNDANCY, ())
+            kind = _part_kind_of(each)
+            was_redundant = name in self.expected_parts.get(_REDUNDANCY_KEY, ())
             is_by_design = kind is PartKind.SUPPLY and has_one_supply and not was_redundant
-            if name in self._standing or not (kind in explained or is_by_design):
-                lost[name] = _fault(name, each)
+            if name in self._already_failed_parts or not (kind in explained or is_by_design):
+                lost[name] = _fault_from_sensor(name, each)
         return lost
 
     def _failed_controllers(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
@@ -147,94 +152,108 @@ class Sensors:
         is_explained = any(fault.part.kind in (PartKind.DISK, PartKind.ARRAY) for fault in faults.values())
         failed = {}
         for name, each in self._sensors.items():
-            is_critical = each.kind == STORAGE and _LEVELS.get(each.health, 0) >= _LEVELS["critical"]
-            if is_critical and (name in self._standing or not is_explained):
-                failed[name] = _fault(name, each)
+            is_critical = each.kind == STORAGE and _LEVEL_BY_HEALTH.get(each.health, 0) >= _LEVEL_BY_HEALTH["critical"]
+            if is_critical and (name in self._already_failed_parts or not is_explained):
+                failed[name] = _fault_from_sensor(name, each)
         return failed
 
-    def _well(self) -> set[str]:
-        well = {name for name, each in self._sensors.items() if each.health != "unknown" and each.present is not False}
+    def _healthy_parts(self) -> set[str]:
+        healthy = {
+            name for name, each in self._sensors.items() if each.health != "unknown" and each.present is not False
+        }
         # Some BMCs never say that a part is present, and only ever set its bits of failure.
-        well |= {
-            name for name, each in self._sensors.items() if each.present is False and not self._tells_presence(each)
+        healthy |= {
+            name
+            for name, each in self._sensors.items()
+            if each.present is False and not self._bmc_reports_presence(each)
         }
         if self._sensors:
-            well |= {each.part.name for each in self._known.faults if each.finding == HARDWARE_WARNING}
+            healthy |= {each.part.name for each in self._known_parts.faults if each.finding == HARDWARE_WARNING}
         # Drives and volumes are not read while their controllers and the system vouch for them.
         summaries = {each.health for each in self._sensors.values() if each.kind in (STORAGE, SUMMARY)}
         is_vouched_for = summaries == {"ok"} or not (summaries or self._is_partial)
         if is_vouched_for:
-            stored = (name for name, part in self._standing.items() if part.kind in (PartKind.DISK, PartKind.ARRAY))
-            well.update(name for name in stored if name not in self._sensors)
-        return well
+            stored = (
+                name
+                for name, part in self._already_failed_parts.items()
+                if part.kind in (PartKind.DISK, PartKind.ARRAY)
+            )
+            healthy.update(name for name in stored if name not in self._sensors)
+        return healthy
 
-    def _tells_presence(self, sensor: SensorReading) -> bool:
-        kind = _kind_of(sensor)
-        return kind in self.expected or bool(self._present(kind))
+    def _bmc_reports_presence(self, sensor: SensorReading) -> bool:
+        kind = _part_kind_of(sensor)
+        return kind in self.expected_parts or bool(self._present_parts(kind))
 
-    def _problem(self, hidden: set[str]) -> str:
+    def _reading_problem(self, hidden: set[str]) -> str:
         """Return why the reading is incomplete, or "". Many BMCs have a resource that never works. That counts only if
         it hides a known part, or all."""
         if hidden:
             return f"the BMC has no reading of {', '.join(sorted(hidden))}"
-        if self._unreadable and not self._sensors:
-            return "; ".join(self._unreadable[0].states)
+        if self._unreadable_sensors and not self._sensors:
+            return "; ".join(self._unreadable_sensors[0].states)
         return ""
 
     def has_temperatures(self) -> bool:
-        return bool(self._temperatures())
+        return bool(self._temperature_sensors())
 
     def is_too_hot(self) -> bool:
         """Whether a temperature is critically high. A temperature can also be critical because it is too low, as that
         of a broken sensor."""
-        critical = (each for each in self._temperatures() if _LEVELS.get(each.health, 0) >= _LEVELS["critical"])
-        return any(each.value is None or each.value > _COLD for each in critical)
+        critical = (
+            each
+            for each in self._temperature_sensors()
+            if _LEVEL_BY_HEALTH.get(each.health, 0) >= _LEVEL_BY_HEALTH["critical"]
+        )
+        return any(each.value is None or each.value > _ROOM_TEMPERATURE for each in critical)
 
-    def _temperatures(self) -> list[SensorReading]:
-        watched = (each for name, each in self._sensors.items() if {name, each.name}.isdisjoint(self._ignored))
+    def _temperature_sensors(self) -> list[SensorReading]:
+        watched = (each for name, each in self._sensors.items() if {name, each.name}.isdisjoint(self._ignored_sensors))
         return [each for each in watched if each.kind.lower() == "temperature" and each.health != "unknown"]
 
-    def doubtful(self, reading: Reading) -> set[str]:
+    def faults_needing_second_sample(self, reading: Reading) -> set[str]:
         """Return the new faults that one sample does not prove: a fan may be slow for a moment, and a BMC that has
         just started may not have found all parts yet."""
         doubtful = set()
         for fault in reading.faults:
             part = fault.part
-            before = self._standing.get(part.name)
+            before = self._already_failed_parts.get(part.name)
             if before is not None and before.level == part.level:
                 continue
-            if part.level == GONE or (part.kind is not PartKind.SUPPLY and self._sensors[part.name].value is not None):
+            if part.level == MISSING_PART_LEVEL or (
+                part.kind is not PartKind.SUPPLY and self._sensors[part.name].value is not None
+            ):
                 doubtful.add(part.name)
         return doubtful
 
 
-def _kind_of(sensor: SensorReading) -> PartKind:
-    return _KINDS.get(sensor.kind.lower(), PartKind.SENSOR)
+def _part_kind_of(sensor: SensorReading) -> PartKind:
+    return _PART_KIND_BY_SENSOR_KIND.get(sensor.kind.lower(), PartKind.SENSOR)
 
 
 def _has_failed(sensor: SensorReading) -> bool:
-    if sensor.redundancy or sensor.kind == SUMMARY or sensor.kind in _NO_PARTS:
+    if sensor.redundancy or sensor.kind == SUMMARY or sensor.kind in _EVENT_SENSOR_KINDS:
         return False
     if sensor.health == "warning":
         is_threshold = sensor.value is not None and not sensor.present
-        return sensor.kind.lower() in _WARNINGS_COUNT and not is_threshold
-    return sensor.health in _LEVELS and sensor.kind != STORAGE
+        return sensor.kind.lower() in _KINDS_WITH_PREDICTIVE_WARNINGS and not is_threshold
+    return sensor.health in _LEVEL_BY_HEALTH and sensor.kind != STORAGE
 
 
-def _label(name: str) -> str:
+def _part_label(name: str) -> str:
     return name.removesuffix(" Status")
 
 
-def _fault(name: str, sensor: SensorReading, finding: str = PART_FAILED) -> PartFault:
+def _fault_from_sensor(name: str, sensor: SensorReading, finding: str = PART_FAILED) -> PartFault:
     part = Part(
         name,
-        _kind_of(sensor),
-        level=_LEVELS.get(sensor.health, 1),
-        label=_label(name),
+        _part_kind_of(sensor),
+        level=_LEVEL_BY_HEALTH.get(sensor.health, 1),
+        label=_part_label(name),
         serial=sensor.serial,
         alias=sensor.name,
         detail=", ".join((sensor.health, *sensor.states)),
-        defect=Defect.NO_INPUT_POWER if _INPUT_LOST in sensor.states else None,
+        defect=Defect.NO_INPUT_POWER if _INPUT_LOST_STATE in sensor.states else None,
     )
     serial = f" (serial number {sensor.serial})" if sensor.serial else ""
     return PartFault(finding, part, f"{name}{serial}: {part.detail}")

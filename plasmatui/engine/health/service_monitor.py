@@ -15,11 +15,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
-from plasmatui.engine.health.machine_monitor import Machines
-from plasmatui.engine.health.quorum_guard import SEEN
-from plasmatui.engine.health.raised_findings import Raised
-from plasmatui.engine.health.workload_monitor import CHECK as WORKLOAD_CHECK
-from plasmatui.engine.health.workload_monitor import WorkloadWatch
+from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX
+from plasmatui.engine.health.raised_findings import RaisedFindings
+from plasmatui.engine.health.workload_monitor import WORKLOAD_CHECK_NAME as WORKLOAD_CHECK
+from plasmatui.engine.health.workload_monitor import WorkloadMonitor
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
@@ -37,69 +37,75 @@ if TYPE_CHECKING:  # httpx takes a fifth of a second
     from plasmatui.cluster.health import HealthChecks
     from plasmatui.cluster.raft import RaftGroup
     from plasmatui.cluster.result import ServiceHealth
-    from plasmatui.engine.health.service_trends import Trends
+    from plasmatui.engine.health.service_trends import ServiceTrends
 
-FAST: Final = 3.0
-NORMAL: Final = 10.0
-SLOW: Final = 20.0
+FAST_INTERVAL: Final = 3.0
+NORMAL_INTERVAL: Final = 10.0
+SLOW_INTERVAL: Final = 20.0
 """Seconds between the starts of two checks: after a change or during operations, normally, and when all is healthy and
 no client is connected. With the time limits of two requests, a dead service is seen within 30 s."""
 
-FRESH: Final = 30.0
+RECENT_CHANGE_SECONDS: Final = 30.0
 """Seconds after a change during which checks run at the fast interval."""
 
-FEW: Final = 200
+MAX_SERVICES_FOR_FAST_CHECKS: Final = 200
 """Number of services up to which all are checked at the fast interval. With more, only those of the nodes concerned."""
 
-AT_ONCE: Final = 128
+MAX_PARALLEL_NODES: Final = 128
 """Nodes that are checked at once. `HealthChecks` limits the requests further."""
 
-CALM: Final = 0.016
-COST: Final = 0.003
-"""Shortest interval in seconds for each service that is asked: normally, but at most `SLOW`, and always. A request
-takes a quarter of a millisecond of CPU. So checks use 2 % of a core, and never more than a tenth."""
+NORMAL_SECONDS_PER_SERVICE: Final = 0.016
+MIN_SECONDS_PER_SERVICE: Final = 0.003
+"""Shortest interval in seconds for each service that is asked: normally, but at most `SLOW_INTERVAL`, and always. A
+request takes a quarter of a millisecond of CPU. So checks use 2 % of a core, and never more than a tenth."""
 
-SILENCES: Final = (10.0, 20.0, 40.0, 60.0)
+UNRESPONSIVE_RETRY_DELAYS: Final = (10.0, 20.0, 40.0, 60.0)
 """Seconds until an unresponsive node is queried again, by the number of checks without an answer."""
 
-VOTERS: Final = "voters:"
+VOTERS_KEY_PREFIX: Final = "voters:"
 """Journal key prefix, before a raft group's name: the nodes of its voters when it was last read."""
 
-SOURCE: Final = "health"
-_WORKING: Final = (Health.OK, Health.DEGRADED)
+EVENT_SOURCE: Final = "health"
+_WORKING_STATUSES: Final = (Health.OK, Health.DEGRADED)
 
 
-def pace_of(*, changed: float, running: bool, attached: bool, well: bool, asked: int) -> float:
+def check_interval(
+    *, seconds_since_change: float, has_operations: bool, has_clients: bool, is_all_healthy: bool, service_count: int
+) -> float:
     """Return the seconds between the starts of two checks.
 
     Args:
-        changed: seconds since something changed. running: operations run. attached: clients are connected.
-        well: every node and group is healthy. asked: number of services in a check.
+        seconds_since_change: seconds since something changed. has_operations: operations run. has_clients: clients are
+            connected.
+        is_all_healthy: every node and group is healthy. service_count: number of services in a check.
     """
-    if (running or changed < FRESH) and asked <= FEW:
-        usual = FAST
-    elif well and not attached:
-        usual = SLOW
+    if (
+        has_operations or seconds_since_change < RECENT_CHANGE_SECONDS
+    ) and service_count <= MAX_SERVICES_FOR_FAST_CHECKS:
+        interval = FAST_INTERVAL
+    elif is_all_healthy and not has_clients:
+        interval = SLOW_INTERVAL
     else:
-        usual = min(max(NORMAL, asked * CALM), SLOW)
-    return max(usual, asked * COST)
+        interval = min(max(NORMAL_INTERVAL, service_count * NORMAL_SECONDS_PER_SERVICE), SLOW_INTERVAL)
+    return max(interval, service_count * MIN_SECONDS_PER_SERVICE)
 
 
 @dataclass
-class _Silence:
+class _UnresponsiveNode:
     """For an unresponsive node: the number of checks without an answer, the time of the next query, and its state at
     that time."""
 
-    looks: int
-    again: float
-    known: tuple[object, ...]
+    failed_checks: int
+    next_check_at: float
+    state_signature: tuple[object, ...]
 
 
-class HealthWatch:
+class ServiceMonitor:
     """Polls the services and the raft groups, at an interval that depends on what is happening.
 
     Args:
-        running: whether operations run. attached: whether clients are connected. stood_still: see `asking_again`.
+        has_operations: whether operations run. has_clients: whether clients are connected. suspended_seconds: see
+            `asking_again`.
     """
 
     def __init__(
@@ -108,38 +114,38 @@ class HealthWatch:
         inventory: Callable[[], Inventory],
         cluster: Callable[[], ClusterClients],
         memory: Memory,
-        running: Callable[[], bool],
-        attached: Callable[[], bool],
-        workloads: WorkloadWatch,
-        stood_still: StoodStill = lambda _: 0.0,
+        has_operations: Callable[[], bool],
+        has_clients: Callable[[], bool],
+        workloads: WorkloadMonitor,
+        suspended_seconds: StoodStill = lambda _: 0.0,
     ) -> None:
-        self._stood_still = stood_still
-        self._workloads = workloads
+        self._suspended_seconds = suspended_seconds
+        self._workload_monitor = workloads
         self._store = store
         self._inventory = inventory
         self._cluster = cluster
         self._memory = memory
-        self._running = running
-        self._attached = attached
-        self._checks: HealthChecks | None = None
-        self._silent: dict[str, _Silence] = {}
-        self._answered: dict[str, float] = {}
-        self._raised = Raised(store, SOURCE)
-        self.machines = Machines(store, inventory, memory)
-        self._cluster_guard = self.machines.guard("cluster check")
-        self._service_guard = self.machines.guard("service check")
-        workloads.guard = self.machines.guard(WORKLOAD_CHECK)
-        self._trends: Trends | None = None
-        self._groups: dict[str, GroupState] = {}
-        self._read: dict[str, RaftGroup] = {}  # the last reading of each group
-        self._changed: dict[str, float] = {}  # when a node's services or raft groups changed
+        self._has_running_operations = has_operations
+        self._has_clients = has_clients
+        self._health_checks: HealthChecks | None = None
+        self._unresponsive_nodes: dict[str, _UnresponsiveNode] = {}
+        self._last_answered_at: dict[str, float] = {}
+        self._findings = RaisedFindings(store, EVENT_SOURCE)
+        self.machine_monitor = MachineMonitor(store, inventory, memory)
+        self._cluster_crash_guard = self.machine_monitor.make_crash_guard("cluster check")
+        self._service_crash_guard = self.machine_monitor.make_crash_guard("service check")
+        workloads.crash_guard = self.machine_monitor.make_crash_guard(WORKLOAD_CHECK)
+        self._trends: ServiceTrends | None = None
+        self._raft_group_states: dict[str, GroupState] = {}
+        self._last_group_readings: dict[str, RaftGroup] = {}  # the last reading of each group
+        self._changed_at: dict[str, float] = {}  # when a node's services or raft groups changed
         self._wake = asyncio.Event()
-        workloads.on_health = self._wake.set
-        self._waiting: list[asyncio.Future[None]] = []
-        self._requested: set[str] = set()
+        workloads.on_health_changed = self._wake.set
+        self._check_waiters: list[asyncio.Future[None]] = []
+        self._requested_nodes: set[str] = set()
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
-            wire.LookHealth: self._look_for,
-            wire.AskTrend: self._trend_of,
+            wire.LookHealth: self._answer_health_request,
+            wire.AskTrend: self._answer_trend_request,
             wire.CheckReplication: self._check_replication,
         }
 
@@ -149,54 +155,54 @@ class HealthWatch:
         """Check until cancelled. An unexpected error ends one check, not the loop."""
         begin = float("-inf")
         while True:
-            waiting, self._waiting = self._waiting, []
-            requested = self._requested
-            self._requested = set()
+            waiting, self._check_waiters = self._check_waiters, []
+            requested = self._requested_nodes
+            self._requested_nodes = set()
             # A client learns from the first check of all whether the site has services.
             is_partial = bool(requested and self._store.services and self._store.nodes.keys() - requested)
             if not is_partial:
                 begin = time.monotonic()
             self._wake.clear()
             try:
-                with self._cluster_guard.checking(() if is_partial else self._store.nodes):
-                    await self._look(forced=bool(waiting), only=requested if is_partial else None)
+                with self._cluster_crash_guard.catch_crashes(() if is_partial else self._store.nodes):
+                    await self._run_check(forced=bool(waiting), only=requested if is_partial else None)
             finally:
                 for each in waiting:
                     if not each.done():
                         each.set_result(None)
-            await self._rest(begin)
+            await self._wait_for_next_full_check(begin)
 
-    def retarget(self) -> None:
+    def apply_inventory(self) -> None:
         """Check the nodes and services of a new inventory."""
-        for node in [node for node in self._silent if node not in self._store.nodes]:
-            del self._silent[node]
-        self._raised.forget()
+        for node in [node for node in self._unresponsive_nodes if node not in self._store.nodes]:
+            del self._unresponsive_nodes[node]
+        self._findings.forget_removed_nodes()
         self._wake.set()
 
-    async def look(self, nodes: Collection[str] = ()) -> None:
+    async def check_now(self, nodes: Collection[str] = ()) -> None:
         """Check the raft groups and these nodes now, or all, including unresponsive ones. Return when done."""
-        self._requested.update(nodes or self._store.nodes)
+        self._requested_nodes.update(nodes or self._store.nodes)
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._waiting.append(future)
+        self._check_waiters.append(future)
         self._wake.set()
         await future
 
-    async def look_at(self, node: str) -> None:
-        """Check one node and its raft groups now. Unlike `look`, this waits for no check of other nodes."""
-        if self._checks is None:
-            await self.look((node,))
+    async def check_node(self, node: str) -> None:
+        """Check one node and its raft groups now. Unlike `check_now`, this waits for no check of other nodes."""
+        if self._health_checks is None:
+            await self.check_now((node,))
         elif self._cluster().services_of(node):
-            await self._look_closer([node])
+            await self._run_partial_check([node])
 
-    async def _look_for(self, _: Session, __: int, body: wire.LookHealth) -> wire.ReplyBody:
-        await self._workloads.poll()
-        await self.look(body.nodes)
+    async def _answer_health_request(self, _: Session, __: int, body: wire.LookHealth) -> wire.ReplyBody:
+        await self._workload_monitor.poll()
+        await self.check_now(body.nodes)
         return wire.Done()
 
-    async def _trend_of(self, _: Session, __: int, body: wire.AskTrend) -> wire.ReplyBody:
+    async def _answer_trend_request(self, _: Session, __: int, body: wire.AskTrend) -> wire.ReplyBody:
         if body.node not in self._store.nodes:
             raise ProblemError("unknown-node", f"the inventory has no node {body.node}")
-        return wire.Trends(body.node, self._trends.of(body.node) if self._trends is not None else ())
+        return wire.Trends(body.node, self._trends.trends_of(body.node) if self._trends is not None else ())
 
     async def _check_replication(self, session: Session, _: int, __: wire.CheckReplication) -> wire.ReplyBody:
         replication = await asyncio.to_thread(importlib.import_module, "plasmatui.cluster.replication")
@@ -212,162 +218,176 @@ class HealthWatch:
     # --- when -----------------------------------------------------------------------------------------------------
 
     @property
-    def active(self) -> bool:
+    def may_have_cluster(self) -> bool:
         """Return whether there may be a cluster to check."""
         inventory = self._inventory()
         usual = {name: service.kind for name, service in catalogue.SERVICES.items()}
         named = any(each.kind not in ("", "hooks", usual.get(name)) for name, each in inventory.services.items())
-        return bool(inventory.ca or named or self._memory.under(SEEN) or self._memory.under(ANSWERED))
+        return bool(inventory.ca or named or self._memory.under(RAFT_SEEN_KEY_PREFIX) or self._memory.under(ANSWERED))
 
-    def _pace(self) -> float:
+    def _current_interval(self) -> float:
         states = self._store.states
-        speaking = [each for name, each in self._store.services.items() if each.services and name not in self._silent]
-        return pace_of(
-            changed=time.monotonic() - max(self._changed.values(), default=float("-inf")),
-            running=self._running(),
-            attached=self._attached(),
-            well=all(states[each.node].health is Health.OK for each in speaking if each.node in states)
-            and all(group.health is Health.OK for group in self._groups.values()),
-            asked=sum(len(each.services) for each in speaking),
+        responding = [
+            each
+            for name, each in self._store.services.items()
+            if each.services and name not in self._unresponsive_nodes
+        ]
+        return check_interval(
+            seconds_since_change=time.monotonic() - max(self._changed_at.values(), default=float("-inf")),
+            has_operations=self._has_running_operations(),
+            has_clients=self._has_clients(),
+            is_all_healthy=all(states[each.node].health is Health.OK for each in responding if each.node in states)
+            and all(group.health is Health.OK for group in self._raft_group_states.values()),
+            service_count=sum(len(each.services) for each in responding),
         )
 
-    async def _rest(self, begin: float) -> None:
+    async def _wait_for_next_full_check(self, begin: float) -> None:
         """Wait for the next check of all nodes. It may become due earlier, for example when an operation begins.
         Meanwhile check the nodes that are busy or have changed."""
-        pause = FAST
-        while not self._wake.is_set() and (left := begin + self._pace() - time.monotonic()) > 0:
+        pause = FAST_INTERVAL
+        while not self._wake.is_set() and (left := begin + self._current_interval() - time.monotonic()) > 0:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(min(left, pause)):
                     await self._wake.wait()
             if left > pause and not self._wake.is_set():
-                concerned = self._concerned()
+                concerned = self._busy_or_changed_nodes()
                 asked = sum(len(self._store.services[node].services) for node in concerned)
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(left - pause):  # an unresponsive node must not delay the check of all
-                        with self._cluster_guard.checking(()):  # only the check of all decides
-                            await self._look_closer(concerned)
-                pause = max(FAST, asked * COST)
+                        with self._cluster_crash_guard.catch_crashes(()):  # only the check of all decides
+                            await self._run_partial_check(concerned)
+                pause = max(FAST_INTERVAL, asked * MIN_SECONDS_PER_SERVICE)
 
-    def _concerned(self) -> list[str]:
+    def _busy_or_changed_nodes(self) -> list[str]:
         """Return the nodes that an operation works on, and those where something changed."""
-        states, recent = self._store.states, time.monotonic() - FRESH
-        self._changed = {node: at for node, at in self._changed.items() if at > recent and node in states}
+        states, recent = self._store.states, time.monotonic() - RECENT_CHANGE_SECONDS
+        self._changed_at = {node: at for node, at in self._changed_at.items() if at > recent and node in states}
         return [
             node
             for node, each in self._store.services.items()
-            if each.services and (states[node].operation or node in self._changed) and self._due(node, forced=False)
+            if each.services
+            and (states[node].operation or node in self._changed_at)
+            and self._is_check_due(node, forced=False)
         ]
 
-    def _due(self, node: str, forced: bool) -> bool:
-        silence = self._silent.get(node)
+    def _is_check_due(self, node: str, forced: bool) -> bool:
+        silence = self._unresponsive_nodes.get(node)
         return (
             silence is None
             or forced
-            or time.monotonic() >= silence.again
-            or silence.known != _known(self._store.states[node])
+            or time.monotonic() >= silence.next_check_at
+            or silence.state_signature != _state_signature(self._store.states[node])
         )
 
     # --- one check ---------------------------------------------------------------------------------------------------
 
-    async def _look(self, *, forced: bool, only: set[str] | None = None) -> None:
-        if not (forced or self.active):
-            self.machines.judge_all()
-            self._store.health_look(HealthLook())
+    async def _run_check(self, *, forced: bool, only: set[str] | None = None) -> None:
+        if not (forced or self.may_have_cluster):
+            self.machine_monitor.update_all_findings()
+            self._store.set_health_check_state(HealthLook())
             return
-        if self._checks is None:
+        if self._health_checks is None:
             await asyncio.to_thread(importlib.import_module, "plasmatui.cluster.health")  # too long for the loop
         from plasmatui.cluster.health import HealthChecks
-        from plasmatui.engine.health.service_trends import Trends
+        from plasmatui.engine.health.service_trends import ServiceTrends
 
         clients = self._cluster()
         if forced:
             clients.renew()
-        if self._checks is None or self._trends is None:
-            self._checks = HealthChecks(clients, of_cluster=self._of_cluster, stood_still=self._stood_still)
-            self._trends = Trends()
-        self._checks.forget(self._store.nodes.keys())
-        self._trends.forget(self._store.nodes.keys(), clients.inventory.services.keys())
+        if self._health_checks is None or self._trends is None:
+            self._health_checks = HealthChecks(
+                clients, of_cluster=self._health_reported_by_cluster, stood_still=self._suspended_seconds
+            )
+            self._trends = ServiceTrends()
+        self._health_checks.forget(self._store.nodes.keys())
+        self._trends.keep_only(self._store.nodes.keys(), clients.inventory.services.keys())
         runs = {node: None for node in self._store.nodes if clients.services_of(node)}
         for node in [node for node, each in self._store.services.items() if each.services and node not in runs]:
-            self._tell_node(node, ())
-            self._service_guard.passed((node,))
-        due = [node for node in runs if self._due(node, forced)]
+            self._publish_node_results(node, ())
+            self._service_crash_guard.record_success((node,))
+        due = [node for node in runs if self._is_check_due(node, forced)]
         if only is not None:
-            asked = self._look_at_all(self._checks, [node for node in due if node in only], trend=False)
-            await asyncio.gather(asked, self._look_at_groups(clients, due))
+            asked = self._check_services_of_nodes(
+                self._health_checks, [node for node in due if node in only], trend=False
+            )
+            await asyncio.gather(asked, self._check_raft_groups(clients, due))
             return
-        await asyncio.gather(self._look_at_all(self._checks, due), self._look_at_groups(clients, due))
-        self.machines.judge_all()
-        self._store.health_look(HealthLook(self.active, time.time(), self._pace(), self._trends.end_look()))
+        await asyncio.gather(
+            self._check_services_of_nodes(self._health_checks, due), self._check_raft_groups(clients, due)
+        )
+        self.machine_monitor.update_all_findings()
+        self._store.set_health_check_state(
+            HealthLook(self.may_have_cluster, time.time(), self._current_interval(), self._trends.finish_check())
+        )
 
-    async def _look_closer(self, nodes: list[str]) -> None:
+    async def _run_partial_check(self, nodes: list[str]) -> None:
         """Check some nodes between two checks of all."""
-        if nodes and self._checks is not None:
-            groups = self._look_at_groups(self._cluster(), nodes)
-            await asyncio.gather(self._look_at_all(self._checks, nodes, trend=False), groups)
+        if nodes and self._health_checks is not None:
+            groups = self._check_raft_groups(self._cluster(), nodes)
+            await asyncio.gather(self._check_services_of_nodes(self._health_checks, nodes, trend=False), groups)
 
-    async def _look_at_all(self, checks: HealthChecks, nodes: list[str], *, trend: bool = True) -> None:
+    async def _check_services_of_nodes(self, checks: HealthChecks, nodes: list[str], *, trend: bool = True) -> None:
         """Check these nodes. Those that were unresponsive have a task each, because it only waits. The others share
         some: a thousand tasks would take 3 MB."""
-        silent = [node for node in nodes if node in self._silent]
-        others = iter([node for node in nodes if node not in self._silent])
+        unresponsive = [node for node in nodes if node in self._unresponsive_nodes]
+        others = iter([node for node in nodes if node not in self._unresponsive_nodes])
 
         async def work(queue: Iterable[str]) -> None:
             for node in queue:
-                with self._service_guard.checking((node,)):
-                    await self._look_at(checks, node, trend=trend)
+                with self._service_crash_guard.catch_crashes((node,)):
+                    await self._check_services_of_node(checks, node, trend=trend)
 
-        alone = (work((node,)) for node in silent)
-        await asyncio.gather(*alone, *(work(others) for _ in range(min(AT_ONCE, len(nodes)))))
+        alone = (work((node,)) for node in unresponsive)
+        await asyncio.gather(*alone, *(work(others) for _ in range(min(MAX_PARALLEL_NODES, len(nodes)))))
 
-    async def _look_at(self, checks: HealthChecks, node: str, *, trend: bool = True) -> None:
+    async def _check_services_of_node(self, checks: HealthChecks, node: str, *, trend: bool = True) -> None:
         found = await checks.node(node)
         if node in self._store.nodes:  # the inventory may have been read again
-            self._tell_node(node, found)
-            self._count_vms(node, found)
+            self._publish_node_results(node, found)
+            self._update_vm_count(node, found)
             if self._trends is not None and trend:
-                self._trends.take(node, found)
+                self._trends.add_results(node, found)
 
-    def _of_cluster(self, node: str, service: str) -> ServiceHealth:
+    def _health_reported_by_cluster(self, node: str, service: str) -> ServiceHealth:
         from plasmatui.workloads.health import health_of
 
         state = self._store.states.get(node) or NodeState(node)
         return health_of(node, service, state.facts.workload(service), off=self._is_off(node))
 
-    def _count_vms(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
+    def _update_vm_count(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
         """Record the node's number of VMs. PlasmaVMC is not polled again: its health has the number of VMs. A drain
         knows more of its own node."""
         from plasmatui.workloads.plasmavmc import PlasmaVmc, counted
 
         health = next((each for each in found if each.service == PlasmaVmc.name), None)
-        standing = self._store.states[node].facts.workload(PlasmaVmc.name)
-        if health is not None and (facts := counted(health)).count != (standing.count if standing else None):
-            self._workloads.take(health.service, {node: facts})
+        current = self._store.states[node].facts.workload(PlasmaVmc.name)
+        if health is not None and (facts := counted(health)).count != (current.count if current else None):
+            self._workload_monitor.publish_facts(health.service, {node: facts})
 
-    def _tell_node(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
+    def _publish_node_results(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
         from plasmatui.cluster.health import node_health
         from plasmatui.cluster.services import stop_steps
         from plasmatui.engine.health.service_states import (
             SERVICE_FINDINGS,
             drain_findings,
-            has_come_up,
-            is_missed_on_purpose,
-            reason,
+            has_entered_service,
+            is_absence_expected,
+            never_answered_findings,
             service_findings,
-            services_of,
-            silence_is_wrong,
-            unseen_findings,
+            should_services_answer,
+            summarize_unhealthy_services,
+            to_node_services,
         )
 
         state, now = self._store.states[node], time.time()
         before = self._store.services.get(node)
-        after = services_of(node, found, before, state.power.value is Power.OFF)
-        self._note_silence(node, state, found, now)
-        if before is not None and _statuses(before) != _statuses(after):
-            self._changed[node] = time.monotonic()
-        self._store.node_services(after)
-        expected = self.machines.expectations.of(state)
-        wrong = silence_is_wrong(state, expected, self._last_answer(node), now)
+        after = to_node_services(node, found, before, state.power.value is Power.OFF)
+        self._track_responsiveness(node, state, found, now)
+        if before is not None and _service_statuses(before) != _service_statuses(after):
+            self._changed_at[node] = time.monotonic()
+        self._store.update_services(after)
+        expected = self.machine_monitor.expectations.expected_of(state)
+        wrong = should_services_answer(state, expected, self._last_answer_time(node), now)
         out = expected.is_out_of_service
         health = node_health(found)
         if out and health is not Health.OK:
@@ -381,90 +401,109 @@ class HealthWatch:
             if each.askable and each.status is not Health.UNKNOWN and each.service not in down
         )
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
-        excused = down if is_missed_on_purpose(state, expected, now) else set()
+        excused = down if is_absence_expected(state, expected, now) else set()
         judged = [each for each in found if each.service not in excused]
-        findings = service_findings(judged, now, silence_wrong=wrong, out=out)
+        findings = service_findings(judged, now, should_answer=wrong, is_out_of_service=out)
         findings |= drain_findings(expected, running, now)
-        if self._answered and self._last_answer(node) is None:
-            findings |= unseen_findings(state, found, now)
-        self._raised.settle(node, SERVICE_FINDINGS, findings)
+        if self._last_answered_at and self._last_answer_time(node) is None:
+            findings |= never_answered_findings(state, found, now)
+        self._findings.update(node, SERVICE_FINDINGS, findings)
         if health is not state.health:
-            self._store.tell(node, SOURCE, HealthSeen(health, reason(found) if health is not Health.UNKNOWN else ""))
-        self.machines.services_read(node, [each.service for each in found if each.status in _WORKING])
-        self.machines.judge(node)
-        if has_come_up(state, health):
-            self._store.tell(node, SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
+            self._store.apply_event(
+                node,
+                EVENT_SOURCE,
+                HealthSeen(health, summarize_unhealthy_services(found) if health is not Health.UNKNOWN else ""),
+            )
+        self.machine_monitor.note_services_read(
+            node, [each.service for each in found if each.status in _WORKING_STATUSES]
+        )
+        self.machine_monitor.update_findings(node)
+        if has_entered_service(state, health):
+            self._store.apply_event(node, EVENT_SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
 
     def _is_off(self, node: str) -> bool:
         return node in self._store.states and self._store.states[node].power.value is Power.OFF
 
-    def _note_silence(self, node: str, state: NodeState, found: tuple[ServiceHealth, ...], now: float) -> None:
+    def _track_responsiveness(self, node: str, state: NodeState, found: tuple[ServiceHealth, ...], now: float) -> None:
         if any(each.status is not Health.UNKNOWN for each in found):
-            self._answered[node] = now
+            self._last_answered_at[node] = now
             self._memory.put(ANSWERED + node, b"1")
         if any(each.askable and each.finding != "service-silent" for each in found) or not found:
-            self._silent.pop(node, None)
+            self._unresponsive_nodes.pop(node, None)
             return
         # After a boot, its services may be a few seconds late. They are then not left alone for a minute.
-        before = self._silent.get(node)
-        is_unchanged = before is not None and before.known == _known(state) and not state.operation
-        looks = self._silent[node].looks + 1 if is_unchanged else 1
+        before = self._unresponsive_nodes.get(node)
+        is_unchanged = before is not None and before.state_signature == _state_signature(state) and not state.operation
+        failed_checks = self._unresponsive_nodes[node].failed_checks + 1 if is_unchanged else 1
         # An operation may bring the services back at any moment. A node that never had any takes minutes.
-        expected = state.operation and self._last_answer(node) is not None
-        rest = FAST if expected else SILENCES[min(looks, len(SILENCES)) - 1]
-        self._silent[node] = _Silence(looks, time.monotonic() + rest, _known(state))
-
-    def _last_answer(self, node: str) -> float | None:
-        known = self._answered.get(node)
-        return 0.0 if known is None and self._memory.get(ANSWERED + node) else known
-
-    async def _read_group(self, clients: ClusterClients, name: str) -> RaftGroup | None:
-        from plasmatui.cluster.members import is_in_doubt, read_group
-
-        before = self._read.get(name)
-        return await ask_until_sure(
-            lambda: read_group(clients, name), lambda group: is_in_doubt(group, before), self._stood_still
+        expected = state.operation and self._last_answer_time(node) is not None
+        delay = (
+            FAST_INTERVAL
+            if expected
+            else UNRESPONSIVE_RETRY_DELAYS[min(failed_checks, len(UNRESPONSIVE_RETRY_DELAYS)) - 1]
+        )
+        self._unresponsive_nodes[node] = _UnresponsiveNode(
+            failed_checks, time.monotonic() + delay, _state_signature(state)
         )
 
-    async def _look_at_groups(self, clients: ClusterClients, due: list[str]) -> None:
+    def _last_answer_time(self, node: str) -> float | None:
+        known = self._last_answered_at.get(node)
+        return 0.0 if known is None and self._memory.get(ANSWERED + node) else known
+
+    async def _read_raft_group(self, clients: ClusterClients, name: str) -> RaftGroup | None:
+        from plasmatui.cluster.members import is_in_doubt, read_group
+
+        before = self._last_group_readings.get(name)
+        return await ask_until_sure(
+            lambda: read_group(clients, name), lambda group: is_in_doubt(group, before), self._suspended_seconds
+        )
+
+    async def _check_raft_groups(self, clients: ClusterClients, due: list[str]) -> None:
         """Check the raft groups with reachable members. A group of only unresponsive members keeps its state."""
-        from plasmatui.engine.health.service_states import QUORUM_FINDINGS, group_state, news_of, quorum_findings
+        from plasmatui.engine.health.service_states import (
+            QUORUM_FINDINGS,
+            describe_leader_change,
+            quorum_findings,
+            to_group_state,
+        )
 
         named = {name: clients.nodes_of(name) for name in clients.inventory.raft_services}
         asked = [name for name, nodes in named.items() if any(node in due for node in nodes)]
         now = time.time()
-        for group in filter(None, await asyncio.gather(*(self._read_group(clients, name) for name in asked))):
-            self._read[group.name] = group
-            before = self._groups.get(group.name)
+        for group in filter(None, await asyncio.gather(*(self._read_raft_group(clients, name) for name in asked))):
+            self._last_group_readings[group.name] = group
+            before = self._raft_group_states.get(group.name)
             if group.voters:
-                self._memory.put(SEEN + group.name, b"1")
-                self._memory.put(VOTERS + group.name, " ".join(each.node or "?" for each in group.voters).encode())
-            last = (self._memory.get(VOTERS + group.name) or b"").decode().split()
+                self._memory.put(RAFT_SEEN_KEY_PREFIX + group.name, b"1")
+                self._memory.put(
+                    VOTERS_KEY_PREFIX + group.name, " ".join(each.node or "?" for each in group.voters).encode()
+                )
+            last = (self._memory.get(VOTERS_KEY_PREFIX + group.name) or b"").decode().split()
             off = [node for node in named[group.name] if self._is_off(node)]
-            after = self._groups[group.name] = group_state(group, before, now, last, off)
+            after = self._raft_group_states[group.name] = to_group_state(group, before, now, last, off)
             if before is not None and before.since != after.since:
-                self._changed.update(dict.fromkeys(named[group.name], time.monotonic()))
-            if text := news_of(before, after):
-                self._store.note(text)
+                self._changed_at.update(dict.fromkeys(named[group.name], time.monotonic()))
+            if text := describe_leader_change(before, after):
+                self._store.publish_note(text)
         for name in [name for name, nodes in named.items() if not nodes]:
-            self._groups.pop(name, None)
-            self._read.pop(name, None)
-        self._store.raft_groups(tuple(self._groups.values()))
-        expected_of = self.machines.expectations.of
+            self._raft_group_states.pop(name, None)
+            self._last_group_readings.pop(name, None)
+        self._store.set_raft_groups(tuple(self._raft_group_states.values()))
+        expected_of = self.machine_monitor.expectations.expected_of
         out = {name for name, state in self._store.states.items() if expected_of(state).is_out_of_service}
         joining = {
             node for node in out if self._store.states[node].lifecycle in (Lifecycle.DEPLOYING, Lifecycle.JOINING)
         }
-        found = quorum_findings(self._groups.values(), named, now, out, joining)
+        found = quorum_findings(self._raft_group_states.values(), named, now, out, joining)
         for node in self._store.nodes:
-            self._raised.settle(node, QUORUM_FINDINGS, found.get(node, {}))
+            self._findings.update(node, QUORUM_FINDINGS, found.get(node, {}))
 
 
-def _known(state: NodeState) -> tuple[object, ...]:
+def _state_signature(state: NodeState) -> tuple[object, ...]:
     """Return the values that make an unresponsive node worth a new query when they change."""
     boot = None if state.stage is None else (state.stage.stage, state.stage.outcome)
     return state.power.value, state.lifecycle, state.operation, boot, state.signs.is_silent
 
 
-def _statuses(services: NodeServices | None) -> list[tuple[str, Health]]:
+def _service_statuses(services: NodeServices | None) -> list[tuple[str, Health]]:
     return [(each.service, each.status) for each in services.services] if services is not None else []

@@ -23,10 +23,10 @@ from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.inventory.openings import is_store
 from plasmatui.model.command import CommandError
-from plasmatui.remote.forwards import Forwards, through_jump, through_login
+from plasmatui.remote.forwards import PortForwards, connect_from_jump_host, connect_from_node
 from plasmatui.remote.hosts import Hosts
-from plasmatui.remote.node_firewall import read_allow_list, read_source
-from plasmatui.remote.target import Role, Target
+from plasmatui.remote.node_firewall import read_allow_list, read_source_address
+from plasmatui.remote.target import Role, SshTarget
 
 PROBE_TIMEOUT: Final = 1.5
 """Seconds for a TCP connection. That allows for one lost SYN, which is sent again after a second (RFC 6298)."""
@@ -36,60 +36,62 @@ class ServiceRoutes:
     def __init__(self, inventory: Callable[[], Inventory], hosts: Hosts) -> None:
         self._inventory = inventory
         self._hosts = hosts
-        self._forwards = Forwards()
-        self._direct_paths: set[tuple[str, IPv4Address | None]] = set()
+        self._port_forwards = PortForwards()
+        self._known_direct_paths: set[tuple[str, IPv4Address | None]] = set()
         self._known_allow_lists: set[tuple[str, int, frozenset[IPv4Network]]] = set()
 
-    async def find(self, endpoint: Endpoint) -> Route:
+    async def find_route(self, endpoint: Endpoint) -> Route:
         node, port = endpoint.node, endpoint.port
         try:
-            target = await self._hosts.target(node, Role.SYSTEM)
+            target = await self._hosts.resolve_target(node, Role.SYSTEM)
         except CommandError:
             return Route(endpoint.address)
         address = await self._address_of(endpoint, target)
-        jump = target.via
+        jump = target.last_jump
         if jump is not None and await self._has_direct_route(endpoint, address, target):
             jump = None
         with contextlib.suppress(CommandError):
-            bypasses_jump = target.via is not None and jump is None
-            if await self._is_closed_on_purpose(endpoint, address, bypasses_jump=bypasses_jump):
-                login = partial(through_login, self._hosts, node, address, port)
-                return Route(address, self._forwards.get((node, address, port), login))
+            bypasses_jump = target.last_jump is not None and jump is None
+            if await self._is_firewalled_on_purpose(endpoint, address, bypasses_jump=bypasses_jump):
+                login = partial(connect_from_node, self._hosts, node, address, port)
+                return Route(address, self._port_forwards.get_or_create((node, address, port), login))
         if jump is None:
             return Route(address)
-        connect = partial(through_jump, self._hosts, jump, address, port)
-        return Route(address, self._forwards.get((jump, address, port), connect))
+        connect = partial(connect_from_jump_host, self._hosts, jump, address, port)
+        return Route(address, self._port_forwards.get_or_create((jump, address, port), connect))
 
     async def close(self) -> None:
-        await self._forwards.close()
+        await self._port_forwards.close()
 
-    async def _address_of(self, endpoint: Endpoint, target: Target) -> str:
+    async def _address_of(self, endpoint: Endpoint, target: SshTarget) -> str:
         if endpoint.has_answered_directly:
             return endpoint.route.address
         inventory = self._inventory()
         entry = inventory.nodes.get(endpoint.node)
         if entry is None or entry.production_ip or entry.provisioning_ip or target.address == endpoint.address:
             return endpoint.address
-        if _may_be_forwarded(inventory, target) or await self._has_direct_route(endpoint, endpoint.address, target):
+        if _may_be_port_forwarded(inventory, target) or await self._has_direct_route(
+            endpoint, endpoint.address, target
+        ):
             return endpoint.address
         return target.address
 
-    async def _has_direct_route(self, endpoint: Endpoint, address: str, target: Target) -> bool:
+    async def _has_direct_route(self, endpoint: Endpoint, address: str, target: SshTarget) -> bool:
         """Whether this host can connect to the node directly. An open SSH port is remembered, because sshd and fail2ban
         penalise repeated connections without a login."""
         if endpoint.has_answered_directly:
             return True
         path = address, source_towards(address)
-        if path in self._direct_paths:
+        if path in self._known_direct_paths:
             return True
         service_answers, ssh_answers = await asyncio.gather(
-            _accepts(address, endpoint.port), _accepts(address, target.port)
+            _accepts_connection(address, endpoint.port), _accepts_connection(address, target.port)
         )
         if ssh_answers:
-            self._direct_paths.add(path)
+            self._known_direct_paths.add(path)
         return service_answers or ssh_answers
 
-    async def _is_closed_on_purpose(self, endpoint: Endpoint, address: str, *, bypasses_jump: bool) -> bool:
+    async def _is_firewalled_on_purpose(self, endpoint: Endpoint, address: str, *, bypasses_jump: bool) -> bool:
         """Whether the node's firewall deliberately keeps this host from the service. The node's running rules decide,
         since the flake may already admit this host. Raises CommandError."""
         inventory, node = self._inventory(), endpoint.node
@@ -104,7 +106,7 @@ class ServiceRoutes:
         allowed = await read_allow_list(host, endpoint.port)
         if not _admits_the_cluster(allowed, firewall, node):
             return False
-        source = source_towards(address) if bypasses_jump else await read_source(host, address)
+        source = source_towards(address) if bypasses_jump else await read_source_address(host, address)
         if source is None or any(source in network for network in allowed):
             return False
         # Rules that newly block this host against the inventory are a fault. A rollback brings back known ones.
@@ -112,13 +114,13 @@ class ServiceRoutes:
         is_new = endpoint.has_answered_directly and rules not in self._known_allow_lists
         if is_new and service not in await asyncio.to_thread(firewall.blocked, node, source):
             return False
-        if await _accepts(address, endpoint.port):  # by a rule of the user's
+        if await _accepts_connection(address, endpoint.port):  # by a rule of the user's
             return False
         self._known_allow_lists.add(rules)
         return True
 
 
-def _may_be_forwarded(inventory: Inventory, target: Target) -> bool:
+def _may_be_port_forwarded(inventory: Inventory, target: SshTarget) -> bool:
     """Whether a node's SSH port may be forwarded by a gateway, whose other ports lead to other machines."""
     address = inventory.ssh_entries.get(target.node, SshEntry()).address
     if address:
@@ -135,7 +137,7 @@ def _admits_the_cluster(allowed: frozenset[IPv4Network], firewall: Firewall, nod
     return any(network.overlaps(each) for network in allowed for each in own)
 
 
-async def _accepts(address: str, port: int) -> bool:
+async def _accepts_connection(address: str, port: int) -> bool:
     try:
         async with asyncio.timeout(PROBE_TIMEOUT):
             transport, _ = await asyncio.get_running_loop().create_connection(asyncio.Protocol, address, port)

@@ -19,7 +19,7 @@ from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 from plasmatui.text import clean_line
 
-CLOCK_SKEW: Final = "clock-skew"
+CLOCK_SKEW_FINDING: Final = "clock-skew"
 SERVICE_FINDINGS: Final = (
     "service-silent",
     "service-unhealthy",
@@ -27,81 +27,83 @@ SERVICE_FINDINGS: Final = (
     "certificate-expired",
     "certificate-untrusted",
     "certificate-ends-soon",
-    CLOCK_SKEW,
+    CLOCK_SKEW_FINDING,
     "workload-unreadable",
     "drain-ended",
 )
 QUORUM_FINDINGS: Final = ("quorum-lost", "quorum-at-risk")
 
-EVIDENCE: Final = 8
+MAX_EVIDENCE_LINES: Final = 8
 
-NOTABLE_FACTOR: Final = 2.0
-NOTABLE_MS: Final = 20.0
+MIN_LATENCY_CHANGE_FACTOR: Final = 2.0
+MIN_LATENCY_CHANGE_MS: Final = 20.0
 """Latency changes are published only if they exceed both limits. Smaller ones are noise and would wake every client."""
 
-SOON: Final = 30 * 86400.0
+CERTIFICATE_WARNING_SECONDS: Final = 30 * 86400.0
 """Seconds before its expiry from which on a certificate is reported."""
 
-SKEW: Final = 5.0
+MAX_CLOCK_SKEW: Final = 5.0
 """Tolerated clock difference of a node in seconds."""
 
-NOTABLE_SKEW: Final = 1.0
+MIN_SKEW_CHANGE: Final = 1.0
 """Clock differences are published only if they change by this many seconds: a `Date` header has whole seconds."""
 
-REJOIN: Final = 150.0
+REJOIN_GRACE_PERIOD: Final = 150.0
 """Seconds after a boot within which a cluster is seen to have its node back. systemd gives the daemon 90 s to start
 (DefaultTimeoutStartSec), and the cluster is asked once a minute."""
 
-FIRST_START: Final = 300.0
+FIRST_START_GRACE_PERIOD: Final = 300.0
 """Seconds that the services of a newly installed node get to answer. An update gives them as long (`--settle`)."""
 
-FOUND_ON: Final = 25.0
+FOUND_RUNNING_GRACE_PERIOD: Final = 25.0
 """Seconds that the services of a node that was found running get to answer: it is asked three times."""
 
 
-def has_come_up(state: NodeState, health: Health) -> bool:
+def has_entered_service(state: NodeState, health: Health) -> bool:
     """Return whether a node that an installation has left behind is now in service. An installer may run services."""
     waits = state.lifecycle in (Lifecycle.INSTALLED, Lifecycle.READY) and not state.operation
     return waits and health is Health.OK and not state.booted_installer
 
 
-def silence_is_wrong(state: NodeState, expected: Expected, answered: float | None, now: float = 0.0) -> bool:
+def should_services_answer(state: NodeState, expected: Expected, answered_at: float | None, now: float = 0.0) -> bool:
     """Return whether unresponsive services are a finding. They are none while the machine is off or boots, which has
     its own.
 
     Args:
-        answered: Unix seconds of the last answer of a service, 0 if before this engine started, None for never.
+        answered_at: Unix seconds of the last answer of a service, 0 if before this engine started, None for never.
     """
     if state.power.value is Power.OFF or expected.is_out_of_service:
         return False
     stage = state.stage
     if state.lifecycle is Lifecycle.INSTALLED:
-        return stage is None or (not state.booted_installer and now - stage.since >= FIRST_START)
-    if stage is not None and stage.outcome != "healthy" and (answered or 0.0) <= stage.since:
+        return stage is None or (not state.booted_installer and now - stage.since >= FIRST_START_GRACE_PERIOD)
+    if stage is not None and stage.outcome != "healthy" and (answered_at or 0.0) <= stage.since:
         return False
-    return expected is Expected.SERVING and (answered is not None or state.lifecycle is Lifecycle.ACTIVE)
+    return expected is Expected.SERVING and (answered_at is not None or state.lifecycle is Lifecycle.ACTIVE)
 
 
-def is_missed_on_purpose(state: NodeState, expected: Expected, now: float) -> bool:
+def is_absence_expected(state: NodeState, expected: Expected, now: float) -> bool:
     """Whether it is expected that Kubernetes, Slurm or Ceph misses a node: it is off or in a rescue on purpose, or it
     boots, or has just done so. A boot ends no fault that the node had before."""
     stage = state.stage
-    is_joining = stage is not None and stage.outcome == "healthy" and end_of_wait(stage.since, REJOIN, now)
+    is_joining = stage is not None and stage.outcome == "healthy" and end_of_wait(stage.since, REJOIN_GRACE_PERIOD, now)
     is_booting = bool(end_of_boot(state, now) or is_joining) and state.finding("service-unhealthy") is None
     return is_booting or expected in (Expected.OFF, Expected.RESCUE)
 
 
-def services_of(node: str, found: Collection[ServiceHealth], before: NodeServices | None, off: bool) -> NodeServices:
+def to_node_services(
+    node: str, found: Collection[ServiceHealth], before: NodeServices | None, off: bool
+) -> NodeServices:
     """Return a node's services for clients. Small latency changes are ignored."""
-    told = []
+    states = []
     for each in found:
         latency = round((each.latency or 0.0) * 1000, 1)
         old = before.service(each.service) if before is not None else None
-        if old is not None and not _notable(old.latency_ms, latency):
+        if old is not None and not _is_notable_latency_change(old.latency_ms, latency):
             latency = old.latency_ms
-        silent = each.status is Health.UNKNOWN and each.finding == "service-silent"
-        message = "the node is off" if off and silent else each.message
-        told.append(
+        is_unresponsive = each.status is Health.UNKNOWN and each.finding == "service-silent"
+        message = "the node is off" if off and is_unresponsive else each.message
+        states.append(
             ServiceState(
                 each.service,
                 each.status,
@@ -109,36 +111,38 @@ def services_of(node: str, found: Collection[ServiceHealth], before: NodeService
                 each.since,
                 latency,
                 each.verified,
-                "" if off and silent else each.finding,
-                "" if off and silent else clean_line(each.remedy, 300),
+                "" if off and is_unresponsive else each.finding,
+                "" if off and is_unresponsive else clean_line(each.remedy, 300),
                 each.askable,
                 each.ends or (old.ends if old is not None else 0.0),
             )
         )
-    return NodeServices(node, tuple(told), _skew(told_skew(found), before))
+    return NodeServices(node, tuple(states), _smoothed_skew(reported_clock_skew(found), before))
 
 
-def told_skew(found: Iterable[ServiceHealth]) -> float | None:
+def reported_clock_skew(found: Iterable[ServiceHealth]) -> float | None:
     """Return the seconds that a node's clock is ahead: the smallest value of its services, because a late answer
     adds to it."""
     return min((each.skew for each in found if each.skew is not None), key=abs, default=None)
 
 
-def _skew(skew: float | None, before: NodeServices | None) -> float | None:
+def _smoothed_skew(skew: float | None, before: NodeServices | None) -> float | None:
     """Return the clock difference. Keep the last value if it hardly changed or is currently unknown."""
     old = before.skew if before is not None else None
-    if skew is None or (old is not None and abs(skew - old) < NOTABLE_SKEW):
+    if skew is None or (old is not None and abs(skew - old) < MIN_SKEW_CHANGE):
         return old
     return skew
 
 
-def _notable(before: float, after: float) -> bool:
+def _is_notable_latency_change(before: float, after: float) -> bool:
     if not before or not after:
         return before != after
-    return abs(after - before) >= NOTABLE_MS and max(before, after) >= NOTABLE_FACTOR * min(before, after)
+    return abs(after - before) >= MIN_LATENCY_CHANGE_MS and max(before, after) >= MIN_LATENCY_CHANGE_FACTOR * min(
+        before, after
+    )
 
 
-def reason(found: Iterable[ServiceHealth]) -> str:
+def summarize_unhealthy_services(found: Iterable[ServiceHealth]) -> str:
     """Summarise the services that are not healthy: "iam failed, flashdns silent"."""
     named = [
         f"{each.service} {each.status if each.status is not Health.UNKNOWN else 'silent'}"
@@ -149,44 +153,49 @@ def reason(found: Iterable[ServiceHealth]) -> str:
 
 
 def service_findings(
-    found: Collection[ServiceHealth], now: float, *, silence_wrong: bool, out: bool = False
+    found: Collection[ServiceHealth], now: float, *, should_answer: bool, is_out_of_service: bool = False
 ) -> dict[str, Finding]:
-    """Return the findings of one node by id, with its services as evidence. `out`: they were stopped on purpose."""
+    """Return the findings of one node by id, with its services as evidence. `is_out_of_service`: they were stopped on
+    purpose."""
     lines: dict[str, list[ServiceHealth]] = {}
     for each in found:
         if each.status in (Health.FAILED, Health.DEGRADED):
-            if not out:
+            if not is_out_of_service:
                 lines.setdefault("service-unhealthy", []).append(each)
-        elif each.finding and each.askable and (each.finding != "service-silent" or silence_wrong):
+        elif each.finding and each.askable and (each.finding != "service-silent" or should_answer):
             lines.setdefault(each.finding, []).append(each)
     findings = {
-        id_: _finding(id_, now, [f"{each.service}: {each.message}" for each in services])
+        id_: _make_finding(id_, now, [f"{each.service}: {each.message}" for each in services])
         for id_, services in lines.items()
         if id_ in FINDINGS
     }
     for id_ in findings.keys() & {"service-silent", "service-unhealthy"}:
-        findings[id_] = replace(findings[id_], subjects=tuple(map(_subject, lines[id_])))
-    unwell = findings.get("service-unhealthy")
-    if unwell is not None and all(each.status is Health.DEGRADED for each in lines["service-unhealthy"]):
-        findings["service-unhealthy"] = replace(unwell, severity=Severity.WARNING)
-    return _ending(found, now) | findings | skew_findings(told_skew(found), now)
+        findings[id_] = replace(findings[id_], subjects=tuple(map(_service_as_part, lines[id_])))
+    unhealthy = findings.get("service-unhealthy")
+    if unhealthy is not None and all(each.status is Health.DEGRADED for each in lines["service-unhealthy"]):
+        findings["service-unhealthy"] = replace(unhealthy, severity=Severity.WARNING)
+    return _certificate_expiry_findings(found, now) | findings | skew_findings(reported_clock_skew(found), now)
 
 
-def _subject(service: ServiceHealth) -> Part:
+def _service_as_part(service: ServiceHealth) -> Part:
     return Part(service.service, PartKind.SERVICE, level=1 if service.status is Health.DEGRADED else 2)
 
 
-def unseen_findings(state: NodeState, found: Collection[ServiceHealth], now: float) -> dict[str, Finding]:
+def never_answered_findings(state: NodeState, found: Collection[ServiceHealth], now: float) -> dict[str, Finding]:
     """Return a warning for a node whose services have never answered, if it is on and nothing explains that."""
     is_idle = state.lifecycle is Lifecycle.ENROLLED and not state.operation and not state.runs_installer
     is_on = state.power.value is Power.ON
     if state.stage is None:
-        has_started = now - state.power.since >= (FIRST_START if state.power.by else FOUND_ON)
+        has_started = now - state.power.since >= (
+            FIRST_START_GRACE_PERIOD if state.power.by else FOUND_RUNNING_GRACE_PERIOD
+        )
     else:
-        has_started = state.stage.outcome == "healthy" and now - state.stage.since >= FOUND_ON
-    silent = [f"{each.service}: {each.message}" for each in found if each.askable and each.finding == "service-silent"]
-    if is_idle and is_on and has_started and silent:
-        return {"services-not-seen": _finding("services-not-seen", now, silent)}
+        has_started = state.stage.outcome == "healthy" and now - state.stage.since >= FOUND_RUNNING_GRACE_PERIOD
+    unresponsive = [
+        f"{each.service}: {each.message}" for each in found if each.askable and each.finding == "service-silent"
+    ]
+    if is_idle and is_on and has_started and unresponsive:
+        return {"services-not-seen": _make_finding("services-not-seen", now, unresponsive)}
     return {}
 
 
@@ -194,17 +203,17 @@ def drain_findings(expected: Expected, running: Collection[str], now: float) -> 
     """Return a finding if services that a drain stops answer on a drained node: a boot or an activation starts them."""
     if expected is not Expected.DRAINED or not running:
         return {}
-    return {"drain-ended": _finding("drain-ended", now, [f"these services are running: {', '.join(running)}"])}
+    return {"drain-ended": _make_finding("drain-ended", now, [f"these services are running: {', '.join(running)}"])}
 
 
-def _ending(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
+def _certificate_expiry_findings(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
     """Return findings for certificates that have expired or expire soon."""
     days: dict[int, list[str]] = {}
     expired: dict[float, list[str]] = {}
     for each in found:
         if each.ends and each.ends <= now:
             expired.setdefault(each.ends, []).append(each.service)
-        elif each.ends and each.ends < now + SOON:
+        elif each.ends and each.ends < now + CERTIFICATE_WARNING_SECONDS:
             days.setdefault(int((each.ends - now) // 86400), []).append(each.service)
     lines = [f"{', '.join(names)}: the certificate expires in {count} days" for count, names in sorted(days.items())]
     ended = [
@@ -212,24 +221,28 @@ def _ending(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
         for end, names in sorted(expired.items())
     ]
     findings = {"certificate-expired": ended, "certificate-ends-soon": lines}
-    return {id_: _finding(id_, now, evidence) for id_, evidence in findings.items() if evidence}
+    return {id_: _make_finding(id_, now, evidence) for id_, evidence in findings.items() if evidence}
 
 
 def skew_findings(skew: float | None, now: float) -> dict[str, Finding]:
     """Return the warning for a clock that is so many seconds ahead, if it deserves one."""
-    if skew is None or abs(skew) <= SKEW:
+    if skew is None or abs(skew) <= MAX_CLOCK_SKEW:
         return {}
     side = "ahead of" if skew > 0 else "behind"
-    return {CLOCK_SKEW: _finding(CLOCK_SKEW, now, [f"its clock is about {units.age(abs(skew))} {side} this host's"])}
+    return {
+        CLOCK_SKEW_FINDING: _make_finding(
+            CLOCK_SKEW_FINDING, now, [f"its clock is about {units.age(abs(skew))} {side} this host's"]
+        )
+    }
 
 
-def _finding(id_: str, now: float, evidence: Sequence[str]) -> Finding:
+def _make_finding(id_: str, now: float, evidence: Sequence[str]) -> Finding:
     kind = FINDINGS[id_]
-    lines = tuple(clean_line(text, 300) for text in evidence[:EVIDENCE])
+    lines = tuple(clean_line(text, 300) for text in evidence[:MAX_EVIDENCE_LINES])
     return Finding(kind.id, kind.severity, kind.cause, kind.remedy, now, lines, is_polled=True)
 
 
-def group_state(
+def to_group_state(
     group: RaftGroup, before: GroupState | None, now: float, last: Collection[str] = (), off: Collection[str] = ()
 ) -> GroupState:
     """Return a raft group for clients. `since` stays while leader and counts stay.
@@ -246,9 +259,9 @@ def group_state(
             each.voter,
             each.healthy,
             clean_line(group.unknown.get(each.node, each.condition) if each.answers is False else each.condition, 200),
-            _steady(each.lag, old.lag if old is not None else None, 100),
-            _steady(each.database, old.database if old is not None else None, 1_000_000),
-            _steady(each.used, old.used if old is not None else None, 1_000_000),
+            _keep_unless_changed_by(each.lag, old.lag if old is not None else None, 100),
+            _keep_unless_changed_by(each.database, old.database if old is not None else None, 1_000_000),
+            _keep_unless_changed_by(each.used, old.used if old is not None else None, 1_000_000),
             each.version,
         )
         for each, old in ((each, known.get(each.id)) for each in group.members)
@@ -278,20 +291,20 @@ def group_state(
         0 if group.readable else sum(node in group.down or node in off for node in last),
         group.missing,
     )
-    same = before is not None and _standing(before) == _standing(state)
+    same = before is not None and _group_summary(before) == _group_summary(state)
     return replace(state, since=before.since) if same and before is not None else state
 
 
-def _steady(now: int | None, before: int | None, least: int) -> int | None:
+def _keep_unless_changed_by(now: int | None, before: int | None, min_change: int) -> int | None:
     """Keep the old number if it hardly changed: each change wakes every client."""
-    return before if now is not None and before is not None and abs(now - before) < least else now
+    return before if now is not None and before is not None and abs(now - before) < min_change else now
 
 
-def _standing(group: GroupState) -> tuple[object, ...]:
+def _group_summary(group: GroupState) -> tuple[object, ...]:
     return group.readable, group.leader, group.healthy, group.voters, group.fault
 
 
-def news_of(before: GroupState | None, after: GroupState) -> str:
+def describe_leader_change(before: GroupState | None, after: GroupState) -> str:
     """Return a line for users if another member became leader, else ""."""
     if before is None or not before.readable or not after.readable or before.leader == after.leader:
         return ""
@@ -318,8 +331,8 @@ def quorum_findings(
     for group in groups:
         id_ = "quorum-lost" if group.lost else "quorum-at-risk" if group.at_risk else ""
         known = joining if group.lost else out
-        unwell = [each.node for each in group.members if each.voter and not each.healthy]
-        if not id_ or all(node in known for node in (unwell if group.readable else voters.get(group.name, ()))):
+        unhealthy = [each.node for each in group.members if each.voter and not each.healthy]
+        if not id_ or all(node in known for node in (unhealthy if group.readable else voters.get(group.name, ()))):
             continue
         missing = ", ".join(f"{each.id} {each.condition}" for each in group.members if each.voter and not each.healthy)
         counts = f"{group.name}: {group.healthy} of {group.voters} voters are healthy, and quorum needs {group.needed}"
@@ -327,4 +340,6 @@ def quorum_findings(
         nodes = {each.node for each in group.members if each.voter and each.node} or set(voters.get(group.name, ()))
         for node in nodes:
             evidence.setdefault(node, {}).setdefault(id_, []).append(line)
-    return {node: {id_: _finding(id_, now, lines) for id_, lines in by_id.items()} for node, by_id in evidence.items()}
+    return {
+        node: {id_: _make_finding(id_, now, lines) for id_, lines in by_id.items()} for node, by_id in evidence.items()
+    }

@@ -13,7 +13,7 @@ from plasmatui.journal.memory import Memory
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.switch_ports import SwitchPort, remembered
 
-SWITCH_PORTS: Final = "switch-ports:"
+SWITCH_PORTS_KEY_PREFIX: Final = "switch-ports:"
 """Journal key prefix, before a node's name."""
 
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[SwitchPort, ...])
@@ -26,18 +26,18 @@ class SwitchPorts:
         self._store = store
         self._memory = memory
 
-    def recall(self) -> None:
-        stored = self._memory.read(SWITCH_PORTS, _DECODER, ())
+    def restore(self) -> None:
+        stored = self._memory.read(SWITCH_PORTS_KEY_PREFIX, _DECODER, ())
         for node, state in self._store.states.items():
             if (ports := stored.get(node, ())) != state.facts.switch_ports:
-                self._store.tell(node, "journal", FactsSeen(switch_ports=ports))
+                self._store.apply_event(node, "journal", FactsSeen(switch_ports=ports))
 
-    def take(self, node: str, heard: Sequence[SwitchPort]) -> None:
+    def record_neighbours(self, node: str, neighbours: Sequence[SwitchPort]) -> None:
         """Note the neighbours that a login has found."""
         state = self._store.states.get(node)
         if state is None:
             return
-        ports = remembered(state.facts.switch_ports, heard, time.time())
+        ports = remembered(state.facts.switch_ports, neighbours, time.time())
         if ports != state.facts.switch_ports:
-            self._memory.put(SWITCH_PORTS + node, msgspec.msgpack.encode(ports))
-            self._store.tell(node, "ssh", FactsSeen(switch_ports=ports))
+            self._memory.put(SWITCH_PORTS_KEY_PREFIX + node, msgspec.msgpack.encode(ports))
+            self._store.apply_event(node, "ssh", FactsSeen(switch_ports=ports))

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from plasmatui.engine.health.failed_units import RECHECK, UNITS, UnitHistory, failing_units
-from plasmatui.engine.health.machine_monitor import Machines
-from plasmatui.engine.health.part_faults import NodeParts, without_unnamed
-from plasmatui.engine.health.storage_readings import FIRST_QUESTIONS, Circumstances, Storage, read_storage
+from plasmatui.engine.health.failed_units import RECHECK_DELAY, UNITS_SOURCE, UnitHistory, failing_units
+from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.part_faults import NodeParts, without_legacy_faults
+from plasmatui.engine.health.storage_readings import INITIAL_COMMANDS, StorageContext, StorageReport, read_storage
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError, Completed
@@ -20,84 +20,89 @@ from plasmatui.model.event import UnitsSeen
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.parts import PartKind, Reading
 from plasmatui.model.words import Lifecycle
-from plasmatui.operations.recover.service_units import units_down
+from plasmatui.operations.recover.service_units import find_down_units
 from plasmatui.remote.busy import read_command_blockers
 from plasmatui.remote.isolated_queries import why_failed
-from plasmatui.remote.restart_rate import steady_runs
-from plasmatui.remote.unit_endings import Endings, ask_endings, without_idle_gettys
-from plasmatui.remote.units import Units, is_ignored, units_argv, units_of
+from plasmatui.remote.restart_rate import steady_seconds_by_unit
+from plasmatui.remote.unit_endings import RunOutcomes, read_run_outcomes, without_portless_gettys
+from plasmatui.remote.units import UnitsSnapshot, is_ignored, units_argv, units_from_result
 from plasmatui.storage.expected import Holdings
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-QUESTIONS: Final = (units_argv(()), *FIRST_QUESTIONS)
+INSPECTION_COMMANDS: Final = (units_argv(()), *INITIAL_COMMANDS)
 
-UNREADABLE_FOR: Final = 110.0
+MAX_UNREADABLE_SECONDS: Final = 110.0
 """Seconds for which a source may be unreadable: three readings, a minute apart."""
 
 BOOT_TIMEOUT: Final = 600.0
 """Seconds for which an unfinished boot excuses a file system that is not mounted. The health gate waits as long."""
 
-_OF_OPERATIONS: Final = ("plasmatui-update-*", "plasmatui-rollback-*")
+_OPERATION_UNIT_PATTERNS: Final = ("plasmatui-update-*", "plasmatui-rollback-*")
 """The operation that has started such a unit reports its failure."""
 
-_OF_STORAGE: Final = ("*.mount", "systemd-fsck@*", "systemd-cryptsetup@*", "zfs-import*", "zfs-mount")
+_STORAGE_UNIT_PATTERNS: Final = ("*.mount", "systemd-fsck@*", "systemd-cryptsetup@*", "zfs-import*", "zfs-mount")
 """These fail when a disk is missing."""
 
 
 @dataclass(frozen=True)
-class Examination:
+class SystemInspection:
     """One reading of a node. `units`: None if systemd has not listed them. `units_problem`: why that is a fault.
-    `endings`: of the units that were restarted since the last reading.
-    `has_command_ended`: the node has had a command of `reboot --run`, and its systemd says that none runs."""
+    `unit_endings`: of the units that were restarted since the last reading.
+    `has_reboot_command_ended`: the node has had a command of `reboot --run`, and its systemd says that none runs."""
 
-    storage: Storage
-    units: Units | None
+    storage: StorageReport
+    units: UnitsSnapshot | None
     units_problem: str
     is_settled: bool
-    endings: Mapping[str, Endings]
-    has_command_ended: bool = False
+    unit_endings: Mapping[str, RunOutcomes]
+    has_reboot_command_ended: bool = False
 
     @property
-    def problems(self) -> dict[str, str]:
+    def problems_by_source(self) -> dict[str, str]:
         """Why sources could not be read, by their names."""
-        found = {each.source: each.problem for each in self.storage.readings} | {UNITS: self.units_problem}
+        found = {each.source: each.problem for each in self.storage.readings} | {UNITS_SOURCE: self.units_problem}
         return {source: problem for source, problem in found.items() if problem}
 
 
-class Examiner:
+class SystemInspector:
     """Reads a node's units and storage, and raises and ends their faults."""
 
-    def __init__(self, store: Store, inventory: Callable[[], Inventory], machines: Machines) -> None:
+    def __init__(self, store: Store, inventory: Callable[[], Inventory], machines: MachineMonitor) -> None:
         self._store = store
         self._inventory = inventory
-        self._machines = machines
-        self._histories: dict[str, UnitHistory] = {}
-        self._booting: dict[str, tuple[str, float]] = {}  # a boot that has not finished, and when it was first seen
+        self._machine_monitor = machines
+        self._unit_histories: dict[str, UnitHistory] = {}
+        # A boot that has not finished, and when it was first seen.
+        self._unfinished_boots: dict[str, tuple[str, float]] = {}
 
-    async def examine(self, node: str, host: Host, answers: Sequence[Completed | None], boot_id: str) -> Examination:
-        """Read a node's units and storage, starting from the answers to `QUESTIONS`. Raises `CommandError` if the
-        connection fails."""
+    async def inspect(
+        self, node: str, host: Host, answers: Sequence[Completed | None], boot_id: str
+    ) -> SystemInspection:
+        """Read a node's units and storage, starting from the answers to `INSPECTION_COMMANDS`. Raises `CommandError` if
+        the connection fails."""
         of_units, *of_storage = answers
-        known = self._known(node)
-        units = units_of(of_units)
+        known = self._known_parts(node)
+        units = units_from_result(of_units)
         # Not every system has systemd, and not every user may ask it.
         is_unreadable = units is None and (of_units is None or known.has_systemd)
         problem = why_failed("systemctl", of_units) if is_unreadable else ""
         is_settled = not is_unreadable and (units is None or self._is_settled(node, units, boot_id))
         inventory = self._inventory()
         data_disks = inventory.data_disks.get(node, {})
-        given = Circumstances(known, boot_id, data_disks, inventory.ignore_sensors.get(node, ()), units, is_settled)
+        given = StorageContext(known, boot_id, data_disks, inventory.ignore_sensors.get(node, ()), units, is_settled)
         storage = await read_storage(host, of_storage, given)
         endings = {}
         if units is not None:
-            units = await without_idle_gettys(host, units)
-            history = self._history(node)
-            endings = await ask_endings(host, units, history.new_restarts(units), history.last)
-        return Examination(storage, units, problem, is_settled, endings, await self._has_command_ended(node, host))
+            units = await without_portless_gettys(host, units)
+            history = self._unit_history_of(node)
+            endings = await read_run_outcomes(host, units, history.new_restarts(units), history.last_reading)
+        return SystemInspection(
+            storage, units, problem, is_settled, endings, await self._has_reboot_command_ended(node, host)
+        )
 
-    async def _has_command_ended(self, node: str, host: Host) -> bool:
+    async def _has_reboot_command_ended(self, node: str, host: Host) -> bool:
         state = self._store.states.get(node)
         if state is None or not state.may_write_firmware:
             return False
@@ -106,76 +111,82 @@ class Examiner:
         except CommandError:
             return False  # the next reading asks again
 
-    def _history(self, node: str) -> UnitHistory:
-        return self._histories.setdefault(node, UnitHistory())
+    def _unit_history_of(self, node: str) -> UnitHistory:
+        return self._unit_histories.setdefault(node, UnitHistory())
 
-    def take(self, node: str, found: Examination) -> float | None:
+    def update_faults(self, node: str, inspection: SystemInspection) -> float | None:
         """Raise and end the node's faults. Return the seconds after which another reading may decide more, if any.
 
         Call it before the login is recorded, since that shows whether an earlier version has read the node.
         """
-        storage = found.storage
+        storage = inspection.storage
         known = replace(
-            without_unnamed(self._known(node), storage.readings),
-            old_errors=storage.old_errors,
-            holdings=storage.holdings,
+            without_legacy_faults(self._known_parts(node), storage.readings),
+            old_errors=storage.baseline_btrfs_errors,
+            holdings=storage.expected_at_boot,
             kept_mounts=storage.kept_mounts,
             boot_id=storage.boot_id,
-            inherited_units=self._inherited_units(node, found.units),
+            inherited_units=self._inherited_units(node, inspection.units),
         )
-        history = self._history(node)
-        if found.units is None:
-            of_units = Reading(UNITS, problem=found.units_problem)
+        history = self._unit_history_of(node)
+        if inspection.units is None:
+            of_units = Reading(UNITS_SOURCE, problem=inspection.units_problem)
         else:
-            known = replace(known, has_systemd=True, steady_units=steady_runs(found.units, known.steady_units))
-            down = units_down(found.units, self._inventory(), node)
-            # During a boot or a shutdown, nobody has stopped the units that do not run.
-            self._store.tell(node, "ssh", UnitsSeen(down if found.is_settled else replace(down, stopped=())))
-            ignored = (*self._inventory().policy.ignore_units, *_OF_OPERATIONS)
-            explained = self._explained_units(node, found.units, storage)
-            of_units = history.judge(
-                found.units, found.endings, known, time.monotonic(), ignored=ignored, explained=explained
+            known = replace(
+                known, has_systemd=True, steady_units=steady_seconds_by_unit(inspection.units, known.steady_units)
             )
-        self._machines.take(node, known, (*storage.readings, of_units), UNREADABLE_FOR)
-        if found.has_command_ended:
-            self._machines.expectations.command_ended(node)
-        if found.units is None:
+            down = find_down_units(inspection.units, self._inventory(), node)
+            # During a boot or a shutdown, nobody has stopped the units that do not run.
+            self._store.apply_event(
+                node, "ssh", UnitsSeen(down if inspection.is_settled else replace(down, stopped=()))
+            )
+            ignored = (*self._inventory().policy.ignore_units, *_OPERATION_UNIT_PATTERNS)
+            explained = self._units_covered_by_other_faults(node, inspection.units, storage)
+            of_units = history.find_faults(
+                inspection.units, inspection.unit_endings, known, time.monotonic(), ignored=ignored, explained=explained
+            )
+        self._machine_monitor.add_readings(node, known, (*storage.readings, of_units), MAX_UNREADABLE_SECONDS)
+        if inspection.has_reboot_command_ended:
+            self._machine_monitor.expectations.note_reboot_command_ended(node)
+        if inspection.units is None:
             return None
-        if history.recheck is None and not found.is_settled:
-            return RECHECK
-        return history.recheck
+        if history.recheck_delay is None and not inspection.is_settled:
+            return RECHECK_DELAY
+        return history.recheck_delay
 
-    def _known(self, node: str) -> NodeParts:
+    def _known_parts(self, node: str) -> NodeParts:
         """Return what is known of the parts of the node's present installation. A system that was installed since may
         have another layout."""
-        known = self._machines.parts(node)
-        installation = self._machines.installation(node)
+        known = self._machine_monitor.known_parts(node)
+        installation = self._machine_monitor.installation_id(node)
         if known.installation == installation:
             return known
         return replace(known, holdings=Holdings(), installation=installation, has_systemd=False, steady_units={})
 
-    def _is_settled(self, node: str, units: Units, boot_id: str) -> bool:
-        if not units.booting:
-            self._booting.pop(node, None)
-            return not units.stopping
-        if node not in self._booting or self._booting[node][0] != boot_id:
-            self._booting[node] = (boot_id, time.monotonic())
-        return time.monotonic() - self._booting[node][1] >= BOOT_TIMEOUT
+    def _is_settled(self, node: str, units: UnitsSnapshot, boot_id: str) -> bool:
+        if not units.is_booting:
+            self._unfinished_boots.pop(node, None)
+            return not units.is_shutting_down
+        if node not in self._unfinished_boots or self._unfinished_boots[node][0] != boot_id:
+            self._unfinished_boots[node] = (boot_id, time.monotonic())
+        return time.monotonic() - self._unfinished_boots[node][1] >= BOOT_TIMEOUT
 
-    def _inherited_units(self, node: str, units: Units | None) -> tuple[str, ...] | None:
+    def _inherited_units(self, node: str, units: UnitsSnapshot | None) -> tuple[str, ...] | None:
         """Return the units that had failed before plasmatui raised alerts for units, or None if that is not known yet.
         An upgrade of plasmatui raises no alert for what the site has been living with."""
-        known = self._machines.parts(node)
+        known = self._machine_monitor.known_parts(node)
         if known.inherited_units is not None:
             standing = {fault.part.name for fault in known.faults}
             return tuple(name for name in known.inherited_units if name in standing)
-        if not self._machines.has_logged_in(node):
+        if not self._machine_monitor.has_ever_logged_in(node):
             return ()
         if units is None:
             return None
         return tuple(sorted(failing_units(units)))
 
-    def _explained_units(self, node: str, units: Units, storage: Storage) -> Collection[str]:
+    def _units_covered_by_other_faults(
+        self, node: str, units: UnitsSnapshot, storage: StorageReport
+    ) -> Collection[str]:
         """Return the units whose failure another finding or a drain explains. One cause raises one alert."""
         inventory = self._inventory()
         state = self._store.states[node]
@@ -186,5 +197,5 @@ class Examiner:
             services.update(profile.services)  # a drain stops them, and some end with an error
         explained = {inventory.services[name].unit_name for name in services if name in inventory.services}
         if any(fault.finding == STORAGE_MISSING for reading in storage.readings for fault in reading.faults):
-            explained.update(name for name in units.failed if is_ignored(name, _OF_STORAGE))
+            explained.update(name for name in units.failed if is_ignored(name, _STORAGE_UNIT_PATTERNS))
         return explained | storage.optional_units

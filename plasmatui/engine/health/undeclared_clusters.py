@@ -9,10 +9,10 @@ from collections.abc import Awaitable, Callable, Iterable
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Lifecycle, Power
 
-POWER_LIMIT = 5.0
+POWER_READ_TIMEOUT = 5.0
 """Time limit in seconds for reading the power state from the BMCs."""
 
-_WIPED = frozenset({Lifecycle.READY, Lifecycle.DEPLOYING})
+_WIPED_LIFECYCLES = frozenset({Lifecycle.READY, Lifecycle.DEPLOYING})
 """Lifecycles in which nothing is installed. A node without a known lifecycle has none of them."""
 
 
@@ -25,39 +25,39 @@ class UndeclaredMembers:
     """
 
     def __init__(self, state: Callable[[str], NodeState], power: Callable[[str], Awaitable[Power]]) -> None:
-        self._state = state
-        self._power = power
+        self._state_of = state
+        self._query_power = power
 
-    async def others(self, nodes: Iterable[str]) -> tuple[str, ...]:
+    async def possible_members(self, nodes: Iterable[str]) -> tuple[str, ...]:
         """Return those of `nodes` that may run a member, with the reason in words."""
-        states = {node: self._state(node) for node in sorted(nodes)}
-        asked = [node for node, state in states.items() if not (_installing(state) or _nothing_boots(state))]
-        powers = await asyncio.gather(*(self._ask(node) for node in asked))
+        states = {node: self._state_of(node) for node in sorted(nodes)}
+        asked = [node for node, state in states.items() if not (_is_installing(state) or _has_nothing_to_boot(state))]
+        powers = await asyncio.gather(*(self._read_power(node) for node in asked))
         words = {Power.ON: "is on", Power.UNKNOWN: "may be on: its power is unknown"}
         return tuple(f"{node} {words[power]}" for node, power in zip(asked, powers, strict=True) if power in words)
 
-    async def idle(self, nodes: frozenset[str]) -> frozenset[str]:
+    async def idle_nodes(self, nodes: frozenset[str]) -> frozenset[str]:
         """Return those of `nodes` that run nothing. A BMC is only asked to confirm that its machine is off."""
-        off = [node for node in nodes if self._state(node).power.value is Power.OFF]
-        powers = await asyncio.gather(*map(self._ask, off))
+        off = [node for node in nodes if self._state_of(node).power.value is Power.OFF]
+        powers = await asyncio.gather(*map(self._read_power, off))
         confirmed = (node for node, power in zip(off, powers, strict=True) if power is Power.OFF)
-        return frozenset((*confirmed, *(node for node in nodes if _installing(self._state(node)))))
+        return frozenset((*confirmed, *(node for node in nodes if _is_installing(self._state_of(node)))))
 
-    async def _ask(self, node: str) -> Power:
+    async def _read_power(self, node: str) -> Power:
         try:
-            async with asyncio.timeout(POWER_LIMIT):
-                return await self._power(node)
+            async with asyncio.timeout(POWER_READ_TIMEOUT):
+                return await self._query_power(node)
         except TimeoutError:
             return Power.UNKNOWN
 
 
-def _installing(state: NodeState) -> bool:
+def _is_installing(state: NodeState) -> bool:
     """Return whether the machine runs an installer or is being installed."""
-    return state.lifecycle in _WIPED or state.booted_installer
+    return state.lifecycle in _WIPED_LIFECYCLES or state.booted_installer
 
 
-def _nothing_boots(state: NodeState) -> bool:
+def _has_nothing_to_boot(state: NodeState) -> bool:
     """Return whether the firmware found nothing to boot. A failed network boot is not enough: the machine may have
-    continued with its disk, without output on the console. `idle` does not use this, because a running workload can be
-    asked."""
+    continued with its disk, without output on the console. `idle_nodes` does not use this, because a running workload
+    can be asked."""
     return state.stage is not None and state.stage.nothing_boots

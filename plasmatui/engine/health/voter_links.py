@@ -16,11 +16,11 @@ if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
     from plasmatui.remote.hosts import Hosts
 
-TIMEOUT: Final = 8.0
+PROBE_TIMEOUT: Final = 8.0
 """Seconds for a voter's login and its connections, which get 3. What is not known by then refuses nothing."""
 
 
-async def split_without(
+async def why_no_leader_without(
     groups: Iterable[RaftGroup],
     targets: frozenset[str],
     away: frozenset[str],
@@ -28,13 +28,13 @@ async def split_without(
     hosts: Callable[[], Hosts],
 ) -> Remark | None:
     """Return why a group that one of `targets` leads would get no new leader, None if nothing shows that."""
-    from plasmatui.checks.reachability import Port, probe
+    from plasmatui.checks.reachability import PeerPort, probe_ports
     from plasmatui.cluster.quorum import Remark
 
-    async def cut_off(node: str, ports: list[Port]) -> list[Port]:
+    async def unreachable_ports(node: str, ports: list[PeerPort]) -> list[PeerPort]:
         with contextlib.suppress(CommandError, TimeoutError):
-            async with asyncio.timeout(TIMEOUT):
-                found = await probe(hosts().system(node), (each for each in ports if each.node != node))
+            async with asyncio.timeout(PROBE_TIMEOUT):
+                found = await probe_ports(hosts().system(node), (each for each in ports if each.node != node))
                 return [port for port, each in found.items() if each.fault]
         return []
 
@@ -43,8 +43,8 @@ async def split_without(
         for member in group.voters:
             host, _, port = member.raft_addr.rpartition("//")[2].rpartition(":")
             if member.healthy and member.node in inventory.nodes.keys() - targets - away and port.isdecimal():
-                ports.append(Port(member.node, host.strip("[]"), int(port[:5])))
-        cuts = await asyncio.gather(*(cut_off(each.node, ports) for each in ports))
+                ports.append(PeerPort(member.node, host.strip("[]"), int(port[:5])))
+        cuts = await asyncio.gather(*(unreachable_ports(each.node, ports) for each in ports))
         if any(cuts) and all(len(ports) - len(cut) <= len(group.voters) // 2 for cut in cuts):
             pairs = ", ".join(
                 f"{each.node} cannot reach {cut[0]}" for each, cut in zip(ports, cuts, strict=True) if cut

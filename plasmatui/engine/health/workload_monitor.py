@@ -10,90 +10,96 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui.engine.health.check_crashes import CheckGuard
+from plasmatui.engine.health.check_crashes import CrashGuard
 from plasmatui.engine.state.store import Store
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.workloads.registry import Workloads
 
-WATCHED: Final = 15.0
-UNWATCHED: Final = 60.0
+INTERVAL_WITH_CLIENTS: Final = 15.0
+INTERVAL_WITHOUT_CLIENTS: Final = 60.0
 """Seconds between two polls, with and without a client. One poll of Ceph takes a third of a second of CPU."""
 
-TICK: Final = 3.0
+TICK_INTERVAL: Final = 3.0
 
-SOURCE: Final = "workloads"
-CHECK: Final = "workload check"
+EVENT_SOURCE: Final = "workloads"
+WORKLOAD_CHECK_NAME: Final = "workload check"
 
 
-class WorkloadWatch:
+class WorkloadMonitor:
     """Polls the workload clusters, and publishes what they say of each node.
 
     Args:
-        attached: whether clients are connected.
+        has_clients: whether clients are connected.
 
     Attributes:
-        on_health: called when the health of a node's workload may have changed.
-        guard: reports a poll that crashes.
+        on_health_changed: called when the health of a node's workload may have changed.
+        crash_guard: reports a poll that crashes.
     """
 
-    def __init__(self, store: Store, workloads: Workloads, attached: Callable[[], bool]) -> None:
-        self.on_health: Callable[[], None] = lambda: None
-        self.guard = CheckGuard(CHECK, lambda _, __: None)
+    def __init__(self, store: Store, workloads: Workloads, has_clients: Callable[[], bool]) -> None:
+        self.on_health_changed: Callable[[], None] = lambda: None
+        self.crash_guard = CrashGuard(WORKLOAD_CHECK_NAME, lambda _, __: None)
         self._store = store
         self._workloads = workloads
-        self._attached = attached
-        self._polled = float("-inf")
-        self._counted: dict[tuple[str, str], float] = {}
-        self._polling = asyncio.Lock()
+        self._has_clients = has_clients
+        self._last_polled_at = float("-inf")
+        self._last_counted_at: dict[tuple[str, str], float] = {}
+        self._poll_lock = asyncio.Lock()
         self._wake = asyncio.Event()
-        workloads.on_facts = self.take
+        workloads.on_facts = self.publish_facts
 
     async def run(self) -> None:
         """Poll until cancelled. An unexpected error ends one poll, not the loop."""
         while True:
-            if time.monotonic() - self._polled >= (WATCHED if self._attached() else UNWATCHED):
-                with self.guard.checking(self._store.nodes):
+            if time.monotonic() - self._last_polled_at >= (
+                INTERVAL_WITH_CLIENTS if self._has_clients() else INTERVAL_WITHOUT_CLIENTS
+            ):
+                with self.crash_guard.catch_crashes(self._store.nodes):
                     await self.poll()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(TICK if self._workloads.clusters() else None):
+                async with asyncio.timeout(TICK_INTERVAL if self._workloads.clusters() else None):
                     await self._wake.wait()
             self._wake.clear()
 
     async def poll(self) -> None:
         """Ask every cluster now. A poll that has only just begun will do: a command often starts the engine."""
-        fresh = self._polling.locked() and time.monotonic() - self._polled < TICK
-        async with self._polling:
+        fresh = self._poll_lock.locked() and time.monotonic() - self._last_polled_at < TICK_INTERVAL
+        async with self._poll_lock:
             if not fresh:
-                self._polled = time.monotonic()
+                self._last_polled_at = time.monotonic()
                 await asyncio.gather(*map(self._workloads.observe, self._workloads.clusters()))
 
-    def retarget(self) -> None:
+    def apply_inventory(self) -> None:
         """Forget what the new inventory does not have, and poll soon."""
         for node, state in self._store.states.items():
             kept = tuple(each for each in state.facts.workloads if self._workloads.runs(node, each.service))
             if kept != state.facts.workloads:
-                self._store.tell(node, SOURCE, FactsSeen(workloads=kept))
-        self._counted.clear()
-        self._polled = float("-inf")
+                self._store.apply_event(node, EVENT_SOURCE, FactsSeen(workloads=kept))
+        self._last_counted_at.clear()
+        self._last_polled_at = float("-inf")
         self._wake.set()
 
-    def take(self, service: str, found: Mapping[str, WorkloadFacts]) -> None:
+    def publish_facts(self, service: str, found: Mapping[str, WorkloadFacts]) -> None:
         """Publish what differs from the current facts."""
         now, health_changed = time.monotonic(), False
         for node, facts in found.items():
             if node not in self._store.states:
                 continue
-            standing = self._store.states[node].facts
-            before, after = standing.workload(service), facts
+            current = self._store.states[node].facts
+            before, after = current.workload(service), facts
             if facts.count is not None:
-                self._counted[service, node] = now
-            elif before and not facts.problem and now - self._counted.get((service, node), -UNWATCHED) < WATCHED:
+                self._last_counted_at[service, node] = now
+            elif (
+                before
+                and not facts.problem
+                and now - self._last_counted_at.get((service, node), -INTERVAL_WITHOUT_CLIENTS) < INTERVAL_WITH_CLIENTS
+            ):
                 after = replace(facts, count=before.count, work=before.work)  # a drain counts what a poll leaves out
             if before is None or replace(after, at=before.at) != before:
-                others = (each for each in standing.workloads if each.service != service)
+                others = (each for each in current.workloads if each.service != service)
                 workloads = tuple(sorted((*others, after), key=lambda each: each.service))
-                self._store.tell(node, SOURCE, FactsSeen(workloads=workloads))
+                self._store.apply_event(node, EVENT_SOURCE, FactsSeen(workloads=workloads))
                 health_changed |= after.kind != "plasmavmc" and (before is None or before.state != after.state)
         if health_changed:
-            self.on_health()
+            self.on_health_changed()

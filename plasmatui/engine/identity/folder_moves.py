@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui import units
-from plasmatui.engine.identity.pending_moves import Directory, decide
+from plasmatui.engine.identity.pending_moves import NodeDirectory, decide_moves
 from plasmatui.flake.deployed import has_header, machine_in, text_of
 from plasmatui.flake.git import tell_git_of_moves
 from plasmatui.flake.records import RECORD
@@ -22,39 +22,39 @@ from plasmatui.inventory.renames import Machine, machine_of
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.paths import make_directory
 
-_FILE: Final = "file:"
+_FILE_FINGERPRINT_PREFIX: Final = "file:"
 """Begins the fingerprint of a single file."""
 
-_MAX_FILES: Final = 64
+_MAX_FINGERPRINTED_FILES: Final = 64
 
 
 @dataclass(frozen=True)
-class Owners:
-    """What is known of a machine, by the name that it has now. `has_name` is false if that only sets it aside."""
+class MachineLookup:
+    """What is known of a machine, by the name that it has now. `has_real_name` is false if that only sets it aside."""
 
-    marks: Callable[[str], frozenset[str]]
+    hardware_ids: Callable[[str], frozenset[str]]
     host_keys: Callable[[str], tuple[str, ...]]
-    fingerprints: Callable[[str], frozenset[str]]
-    has_name: Callable[[str], bool]
+    folder_fingerprints: Callable[[str], frozenset[str]]
+    has_real_name: Callable[[str], bool]
 
 
 @dataclass(frozen=True)
-class Moved:
-    """The outcome of `move_folders`. `notes`: sentences for the user. `doubts`: the directories in which a node's
-    folder may be another machine's."""
+class MoveResult:
+    """The outcome of `move_folders`. `notes`: sentences for the user. `doubtful_directories`: the directories in which
+    a node's folder may be another machine's."""
 
     notes: list[str]
-    doubts: dict[str, list[Path]]
+    doubtful_directories: dict[str, list[Path]]
 
 
 @dataclass(frozen=True)
-class _Place:
+class _DirectoryPlan:
     """A directory with a folder for each node, the moves that are due in it, and the directory for retired folders."""
 
-    top: Path
+    directory: Path
     moves: dict[str, str]
-    doubts: frozenset[str]
-    aside: Path
+    doubtful_folders: frozenset[str]
+    retired_directory: Path
     is_flake: bool = False
 
 
@@ -62,7 +62,7 @@ def machines_that_left_the_flake(inventory: Inventory) -> dict[str, Machine]:
     """Return the machines that have a folder in the flake beside the inventory, and no entry of that name."""
     with contextlib.suppress(OSError):
         folders = sorted(inventory.path.resolve().parent.glob("flake/nodes/*"))
-        return {each.name: _generated_for(each) for each in folders if each.name not in inventory.nodes}
+        return {each.name: _machine_of_flake_folder(each) for each in folders if each.name not in inventory.nodes}
     return {}
 
 
@@ -72,7 +72,7 @@ def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> d
     found = {}
     for name in nodes:
         entry = machine_of(name, inventory)
-        macs = _generated_for(top / name).marks
+        macs = _machine_of_flake_folder(top / name).marks
         if not macs or macs & entry.marks:
             continue
         layout = text_of(top / name / "disko.nix")
@@ -84,7 +84,7 @@ def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> d
     return found
 
 
-def fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, frozenset[str]]:
+def folder_fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, frozenset[str]]:
     """Return the fingerprints of these nodes' folders, by which they are recognised after a rename. Each file among the
     secrets has its own one, too, because nothing else shows whose an edited folder is."""
     secrets = node_secrets(inventory)
@@ -111,7 +111,7 @@ def _fingerprint(folder: Path) -> str:
 
 
 def _file_fingerprints(folder: Path) -> set[str]:
-    return {_FILE + _digest(file) for file in sorted(_files_in(folder))[:_MAX_FILES]}
+    return {_FILE_FINGERPRINT_PREFIX + _digest(file) for file in sorted(_files_in(folder))[:_MAX_FINGERPRINTED_FILES]}
 
 
 def _digest(value: object) -> str:
@@ -135,42 +135,42 @@ def _folders_in(top: Path) -> frozenset[str]:
         return frozenset()
 
 
-def waiting_folders(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> list[Path]:
+def folders_to_move(inventory: Inventory, moves: Mapping[str, str], owners: MachineLookup) -> list[Path]:
     """Return the folders that `move_folders` would move. Raises OSError."""
-    return [place.top / old for place in _places(inventory, moves, owners) for old in place.moves]
+    return [place.directory / old for place in _plan_directories(inventory, moves, owners) for old in place.moves]
 
 
-def move_folders(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> Moved:
+def move_folders(inventory: Inventory, moves: Mapping[str, str], owners: MachineLookup) -> MoveResult:
     """Give the folders the new names of their machines. That of a machine which has left the inventory goes aside.
 
     Raises:
         OSError: all files are back in their old places, so that the next try exchanges nothing twice.
     """
-    places = _places(inventory, moves, owners)
+    places = _plan_directories(inventory, moves, owners)
     doubts: dict[str, list[Path]] = {}
     for place in places:
-        for name in place.doubts:
-            doubts.setdefault(name, []).append(place.top)
+        for name in place.doubtful_folders:
+            doubts.setdefault(name, []).append(place.directory)
     places = [place for place in places if place.moves]
     notes = []
     with contextlib.ExitStack() as cleanup, contextlib.ExitStack() as undo:
         for place in places:
-            make_directory(place.aside)
-            cleanup.callback(_remove_if_empty, place.aside)
-            kept = Path(tempfile.mkdtemp(prefix=f"{units.stamp()}-", dir=place.aside))
+            make_directory(place.retired_directory)
+            cleanup.callback(_remove_if_empty, place.retired_directory)
+            kept = Path(tempfile.mkdtemp(prefix=f"{units.stamp()}-", dir=place.retired_directory))
             cleanup.callback(_remove_if_empty, kept)
-            notes += _move(place, kept, undo)
+            notes += _move_within_directory(place, kept, undo)
         undo.pop_all()
     for place in places:
         if place.is_flake:
             try:
-                tell_git_of_moves(place.top, place.moves)
+                tell_git_of_moves(place.directory, place.moves)
             except OSError as error:
-                notes.append(f"nix sees only files that git tracks, so run `git add` in {place.top}: {error}")
-    return Moved(notes, doubts)
+                notes.append(f"nix sees only files that git tracks, so run `git add` in {place.directory}: {error}")
+    return MoveResult(notes, doubts)
 
 
-def _places(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> list[_Place]:
+def _plan_directories(inventory: Inventory, moves: Mapping[str, str], owners: MachineLookup) -> list[_DirectoryPlan]:
     from plasmatui.flake.generated import is_generated, place_of  # too slow for every start of an engine
 
     flake = place_of(inventory) / "nodes" if is_generated(inventory) else None
@@ -178,73 +178,73 @@ def _places(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> l
     if flake is not None:
         directories = {flake: _flake_directory(flake, owners), **directories}
     places = []
-    for top, decision in zip(directories, decide(directories.values(), moves, inventory.nodes), strict=True):
-        due = {old: new if owners.has_name(new) else "" for old, new in decision.moves.items()}
+    for top, decision in zip(directories, decide_moves(directories.values(), moves, inventory.nodes), strict=True):
+        due = {old: new if owners.has_real_name(new) else "" for old, new in decision.moves.items()}
         aside = top.parent.with_name("flake.retired") if top == flake else top / "_retired"
-        places.append(_Place(top, due, decision.doubts, aside, is_flake=top == flake))
+        places.append(_DirectoryPlan(top, due, decision.doubtful_names, aside, is_flake=top == flake))
     return places
 
 
-def _flake_directory(top: Path, owners: Owners) -> Directory:
+def _flake_directory(top: Path, owners: MachineLookup) -> NodeDirectory:
     def belongs_to(folder: str, machine: str) -> bool:
-        if _generated_for(top / folder).marks & owners.marks(machine):
+        if _machine_of_flake_folder(top / folder).marks & owners.hardware_ids(machine):
             return True
-        return _fingerprint(top / folder) in owners.fingerprints(machine)
+        return _fingerprint(top / folder) in owners.folder_fingerprints(machine)
 
-    return Directory(_folders_in(top), belongs_to)
+    return NodeDirectory(_folders_in(top), belongs_to)
 
 
-def _secrets_directory(top: Path, owners: Owners) -> Directory:
-    from plasmatui.nix.extra_files import HOST_KEY
-    from plasmatui.nix.recipients import ssh_public
+def _secrets_directory(top: Path, owners: MachineLookup) -> NodeDirectory:
+    from plasmatui.nix.extra_files import HOST_KEY_FILE
+    from plasmatui.nix.recipients import ssh_public_key_of
 
     def belongs_to(folder: str, machine: str) -> bool:
-        if ssh_public(os.fsencode(text_of(top / folder / HOST_KEY))) in owners.host_keys(machine):
+        if ssh_public_key_of(os.fsencode(text_of(top / folder / HOST_KEY_FILE))) in owners.host_keys(machine):
             return True
-        return _fingerprint(top / folder) in owners.fingerprints(machine)
+        return _fingerprint(top / folder) in owners.folder_fingerprints(machine)
 
     def has_file_of(folder: str, machine: str) -> bool | None:
-        known = {each for each in owners.fingerprints(machine) if each.startswith(_FILE)}
+        known = {each for each in owners.folder_fingerprints(machine) if each.startswith(_FILE_FINGERPRINT_PREFIX)}
         if not known:
             return None
         return not known.isdisjoint(_file_fingerprints(top / folder))
 
-    return Directory(_folders_in(top), belongs_to, has_file_of)
+    return NodeDirectory(_folders_in(top), belongs_to, has_file_of)
 
 
-def _generated_for(folder: Path) -> Machine:
+def _machine_of_flake_folder(folder: Path) -> Machine:
     return machine_in(text_of(folder / "configuration.nix"))
 
 
-def _move(place: _Place, kept: Path, undo: contextlib.ExitStack) -> list[str]:
-    for old in place.moves:  # all leave first, since nodes may have exchanged their names
-        _rename(place.top / old, kept / old, undo)
+def _move_within_directory(plan: _DirectoryPlan, kept: Path, undo: contextlib.ExitStack) -> list[str]:
+    for old in plan.moves:  # all leave first, since nodes may have exchanged their names
+        _rename_with_undo(plan.directory / old, kept / old, undo)
     notes = []
-    for old, new in place.moves.items():
+    for old, new in plan.moves.items():
         if new:
             # Files that were generated for the new name know nothing of the node's past.
-            is_blank = place.is_flake and not (place.top / new / "hardware.nix").exists()
-            _merge(kept / old, place.top / new, undo, replace_generated=is_blank)
-            notes.append(f"{place.top / old} is now {place.top / new}.")
+            is_blank = plan.is_flake and not (plan.directory / new / "hardware.nix").exists()
+            _merge_into(kept / old, plan.directory / new, undo, replace_generated=is_blank)
+            notes.append(f"{plan.directory / old} is now {plan.directory / new}.")
         if (kept / old).exists():
-            notes.append(f"Files of {place.top / old} were moved aside to {kept / old}.")
+            notes.append(f"Files of {plan.directory / old} were moved aside to {kept / old}.")
     return notes
 
 
-def _merge(source: Path, target: Path, undo: contextlib.ExitStack, *, replace_generated: bool) -> None:
+def _merge_into(source: Path, target: Path, undo: contextlib.ExitStack, *, replace_generated: bool) -> None:
     """Move what the target lacks. Of two files with one name, the one that is not used stays beside `source`."""
     if replace_generated and target.is_file() and (has_header(target) or target.name == RECORD):
-        _rename(target, source.with_name(f"{source.name}.generated"), undo)
+        _rename_with_undo(target, source.with_name(f"{source.name}.generated"), undo)
     if not os.path.lexists(target):
-        _rename(source, target, undo)
+        _rename_with_undo(source, target, undo)
     elif source.is_dir() and target.is_dir() and not source.is_symlink():
         for each in sorted(source.iterdir()):
-            _merge(each, target / each.name, undo, replace_generated=replace_generated)
+            _merge_into(each, target / each.name, undo, replace_generated=replace_generated)
         undo.callback(source.mkdir, source.stat().st_mode, exist_ok=True)
         _remove_if_empty(source)
 
 
-def _rename(source: Path, target: Path, undo: contextlib.ExitStack) -> None:
+def _rename_with_undo(source: Path, target: Path, undo: contextlib.ExitStack) -> None:
     source.rename(target)
     undo.callback(target.rename, source)
 

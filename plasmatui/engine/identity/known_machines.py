@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.cards import hardware_macs
-from plasmatui.engine.health.raised_findings import Raised
+from plasmatui.engine.health.raised_findings import RaisedFindings
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.journal.memory import Memory
@@ -26,21 +26,21 @@ from plasmatui.model.identity import FINDING, Accepted, Contradiction, Evidence,
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Power
 
-ACCEPTED: Final = "identity:"
+ACCEPTED_KEY_PREFIX: Final = "identity:"
 """Journal key prefix, before a node's name."""
 
-BATCH: Final = 0.5
+FINDING_UPDATE_DELAY: Final = 0.5
 """Seconds during which new evidence is collected before the findings are updated."""
 
-OLD_SIGNAL: Final = 300.0
+MAX_SIGNAL_AGE: Final = 300.0
 """Seconds after which a log line says nothing about today's hardware."""
 
 MAX_MACS: Final = 16
 
-_decode = msgspec.msgpack.Decoder(Accepted).decode
+_decode_accepted = msgspec.msgpack.Decoder(Accepted).decode
 
 
-def this_machine() -> Identity:
+def read_own_host_identity() -> Identity:
     """Return what the engine can read of its own host. Only root may read the UUID."""
     uuid = ""
     with contextlib.suppress(OSError):
@@ -55,143 +55,155 @@ class KnownMachines:
         self._store = store
         self._inventory = inventory
         self._memory = memory
-        self._raised = Raised(store, "identity")
-        self.here = this_machine()
-        self._rack: Rack | None = None
-        self._alive: dict[str, tuple[str, float]] = {}  # what answered, and since when the BMC has said off
-        self._silent: dict[str, float] = {}  # nothing answered, and since when the BMC has said on
-        self._moving = False  # readings of old addresses are being dropped, and nothing may be learned from them
-        self._reported: set[str] = set()  # the nodes that have the finding
-        self._timer: asyncio.TimerHandle | None = None
+        self._findings = RaisedFindings(store, "identity")
+        self.own_host_identity = read_own_host_identity()
+        self._rack_evidence: Rack | None = None
+        self._alive_while_off: dict[str, tuple[str, float]] = {}  # what answered, and since when the BMC has said off
+        self._unreachable_while_on: dict[str, float] = {}  # nothing answered, and since when the BMC has said on
+        self._is_dropping_readings = (
+            False  # readings of old addresses are being dropped, and nothing may be learned from them
+        )
+        self._nodes_with_finding: set[str] = set()  # the nodes that have the finding
+        self._update_timer: asyncio.TimerHandle | None = None
 
     @property
-    def rack(self) -> Rack:
-        if self._rack is None:
-            self._rack = Rack()
+    def rack_evidence(self) -> Rack:
+        if self._rack_evidence is None:
+            self._rack_evidence = Rack()
             for node in self._store.nodes:
-                self._rack.put(self._evidence(node))
-        return self._rack
+                self._rack_evidence.put(self._evidence_of(node))
+        return self._rack_evidence
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         """See `identity.contradictions`."""
-        if node in self._silent and self._silent[node] != self._since(node, Power.ON):
-            self.silent_while_on(node, silent=False)
-        for each in tuple(self._alive) if node in self._silent else (node,):
-            if each in self._alive and self._alive[each][1] != self._since(each, Power.OFF):
-                self.alive_while_off(each, "")
-        return identity.contradictions(node, self.rack, system)
+        if node in self._unreachable_while_on and self._unreachable_while_on[node] != self._power_state_since(
+            node, Power.ON
+        ):
+            self.note_unreachable_while_on(node, is_unreachable=False)
+        for each in tuple(self._alive_while_off) if node in self._unreachable_while_on else (node,):
+            if each in self._alive_while_off and self._alive_while_off[each][1] != self._power_state_since(
+                each, Power.OFF
+            ):
+                self.note_alive_while_off(each, "")
+        return identity.contradictions(node, self.rack_evidence, system)
 
-    def verdict(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
+    def publish_contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         """Return `contradictions` and update the node's finding, for an answer that leaves the engine. The node's
         finding does not wait for its batch, so a script that was refused finds it with its next command."""
         found = self.contradictions(node, system)
-        if (found or node in self._reported) and node in self._store.nodes:
-            self._settle(node)
+        if (found or node in self._nodes_with_finding) and node in self._store.nodes:
+            self._update_finding(node)
         return found
 
-    def confirmed(self, node: str) -> bool:
+    def is_bmc_confirmed(self, node: str) -> bool:
         """Whether a second source reports the same machine as the node's BMC."""
-        return bool(identity.agreeing(self.rack.nodes[node], self.rack))
+        return bool(identity.agreeing(self.rack_evidence.nodes[node], self.rack_evidence))
 
     def close(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
+        if self._update_timer is not None:
+            self._update_timer.cancel()
 
     # --- new evidence ---------------------------------------------------------------------------------------------
 
     def update(self, node: str) -> None:
         """Use the node's current facts. Remember them if nothing contradicts them."""
-        if self._moving:
+        if self._is_dropping_readings:
             return
-        self.rack.put(self._evidence(node))
+        self.rack_evidence.put(self._evidence_of(node))
         if not self.contradictions(node):
-            self._keep(node, identity.learned(self.rack.nodes[node], self.rack))
-        if self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(BATCH, self._report)
+            self._save_accepted(node, identity.learned(self.rack_evidence.nodes[node], self.rack_evidence))
+        if self._update_timer is None:
+            self._update_timer = asyncio.get_running_loop().call_later(FINDING_UPDATE_DELAY, self._update_all_findings)
 
-    def on_signal(self, node: str, signal: Signal, heard: float) -> None:
+    def on_signal(self, node: str, signal: Signal, received_at: float) -> None:
         """Take a MAC from the node's console, or the UUID that its NIC sends to the servers."""
         if not (signal.mac if signal.node else signal.uuid) or node not in self._store.nodes:
             return
         source = "console" if signal.node else "dhcp"
-        if (signal.wall or heard) < time.time() - OLD_SIGNAL:
+        if (signal.wall or received_at) < time.time() - MAX_SIGNAL_AGE:
             return
         before = self._store.states[node].facts.identity(source) or Identity(source, 0.0)
         if signal.node and signal.mac not in before.macs and len(before.macs) < MAX_MACS:
-            self._tell(node, Identity(source, heard, macs=(*before.macs, signal.mac)))
+            self._publish_reading(node, Identity(source, received_at, macs=(*before.macs, signal.mac)))
         elif not signal.node and signal.mac in self._store.nodes[node].macs and signal.uuid.lower() != before.uuid:
-            self._tell(node, Identity(source, heard, signal.uuid.lower(), macs=(signal.mac,)))
+            self._publish_reading(node, Identity(source, received_at, signal.uuid.lower(), macs=(signal.mac,)))
 
-    def alive_while_off(self, node: str, what: str) -> None:
+    def note_alive_while_off(self, node: str, what: str) -> None:
         """Record what answered at the node's address while its BMC said off; "" if nothing does."""
-        before = self._alive.pop(node, None)
+        before = self._alive_while_off.pop(node, None)
         if what:
-            self._alive[node] = what, self._since(node, Power.OFF)
-        if before != self._alive.get(node):
+            self._alive_while_off[node] = what, self._power_state_since(node, Power.OFF)
+        if before != self._alive_while_off.get(node):
             self.update(node)
 
-    def silent_while_on(self, node: str, *, silent: bool) -> None:
+    def note_unreachable_while_on(self, node: str, *, is_unreachable: bool) -> None:
         """Record whether the node's address gave no answer while its BMC said on."""
-        before = self._silent.pop(node, None)
-        if silent and (since := self._since(node, Power.ON)) >= 0:
-            self._silent[node] = since
-        if before != self._silent.get(node):
+        before = self._unreachable_while_on.pop(node, None)
+        if is_unreachable and (since := self._power_state_since(node, Power.ON)) >= 0:
+            self._unreachable_while_on[node] = since
+        if before != self._unreachable_while_on.get(node):
             self.update(node)
 
     @property
-    def alive_and_off(self) -> tuple[str, ...]:
-        return tuple(self._alive)
+    def nodes_alive_while_off(self) -> tuple[str, ...]:
+        return tuple(self._alive_while_off)
 
-    def retarget(self) -> None:
+    def apply_inventory(self) -> None:
         """Switch to a new inventory. What was read at an address that a node no longer has is not about that node."""
-        self._raised.forget()
-        if self._rack is None:
+        self._findings.forget_removed_nodes()
+        if self._rack_evidence is None:
             return
-        before = self._rack.nodes
+        before = self._rack_evidence.nodes
         moved = {
-            node: [source for source, route in self._routes(node).items() if before[node].routes[source] != route]
+            node: [
+                source for source, route in self._routes_by_source(node).items() if before[node].routes[source] != route
+            ]
             for node in self._store.nodes.keys() & before.keys()
         }
-        self._alive = {node: each for node, each in self._alive.items() if node in moved and not moved[node]}
-        self._silent = {node: each for node, each in self._silent.items() if node in moved and not moved[node]}
-        self._moving = True
+        self._alive_while_off = {
+            node: each for node, each in self._alive_while_off.items() if node in moved and not moved[node]
+        }
+        self._unreachable_while_on = {
+            node: each for node, each in self._unreachable_while_on.items() if node in moved and not moved[node]
+        }
+        self._is_dropping_readings = True
         for node, sources in moved.items():
-            self._blank(node, sources)
-        self._moving, self._rack = False, None
-        self._report()
+            self._clear_readings(node, sources)
+        self._is_dropping_readings, self._rack_evidence = False, None
+        self._update_all_findings()
 
     # --- decisions of people and operations -----------------------------------------------------------------------
 
-    def forget(self, node: str, sources: tuple[str, ...]) -> None:
+    def forget_sources(self, node: str, sources: tuple[str, ...]) -> None:
         """Drop what these sources said and what was accepted from them."""
-        accepted = self.rack.nodes[node].accepted
+        accepted = self.rack_evidence.nodes[node].accepted
         kept = tuple(each for each in accepted.identities if each.source not in sources)
-        self._memory.put(ACCEPTED + node, msgspec.msgpack.encode(Accepted(kept, accepted.routes)))
-        self._moving = True  # or the second source would be learned again while the first is dropped
-        self._blank(node, sources)
-        self._moving = False
+        self._memory.put(ACCEPTED_KEY_PREFIX + node, msgspec.msgpack.encode(Accepted(kept, accepted.routes)))
+        self._is_dropping_readings = True  # or the second source would be learned again while the first is dropped
+        self._clear_readings(node, sources)
+        self._is_dropping_readings = False
         self.update(node)
 
     def accept(self, node: str, before: Accepted) -> None:
         """Take the node to be the machine that is seen now, unless that is proven to be another node's. Then return to
         what was accepted `before`."""
         if any(each.proven for each in self.contradictions(node)):
-            self._keep(node, before)
+            self._save_accepted(node, before)
             return
-        learned = identity.learned(self.rack.nodes[node], self.rack)
-        self._keep(node, msgspec.structs.replace(learned, waived=()))
-        self._keep(node, msgspec.structs.replace(learned, waived=identity.waivers(node, self.rack)))
-        self._report()
+        learned = identity.learned(self.rack_evidence.nodes[node], self.rack_evidence)
+        self._save_accepted(node, msgspec.structs.replace(learned, waived=()))
+        self._save_accepted(node, msgspec.structs.replace(learned, waived=identity.waivers(node, self.rack_evidence)))
+        self._update_all_findings()
 
     # --- inside ---------------------------------------------------------------------------------------------------
 
-    def _evidence(self, node: str) -> Evidence:
-        accepted = self._memory.read_one(ACCEPTED + node, _decode, Accepted()) or Accepted()
-        alive = self._alive.get(node, ("",))[0]
-        facts, routes = self._store.states[node].facts, self._routes(node)
-        return Evidence(self._store.nodes[node], facts, accepted, routes, alive, node in self._silent)
+    def _evidence_of(self, node: str) -> Evidence:
+        accepted = self._memory.read_one(ACCEPTED_KEY_PREFIX + node, _decode_accepted, Accepted()) or Accepted()
+        alive = self._alive_while_off.get(node, ("",))[0]
+        facts, routes = self._store.states[node].facts, self._routes_by_source(node)
+        return Evidence(self._store.nodes[node], facts, accepted, routes, alive, node in self._unreachable_while_on)
 
-    def _routes(self, name: str) -> dict[str, str]:
+    def _routes_by_source(self, name: str) -> dict[str, str]:
         inventory, node = self._inventory(), self._store.nodes[name]
         ssh, entry = inventory.ssh_entries.get(name) or SshEntry(), inventory.bmcs.get(name)
         port = f":{ssh.port}" if ssh.port else ""
@@ -207,36 +219,39 @@ class KnownMachines:
             "dhcp": " ".join(node.macs),
         }
 
-    def _keep(self, node: str, accepted: Accepted) -> None:
-        evidence = self.rack.nodes[node]
+    def _save_accepted(self, node: str, accepted: Accepted) -> None:
+        evidence = self.rack_evidence.nodes[node]
         if accepted != evidence.accepted:
-            self._memory.put(ACCEPTED + node, msgspec.msgpack.encode(accepted))
-            self.rack.put(dataclasses.replace(evidence, accepted=accepted))
+            self._memory.put(ACCEPTED_KEY_PREFIX + node, msgspec.msgpack.encode(accepted))
+            self.rack_evidence.put(dataclasses.replace(evidence, accepted=accepted))
 
-    def _blank(self, node: str, sources: tuple[str, ...] | list[str]) -> None:
+    def _clear_readings(self, node: str, sources: tuple[str, ...] | list[str]) -> None:
         for source in sources:
             if self._store.states[node].facts.identity(source) is not None:
-                self._tell(node, Identity(source, 0.0))
+                self._publish_reading(node, Identity(source, 0.0))
 
-    def _tell(self, node: str, reading: Identity) -> None:
-        self._store.tell(node, reading.source, FactsSeen(reading))
+    def _publish_reading(self, node: str, reading: Identity) -> None:
+        self._store.apply_event(node, reading.source, FactsSeen(reading))
 
-    def _since(self, node: str, value: Power) -> float:
+    def _power_state_since(self, node: str, value: Power) -> float:
         """Return since when the node's power has this value, -1 if it has another."""
         power = self._store.states[node].power
         return power.since if power.value is value else -1.0
 
-    def _report(self) -> None:
+    def _update_all_findings(self) -> None:
         self.close()
-        self._timer = None
-        due, self._reported = self.rack.take_affected() | self._reported | self._alive.keys(), set()
+        self._update_timer = None
+        due, self._nodes_with_finding = (
+            self.rack_evidence.take_affected() | self._nodes_with_finding | self._alive_while_off.keys(),
+            set(),
+        )
         for node in sorted(due & self._store.nodes.keys()):
-            self._settle(node)
+            self._update_finding(node)
 
-    def _settle(self, node: str) -> None:
+    def _update_finding(self, node: str) -> None:
         kind, now = FINDINGS[FINDING], time.time()
         lines = tuple(each.text for each in self.contradictions(node))
         if lines:
-            self._reported.add(node)
+            self._nodes_with_finding.add(node)
         found = {FINDING: Finding(kind.id, kind.severity, kind.cause, kind.remedy, now, lines)} if lines else {}
-        self._raised.settle(node, (FINDING,), found)
+        self._findings.update(node, (FINDING,), found)

@@ -10,8 +10,12 @@ from pathlib import Path
 
 import msgspec
 
-from plasmatui.engine.identity.folder_moves import Owners, move_folders, waiting_folders
-from plasmatui.engine.identity.rename_tracker import DOUBT, FOLDER_DOUBT, is_set_aside
+from plasmatui.engine.identity.folder_moves import MachineLookup, folders_to_move, move_folders
+from plasmatui.engine.identity.rename_tracker import (
+    FOLDER_DOUBT_KEY_PREFIX,
+    MACHINE_DOUBT_KEY_PREFIX,
+    is_placeholder_name,
+)
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.flake.deployed import source_of
@@ -20,13 +24,13 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
 from plasmatui.journal.memory import Memory
 from plasmatui.model.command import CommandError
-from plasmatui.operations.runner.pending_folder_moves import DUE_MOVES, due_moves, names_in
+from plasmatui.operations.runner.pending_folder_moves import PENDING_MOVES_KEY, decode_pending_moves, old_and_new_names
 from plasmatui.remote.installed_keys import HostKeyFile
 from plasmatui.units import first_few
 
 
 class NodeFiles:
-    """Moves the folders of renamed and retired nodes, and saves the site's host keys. `reading` is held while an
+    """Moves the folders of renamed and retired nodes, and saves the site's host keys. `reload_lock` is held while an
     inventory is applied, which may add moves."""
 
     def __init__(
@@ -34,99 +38,110 @@ class NodeFiles:
         store: Store,
         memory: Memory,
         keys: HostKeyFile,
-        owners: Owners,
+        machine_lookup: MachineLookup,
         inventory: Callable[[], Inventory],
-        reading: asyncio.Lock,
+        reload_lock: asyncio.Lock,
     ) -> None:
         self._store = store
         self._memory = memory
-        self._keys = keys
-        self._owners = owners
+        self._host_keys = keys
+        self._machine_lookup = machine_lookup
         self._inventory = inventory
-        self._reading = reading
-        self._obstacle = ""
+        self._reload_lock = reload_lock
+        self._move_problem = ""
 
-    async def original(self) -> Path | None:
+    async def original_inventory_path(self) -> Path | None:
         """Return the site's own inventory, if this engine has a copy of it."""
         inventory = self._inventory()
         return await asyncio.to_thread(lambda: original_of(inventory, source_of(inventory.flake_directory)))
 
-    async def move(self, only: Collection[str] = ()) -> list[str]:
+    async def move_due_folders(self, only: Collection[str] = ()) -> list[str]:
         """Move the folders that are due, or `only` put aside those of these retired nodes. Return what has moved."""
-        if not self._due():
+        if not self._due_moves():
             return []
-        return await asyncio.shield(self._move(only))  # a cancelled plan must not forget that folders have moved
+        # A cancelled plan must not forget that folders have moved.
+        return await asyncio.shield(self._move_under_lock(only))
 
     async def save_host_keys(self) -> None:
         """Bring the site's file of host keys up to date."""
         with contextlib.suppress(CommandError):  # each login to a node reports it
-            if self._keys.names() and await self.original() is None:
-                await self._keys.store()
+            if self._host_keys.names_with_keys() and await self.original_inventory_path() is None:
+                await self._host_keys.sync_files()
 
     async def warnings(self, nodes: Collection[str]) -> list[str]:
         """Return which folders of these nodes have not moved, and which of them may be another machine."""
-        return [*await self._unmoved(nodes), *self._doubts(nodes), *self._folder_doubts(nodes)]
+        return [
+            *await self._unmoved_folder_warnings(nodes),
+            *self._machine_doubt_warnings(nodes),
+            *self._folder_doubt_warnings(nodes),
+        ]
 
     async def require_moved(self, nodes: Collection[str]) -> None:
         """Raise `ProblemError` if one of these nodes would be built without its files, or with another one's."""
-        unmoved = await self._unmoved(nodes)
+        unmoved = await self._unmoved_folder_warnings(nodes)
         if unmoved:
             raise ProblemError("refused", " ".join(unmoved))
 
-    def end_doubts(self, nodes: Collection[str]) -> None:
+    def clear_doubts(self, nodes: Collection[str]) -> None:
         """Forget the doubts about these nodes. Call this when a plan that has named the doubts is confirmed."""
-        for prefix in (DOUBT, FOLDER_DOUBT):
+        for prefix in (MACHINE_DOUBT_KEY_PREFIX, FOLDER_DOUBT_KEY_PREFIX):
             for name in self._memory.under(prefix).keys() & nodes:
                 self._memory.put(prefix + name, b"")
 
-    def _due(self) -> dict[str, str]:
-        return due_moves(self._memory.get(DUE_MOVES))
+    def _due_moves(self) -> dict[str, str]:
+        return decode_pending_moves(self._memory.get(PENDING_MOVES_KEY))
 
-    async def _move(self, only: Collection[str]) -> list[str]:
-        if await self.original() is not None:
+    async def _move_under_lock(self, only: Collection[str]) -> list[str]:
+        if await self.original_inventory_path() is not None:
             return []
-        async with self._reading:
-            due = self._due()
-            chosen = {old: new for old, new in due.items() if not only or (old in only and is_set_aside(new))}
+        async with self._reload_lock:
+            due = self._due_moves()
+            chosen = {old: new for old, new in due.items() if not only or (old in only and is_placeholder_name(new))}
             try:
-                moved = await asyncio.to_thread(move_folders, self._inventory(), chosen, self._owners)
+                moved = await asyncio.to_thread(move_folders, self._inventory(), chosen, self._machine_lookup)
             except (OSError, CommandError) as error:
-                self._obstacle = f"{error}. Fix that or move them yourself, and run `plasmatui engine reload`."
-                self._store.notice(DUE_MOVES, f"the files of {fold(chosen)} could not be moved: {self._obstacle}")
+                self._move_problem = f"{error}. Fix that or move them yourself, and run `plasmatui engine reload`."
+                self._store.set_notice(
+                    PENDING_MOVES_KEY, f"the files of {fold(chosen)} could not be moved: {self._move_problem}"
+                )
                 return []
             left = {old: new for old, new in due.items() if old not in chosen}
-            self._memory.put(DUE_MOVES, msgspec.msgpack.encode(left))
-            for name, directories in moved.doubts.items():
-                self._memory.put(FOLDER_DOUBT + name, os.fsencode(" and ".join(map(str, directories))))
-        self._obstacle = ""
-        self._store.notice(DUE_MOVES, "")
+            self._memory.put(PENDING_MOVES_KEY, msgspec.msgpack.encode(left))
+            for name, directories in moved.doubtful_directories.items():
+                self._memory.put(FOLDER_DOUBT_KEY_PREFIX + name, os.fsencode(" and ".join(map(str, directories))))
+        self._move_problem = ""
+        self._store.set_notice(PENDING_MOVES_KEY, "")
         for sentence in moved.notes:
-            self._store.note(sentence)
+            self._store.publish_note(sentence)
         await self.save_host_keys()
         return moved.notes
 
-    async def _unmoved(self, nodes: Collection[str]) -> list[str]:
-        due = {old: new for old, new in self._due().items() if old in nodes or new in nodes}
+    async def _unmoved_folder_warnings(self, nodes: Collection[str]) -> list[str]:
+        due = {old: new for old, new in self._due_moves().items() if old in nodes or new in nodes}
         if not due:
             return []
         try:
-            folders = await asyncio.to_thread(waiting_folders, self._inventory(), due, self._owners)
+            folders = await asyncio.to_thread(folders_to_move, self._inventory(), due, self._machine_lookup)
         except (OSError, CommandError) as error:
             return [f"The folders of {fold(due)} cannot follow their machines: {error}"]
         if not folders:
             return []
-        original = await self.original()
+        original = await self.original_inventory_path()
         if original is not None:
             way = f"They belong to {original}, so make the change there."
         else:
-            way = self._obstacle or "They move with the next operation, or with `plasmatui engine reload`."
-        lacking = fold(names_in(due).intersection(nodes))
+            way = self._move_problem or "They move with the next operation, or with `plasmatui engine reload`."
+        lacking = fold(old_and_new_names(due).intersection(nodes))
         return [
             f"{first_few(list(map(str, folders)))}: not moved yet, so the files of {lacking} are not in place. {way}"
         ]
 
-    def _doubts(self, nodes: Collection[str]) -> list[str]:
-        doubts = {name: old.decode() for name, old in self._memory.under(DOUBT).items() if old and name in nodes}
+    def _machine_doubt_warnings(self, nodes: Collection[str]) -> list[str]:
+        doubts = {
+            name: old.decode()
+            for name, old in self._memory.under(MACHINE_DOUBT_KEY_PREFIX).items()
+            if old and name in nodes
+        }
         sentences = []
         repaired = [name for name, old in doubts.items() if old == name]
         if repaired:
@@ -142,9 +157,9 @@ class NodeFiles:
             )
         return sentences
 
-    def _folder_doubts(self, nodes: Collection[str]) -> list[str]:
+    def _folder_doubt_warnings(self, nodes: Collection[str]) -> list[str]:
         names_by_place: dict[bytes, list[str]] = {}
-        for name, place in self._memory.under(FOLDER_DOUBT).items():
+        for name, place in self._memory.under(FOLDER_DOUBT_KEY_PREFIX).items():
             if place and name in nodes:
                 names_by_place.setdefault(place, []).append(name)
         return [

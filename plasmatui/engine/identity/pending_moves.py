@@ -10,17 +10,17 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from plasmatui.operations.runner.pending_folder_moves import names_in
+from plasmatui.operations.runner.pending_folder_moves import old_and_new_names
 
 
-class Whereabouts(Enum):
+class FolderLocation(Enum):
     OLD_NAME = auto()
     NEW_NAME = auto()
     UNKNOWN = auto()
 
 
 @dataclass(frozen=True)
-class Directory:
+class NodeDirectory:
     """A directory with a folder for each node.
 
     Attributes:
@@ -35,80 +35,87 @@ class Directory:
 
 
 @dataclass(frozen=True)
-class Decision:
-    """What must happen in one directory. `moves`: those that are due. `doubts`: the names whose folders may be another
-    machine's."""
+class MoveDecision:
+    """What must happen in one directory. `moves`: those that are due. `doubtful_names`: the names whose folders may be
+    another machine's."""
 
     moves: dict[str, str]
-    doubts: frozenset[str]
+    doubtful_names: frozenset[str]
 
 
-def decide(directories: Collection[Directory], renames: Mapping[str, str], nodes: Collection[str]) -> list[Decision]:
+def decide_moves(
+    directories: Collection[NodeDirectory], renames: Mapping[str, str], nodes: Collection[str]
+) -> list[MoveDecision]:
     """Return a decision for each directory. `nodes`: the names that the inventory has now."""
-    seen = [_observe(directory, renames, nodes) for directory in directories]
+    seen = [_locate_folders(directory, renames, nodes) for directory in directories]
     decisions = []
     for directory, here in zip(directories, seen, strict=True):
         moves: dict[str, str] = {}
         doubts: set[str] = set()
-        for group in _groups(renames):
+        for group in _linked_renames(renames):
             witnesses = {each[old] for each in seen for old in group if old in each}
-            due = _due_in_group(group, directory, here, witnesses)
+            due = _due_moves_in_group(group, directory, here, witnesses)
             if due is None:
-                doubts |= names_in(group).intersection(nodes)
+                doubts |= old_and_new_names(group).intersection(nodes)
             else:
                 moves |= due
-        decisions.append(Decision(moves, frozenset(doubts)))
+        decisions.append(MoveDecision(moves, frozenset(doubts)))
     return decisions
 
 
-def _observe(directory: Directory, renames: Mapping[str, str], nodes: Collection[str]) -> dict[str, Whereabouts]:
+def _locate_folders(
+    directory: NodeDirectory, renames: Mapping[str, str], nodes: Collection[str]
+) -> dict[str, FolderLocation]:
     """Return what a directory proves, by the machines' old names. A machine that has no folder there is omitted."""
     found = {}
     for old, new in renames.items():
-        has_arrived = new in directory.folders and _has_arrived(directory, old, new)
+        has_arrived = new in directory.folders and _is_under_new_name(directory, old, new)
         if old not in directory.folders:
             if has_arrived:
-                found[old] = Whereabouts.NEW_NAME
+                found[old] = FolderLocation.NEW_NAME
         elif old not in nodes:  # no node can claim this folder
-            found[old] = Whereabouts.OLD_NAME
+            found[old] = FolderLocation.OLD_NAME
         elif directory.belongs_to(old, old):
-            found[old] = Whereabouts.NEW_NAME
+            found[old] = FolderLocation.NEW_NAME
         elif directory.belongs_to(old, new):
-            found[old] = Whereabouts.UNKNOWN if has_arrived else Whereabouts.OLD_NAME
+            found[old] = FolderLocation.UNKNOWN if has_arrived else FolderLocation.OLD_NAME
         else:
-            found[old] = Whereabouts.NEW_NAME if has_arrived else Whereabouts.UNKNOWN
+            found[old] = FolderLocation.NEW_NAME if has_arrived else FolderLocation.UNKNOWN
     return found
 
 
-def _has_arrived(directory: Directory, old: str, new: str) -> bool:
+def _is_under_new_name(directory: NodeDirectory, old: str, new: str) -> bool:
     """Whether a machine's folder has its new name, even if a person has edited it since."""
     if directory.belongs_to(new, new):
         return True
     return bool(directory.has_file_of(new, new)) and not directory.has_file_of(old, new)
 
 
-def _may_have_left(directory: Directory, old: str, new: str) -> bool:
+def _may_have_left_old_name(directory: NodeDirectory, old: str, new: str) -> bool:
     """Whether a machine's files are no longer under its old name, or no longer only there."""
     return directory.has_file_of(old, new) is False or bool(directory.has_file_of(new, new))
 
 
-def _due_in_group(
-    group: Mapping[str, str], directory: Directory, here: Mapping[str, Whereabouts], witnesses: set[Whereabouts]
+def _due_moves_in_group(
+    group: Mapping[str, str],
+    directory: NodeDirectory,
+    here: Mapping[str, FolderLocation],
+    witnesses: set[FolderLocation],
 ) -> dict[str, str] | None:
     """Return the moves that are due, or None in doubt. `witnesses`: what all directories show of these machines."""
     possible = {old: new for old, new in group.items() if old in directory.folders}
-    if all(here[old] is not Whereabouts.UNKNOWN for old in possible):
-        return {old: new for old, new in possible.items() if here[old] is Whereabouts.OLD_NAME}
+    if all(here[old] is not FolderLocation.UNKNOWN for old in possible):
+        return {old: new for old, new in possible.items() if here[old] is FolderLocation.OLD_NAME}
     # Another directory shows only that no `git pull` has brought the rename. A person may have moved this one alone.
-    unproven = (old for old in possible if here[old] is Whereabouts.UNKNOWN)
-    if any(_may_have_left(directory, old, possible[old]) for old in unproven):
+    unproven = (old for old in possible if here[old] is FolderLocation.UNKNOWN)
+    if any(_may_have_left_old_name(directory, old, possible[old]) for old in unproven):
         return None
-    if Whereabouts.OLD_NAME in witnesses and Whereabouts.NEW_NAME not in witnesses:
+    if FolderLocation.OLD_NAME in witnesses and FolderLocation.NEW_NAME not in witnesses:
         return possible
     return None
 
 
-def _groups(renames: Mapping[str, str]) -> Iterator[dict[str, str]]:
+def _linked_renames(renames: Mapping[str, str]) -> Iterator[dict[str, str]]:
     """Return the renames that pass names on to each other: an exchange, a renumbering, or a single one."""
     former = {new: old for old, new in renames.items()}
     left = dict(renames)

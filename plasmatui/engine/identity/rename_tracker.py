@@ -14,27 +14,33 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.engine.alerts.scheduler import NOTIFIED
-from plasmatui.engine.health.expected_state import COMMAND, LOGGED_IN, OFF, RESCUE, STAGED
-from plasmatui.engine.health.life_signs import LAST_SCREEN
-from plasmatui.engine.health.machine_monitor import FOUND, PARTS
-from plasmatui.engine.health.missed_updates import SKIPPED_BY_UPDATE
-from plasmatui.engine.health.pending_disruptions import OUT
-from plasmatui.engine.health.repair_attempts import ATTEMPTS
-from plasmatui.engine.health.restart_monitor import RESTARTS
-from plasmatui.engine.health.switch_ports import SWITCH_PORTS
-from plasmatui.engine.health.why_off import POWER_PAST
+from plasmatui.engine.alerts.scheduler import NOTIFIED_KEY_PREFIX
+from plasmatui.engine.health.expected_state import (
+    LOGGED_IN_KEY_PREFIX,
+    REBOOT_COMMAND_KEY_PREFIX,
+    RESCUE_KEY_PREFIX,
+    STAGED_KEY_PREFIX,
+    SWITCHED_OFF_KEY_PREFIX,
+)
+from plasmatui.engine.health.life_signs import LAST_SCREEN_KEY_PREFIX
+from plasmatui.engine.health.machine_monitor import FINDINGS_KEY_PREFIX
+from plasmatui.engine.health.missed_updates import SKIPPED_KEY_PREFIX
+from plasmatui.engine.health.pending_disruptions import OUT_UNTIL_KEY_PREFIX
+from plasmatui.engine.health.repair_attempts import ATTEMPTS_KEY_PREFIX
+from plasmatui.engine.health.restart_monitor import RESTARTS_KEY_PREFIX
+from plasmatui.engine.health.switch_ports import SWITCH_PORTS_KEY_PREFIX
+from plasmatui.engine.health.why_off import POWER_HISTORY_KEY_PREFIX
 from plasmatui.engine.identity.folder_moves import (
-    Owners,
-    fingerprints,
+    MachineLookup,
+    folder_fingerprints,
     machines_of_other_entries,
     machines_that_left_the_flake,
 )
-from plasmatui.engine.identity.known_machines import ACCEPTED
-from plasmatui.engine.operations.lifecycles import ADOPTED
-from plasmatui.engine.process.previous_engine import LIFECYCLE
-from plasmatui.engine.state.installed_systems import SYSTEM
-from plasmatui.engine.state.notes_and_locks import LOCK, NOTES, UNSHARED
+from plasmatui.engine.identity.known_machines import ACCEPTED_KEY_PREFIX
+from plasmatui.engine.operations.lifecycles import ADOPTED_KEY_PREFIX
+from plasmatui.engine.process.previous_engine import LIFECYCLE_KEY_PREFIX
+from plasmatui.engine.state.installed_systems import HOLDS_SYSTEM_KEY_PREFIX
+from plasmatui.engine.state.notes_and_locks import LOCK_KEY_PREFIX, NOTES_KEY_PREFIX, UNSHARED_LOCK_KEY_PREFIX
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import HARDWARE, Machine, identify, machine_of, machines_of
@@ -43,129 +49,140 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged, LockChanged, NotesChanged
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.words import Lifecycle
-from plasmatui.operations.recover.migration_risk import WORKED
-from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN, VIRTUAL_CD
-from plasmatui.operations.runner.node_in_use import SERVED
-from plasmatui.operations.runner.pending_folder_moves import DUE_MOVES, due_moves, followed_by, names_in
-from plasmatui.operations.runner.plan_contract import WIPED
-from plasmatui.operations.update.generation_marks import GENERATIONS
+from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX
+from plasmatui.operations.recover.migration_risk import WORKED_SERVICES_KEY_PREFIX
+from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN_KEY_PREFIX, VIRTUAL_CD_KEY_PREFIX
+from plasmatui.operations.runner.node_in_use import TIMES_SERVED_KEY_PREFIX
+from plasmatui.operations.runner.pending_folder_moves import (
+    PENDING_MOVES_KEY,
+    combine_moves,
+    decode_pending_moves,
+    old_and_new_names,
+)
+from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX
+from plasmatui.operations.update.generation_marks import GENERATIONS_KEY_PREFIX
 from plasmatui.remote.installed_keys import HostKeyFile
 
-MACHINE: Final = "machine:"
-DOUBT: Final = "machine-doubt:"
+MACHINE_KEY_PREFIX: Final = "machine:"
+MACHINE_DOUBT_KEY_PREFIX: Final = "machine-doubt:"
 """Journal key prefixes, before a node's name. For the second one, see `Identified.doubts`."""
 
-FOLDERS: Final = "folders:"
-FOLDER_DOUBT: Final = "folder-doubt:"
+FOLDERS_KEY_PREFIX: Final = "folders:"
+FOLDER_DOUBT_KEY_PREFIX: Final = "folder-doubt:"
 """Journal key prefixes for the fingerprints of a node's folders, and for the directories in which its folder may be
 another's."""
 
-_FOLLOWING: Final = (
-    NOTES,
-    LOCK,
-    LIFECYCLE,
-    ACCEPTED,
-    ADOPTED,
+_PER_MACHINE_KEY_PREFIXES: Final = (
+    NOTES_KEY_PREFIX,
+    LOCK_KEY_PREFIX,
+    LIFECYCLE_KEY_PREFIX,
+    ACCEPTED_KEY_PREFIX,
+    ADOPTED_KEY_PREFIX,
     ANSWERED,
-    OFF,
-    RESCUE,
-    STAGED,
-    SKIPPED_BY_UPDATE,
-    COMMAND,
-    LAST_SCREEN,
-    WORKED,
-    RESTARTS,
-    ATTEMPTS,
-    FOUND,
-    PARTS,
-    POWER_PAST,
-    SWITCH_PORTS,
-    LOGGED_IN,
-    NOTIFIED,
-    SYSTEM,
-    GENERATIONS,
-    UNSHARED,
-    OUT,
-    WIPED,
-    SERVED,
-    VIRTUAL_CD,
-    UNPROVEN_LOGIN,
-    FOLDERS,
-    FOLDER_DOUBT,
+    SWITCHED_OFF_KEY_PREFIX,
+    RESCUE_KEY_PREFIX,
+    STAGED_KEY_PREFIX,
+    SKIPPED_KEY_PREFIX,
+    REBOOT_COMMAND_KEY_PREFIX,
+    LAST_SCREEN_KEY_PREFIX,
+    WORKED_SERVICES_KEY_PREFIX,
+    RESTARTS_KEY_PREFIX,
+    ATTEMPTS_KEY_PREFIX,
+    FINDINGS_KEY_PREFIX,
+    PARTS_KEY_PREFIX,
+    POWER_HISTORY_KEY_PREFIX,
+    SWITCH_PORTS_KEY_PREFIX,
+    LOGGED_IN_KEY_PREFIX,
+    NOTIFIED_KEY_PREFIX,
+    HOLDS_SYSTEM_KEY_PREFIX,
+    GENERATIONS_KEY_PREFIX,
+    UNSHARED_LOCK_KEY_PREFIX,
+    OUT_UNTIL_KEY_PREFIX,
+    WIPED_KEY_PREFIX,
+    TIMES_SERVED_KEY_PREFIX,
+    VIRTUAL_CD_KEY_PREFIX,
+    UNPROVEN_LOGIN_KEY_PREFIX,
+    FOLDERS_KEY_PREFIX,
+    FOLDER_DOUBT_KEY_PREFIX,
 )
-_MACHINES: Final = msgspec.msgpack.Decoder(Machine)
-_LIFECYCLES: Final = msgspec.msgpack.Decoder(LifecycleChanged)
-_NEW: Final = LifecycleChanged(Lifecycle.ENROLLED)
+_MACHINE_DECODER: Final = msgspec.msgpack.Decoder(Machine)
+_LIFECYCLE_DECODER: Final = msgspec.msgpack.Decoder(LifecycleChanged)
+_INITIAL_LIFECYCLE: Final = LifecycleChanged(Lifecycle.ENROLLED)
 
-_RETIRED: Final = ".retired-"
-_DISPLACED: Final = ".displaced-"
+_RETIRED_INFIX: Final = ".retired-"
+_DISPLACED_INFIX: Final = ".displaced-"
 """A machine without a name is kept as its last name, one of these, and a time. No node's name has a dot. A displaced
 machine gets its facts back if it returns, as when a wrong edit is undone. A retired one does not."""
 
 
-def is_set_aside(name: str) -> bool:
-    return _RETIRED in name or _DISPLACED in name
+def is_placeholder_name(name: str) -> bool:
+    return _RETIRED_INFIX in name or _DISPLACED_INFIX in name
 
 
-class Belongings:
+class RenameTracker:
     """Recognises renamed, replaced and retired machines in a new inventory, and moves their stored state."""
 
     def __init__(self, store: Store, memory: Memory, keys: HostKeyFile) -> None:
         self._store = store
         self._memory = memory
-        self._keys = keys
-        self._machines: dict[str, Machine] = {}
+        self._host_keys = keys
+        self._machines_by_name: dict[str, Machine] = {}
 
-    async def follow(self, inventory: Inventory, in_use: Inventory) -> bool:
+    async def apply_renames(self, inventory: Inventory, in_use: Inventory) -> bool:
         """Apply the renames of an inventory that was just read. `in_use` still has the old entries of nodes in
         operations. Return whether the journal's facts have moved, and must be restored."""
-        before = await self._known_machines(inventory)
+        before = await self._previously_known_machines(inventory)
         now = machines_of(inventory)
-        moves, doubts = self._decide(before, now, in_use)
+        moves, doubts = self._find_moves_and_doubts(before, now, in_use)
 
         # The inventory is applied again when the operations on these nodes have ended.
-        waiting = _waiting(moves, now, in_use)
+        waiting = _names_still_in_use(moves, now, in_use)
         moves = {old: new for old, new in moves.items() if old not in waiting}
         now = {name: machine for name, machine in now.items() if name not in waiting}
         now |= {name: before[name] for name in waiting & before.keys()}
 
         with contextlib.suppress(CommandError):  # each login to a node reports it
-            await self._keys.follow(moves, now)
-        self._move_facts(moves)
+            await self._host_keys.apply_renames(moves, now)
+        self._rename_journal_keys(moves)
         self._record_machines(before, now, moves)
-        for name in self._memory.under(DOUBT).keys() & names_in(moves):
-            self._memory.put(DOUBT + name, b"")  # a move is proven
+        for name in self._memory.under(MACHINE_DOUBT_KEY_PREFIX).keys() & old_and_new_names(moves):
+            self._memory.put(MACHINE_DOUBT_KEY_PREFIX + name, b"")  # a move is proven
         for name, old in doubts.items():
-            self._memory.put(DOUBT + name, old.encode())
+            self._memory.put(MACHINE_DOUBT_KEY_PREFIX + name, old.encode())
         returned = {name for name, machine in before.items() if machine.absent}
-        self._reset_states(now.keys() & (names_in(moves) | returned))
-        await self._record_folders(inventory, now.keys() - waiting)
+        self._reset_states(now.keys() & (old_and_new_names(moves) | returned))
+        await self._record_folder_fingerprints(inventory, now.keys() - waiting)
         return bool(moves)
 
-    def owners(self) -> Owners:
+    def machine_lookup(self) -> MachineLookup:
         """Return what shows whose a folder is."""
-        return Owners(self.marks_of, self._keys.keys, self._fingerprints_of, lambda name: not is_set_aside(name))
+        return MachineLookup(
+            self.hardware_ids_of,
+            self._host_keys.keys_of,
+            self._fingerprints_of,
+            lambda name: not is_placeholder_name(name),
+        )
 
-    def marks_of(self, node: str) -> frozenset[str]:
-        return self._machines.get(node, Machine()).of(*HARDWARE)
+    def hardware_ids_of(self, node: str) -> frozenset[str]:
+        return self._machines_by_name.get(node, Machine()).of(*HARDWARE)
 
-    def name_here(self, name: str, marks: frozenset[str]) -> str:
+    def local_name_of(self, name: str, marks: frozenset[str]) -> str:
         """Return our name for a machine that another engine has described, perhaps with an older inventory."""
-        if not marks or marks == self.marks_of(name):
+        if not marks or marks == self.hardware_ids_of(name):
             return name
-        return identify({name: Machine(marks)}, self._machines).renamed.get(name, name)
+        return identify({name: Machine(marks)}, self._machines_by_name).renamed.get(name, name)
 
-    async def _known_machines(self, inventory: Inventory) -> dict[str, Machine]:
+    async def _previously_known_machines(self, inventory: Inventory) -> dict[str, Machine]:
         """Return what the names stood for. For machines that a new journal has never seen, the site's files are
         used."""
-        known = self._memory.read(MACHINE, _MACHINES, Machine())
+        known = self._memory.read(MACHINE_KEY_PREFIX, _MACHINE_DECODER, Machine())
         in_files = list((await asyncio.to_thread(machines_that_left_the_flake, inventory)).items())
         with contextlib.suppress(CommandError):  # each login to a node reports it
-            in_files += [(name, Machine(marks)) for name, marks in self._keys.machines().items()]
+            in_files += [(name, Machine(marks)) for name, marks in self._host_keys.hardware_ids_by_name().items()]
         unknown = inventory.nodes.keys() - known.keys()
         in_files += (await asyncio.to_thread(machines_of_other_entries, inventory, unknown)).items()
         known_marks = {mark for machine in known.values() for mark in machine.marks}
-        due = due_moves(self._memory.get(DUE_MOVES))
+        due = decode_pending_moves(self._memory.get(PENDING_MOVES_KEY))
         for name, machine in in_files:
             is_new_name = name not in known and name not in due
             if is_new_name and machine.marks and known_marks.isdisjoint(machine.of("mac", "bmc")):
@@ -173,71 +190,75 @@ class Belongings:
                 known_marks |= machine.marks
         return known
 
-    def _decide(
+    def _find_moves_and_doubts(
         self, before: Mapping[str, Machine], now: Mapping[str, Machine], in_use: Inventory
     ) -> tuple[dict[str, str], dict[str, str]]:
         """Return the new name of each machine that has lost its name, and the doubts."""
-        lifecycles = self._memory.read(LIFECYCLE, _LIFECYCLES, _NEW)
+        lifecycles = self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, _INITIAL_LIFECYCLE)
         gone = lifecycles.keys() - now.keys() - in_use.nodes.keys()
         retired = {name for name in gone if lifecycles[name].lifecycle is Lifecycle.RETIRED}
-        may_return = {name: each for name, each in before.items() if name not in retired and _RETIRED not in name}
+        may_return = {name: each for name, each in before.items() if name not in retired and _RETIRED_INFIX not in name}
         found = identify(may_return, now)
         moment = time.time_ns()
         moves = dict(found.renamed)
-        moves |= {name: f"{name}{_DISPLACED}{moment}" for name in found.displaced}
-        moves |= {name: f"{name}{_RETIRED}{moment}" for name in retired}
-        return moves, {name: old for name, old in found.doubts.items() if not is_set_aside(old)}
+        moves |= {name: f"{name}{_DISPLACED_INFIX}{moment}" for name in found.displaced}
+        moves |= {name: f"{name}{_RETIRED_INFIX}{moment}" for name in retired}
+        return moves, {name: old for name, old in found.doubts.items() if not is_placeholder_name(old)}
 
-    def _move_facts(self, moves: Mapping[str, str]) -> None:
+    def _rename_journal_keys(self, moves: Mapping[str, str]) -> None:
         if not moves:
             return
         keys = {}
         for old, new in moves.items():
-            keys[MACHINE + old] = MACHINE + new
-            keys |= {_key(prefix, old): _key(prefix, new) for prefix in _FOLLOWING}
+            keys[MACHINE_KEY_PREFIX + old] = MACHINE_KEY_PREFIX + new
+            keys |= {_journal_key(prefix, old): _journal_key(prefix, new) for prefix in _PER_MACHINE_KEY_PREFIXES}
         self._memory.rename(keys)
-        due = followed_by(due_moves(self._memory.get(DUE_MOVES)), moves)
-        self._memory.put(DUE_MOVES, msgspec.msgpack.encode(due))
+        due = combine_moves(decode_pending_moves(self._memory.get(PENDING_MOVES_KEY)), moves)
+        self._memory.put(PENDING_MOVES_KEY, msgspec.msgpack.encode(due))
 
     def _record_machines(
         self, before: Mapping[str, Machine], now: Mapping[str, Machine], moves: Mapping[str, str]
     ) -> None:
-        self._machines = {moves.get(name, name): Machine(each.marks, absent=True) for name, each in before.items()}
-        self._machines.update(now)
-        for name, machine in self._machines.items():
-            self._memory.put(MACHINE + name, msgspec.msgpack.encode(machine))
+        self._machines_by_name = {
+            moves.get(name, name): Machine(each.marks, absent=True) for name, each in before.items()
+        }
+        self._machines_by_name.update(now)
+        for name, machine in self._machines_by_name.items():
+            self._memory.put(MACHINE_KEY_PREFIX + name, msgspec.msgpack.encode(machine))
 
     def _fingerprints_of(self, name: str) -> frozenset[str]:
-        return frozenset((self._memory.get(_key(FOLDERS, name)) or b"").decode(errors="replace").split())
+        return frozenset(
+            (self._memory.get(_journal_key(FOLDERS_KEY_PREFIX, name)) or b"").decode(errors="replace").split()
+        )
 
-    async def _record_folders(self, inventory: Inventory, nodes: set[str]) -> None:
+    async def _record_folder_fingerprints(self, inventory: Inventory, nodes: set[str]) -> None:
         """Note the fingerprints of the folders that are where they belong."""
-        settled = nodes - names_in(due_moves(self._memory.get(DUE_MOVES)))
-        found = await asyncio.to_thread(fingerprints, inventory, settled)
-        owners = {each: name for name in self._memory.under(FOLDERS) for each in self._fingerprints_of(name)}
+        settled = nodes - old_and_new_names(decode_pending_moves(self._memory.get(PENDING_MOVES_KEY)))
+        found = await asyncio.to_thread(folder_fingerprints, inventory, settled)
+        owners = {each: name for name in self._memory.under(FOLDERS_KEY_PREFIX) for each in self._fingerprints_of(name)}
         for name, prints in found.items():
             # A person may move the folders first, and edit the inventory later.
             if all(owners.get(each, name) == name for each in prints):
-                self._memory.put(FOLDERS + name, " ".join(sorted(prints)).encode())
+                self._memory.put(FOLDERS_KEY_PREFIX + name, " ".join(sorted(prints)).encode())
 
     def _reset_states(self, nodes: set[str]) -> None:
         """Drop what the clients were told of the machines that had these names."""
-        lifecycles = self._memory.read(LIFECYCLE, _LIFECYCLES, _NEW)
+        lifecycles = self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, _INITIAL_LIFECYCLE)
         for name in nodes:
-            for payload in (NotesChanged(()), LockChanged(None), lifecycles.get(name, _NEW)):
-                self._store.tell(name, "journal", payload)
+            for payload in (NotesChanged(()), LockChanged(None), lifecycles.get(name, _INITIAL_LIFECYCLE)):
+                self._store.apply_event(name, "journal", payload)
 
 
-def _key(prefix: str, name: str) -> str:
+def _journal_key(prefix: str, name: str) -> str:
     """Return the journal's key of a fact. Those who read all facts under a prefix must find only nodes there."""
-    return f"aside:{prefix}{name}" if is_set_aside(name) else prefix + name
+    return f"aside:{prefix}{name}" if is_placeholder_name(name) else prefix + name
 
 
-def _waiting(moves: Mapping[str, str], now: Mapping[str, Machine], in_use: Inventory) -> set[str]:
+def _names_still_in_use(moves: Mapping[str, str], now: Mapping[str, Machine], in_use: Inventory) -> set[str]:
     """Return the names that an operation still uses for their old machines, and those that move together with them."""
     waiting = {name for name in in_use.nodes if machine_of(name, in_use) != now.get(name)}
     while True:
-        linked = names_in({old: new for old, new in moves.items() if old in waiting or new in waiting})
+        linked = old_and_new_names({old: new for old, new in moves.items() if old in waiting or new in waiting})
         if linked <= waiting:
             return waiting
         waiting |= linked

@@ -20,8 +20,8 @@ from plasmatui.model.retries import failed_nodes
 from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState
 
-KEY = "failed-operations"
-MOST = 50
+JOURNAL_KEY = "failed-operations"
+MAX_FAILED_OPERATIONS = 50
 """Failed operations that are kept. The oldest makes room; `ops list` still has it."""
 
 _DECODER = msgspec.msgpack.Decoder(tuple[FailedOperation, ...])
@@ -33,23 +33,25 @@ class FailedOperations:
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
         self._memory = memory
-        store.on_header = self._changed
+        store.on_operation_header = self._on_operation_changed
 
-    def recall(self) -> None:
-        self._store.set_failed(self._memory.read_one(KEY, _DECODER.decode, ()) or ())
+    def restore(self) -> None:
+        self._store.set_failed(self._memory.read_one(JOURNAL_KEY, _DECODER.decode, ()) or ())
 
-    def _changed(self, header: OperationRecord) -> None:
+    def _on_operation_changed(self, header: OperationRecord) -> None:
         """Take note of an operation that has begun, changed or ended."""
-        kept = [each for each in self._store.failed if each.number not in (header.retry_of, header.number)]
+        kept = [each for each in self._store.failed_operations if each.number not in (header.retry_of, header.number)]
         if header.state.ended:
             record = self._store.operations[header.number]
-            kept = [rest for each in kept if (rest := _not_superseded(each, record, self._store.states)).nodes]
+            kept = [
+                rest for each in kept if (rest := _without_superseded_nodes(each, record, self._store.states)).nodes
+            ]
             kept += [new] if (new := _failure_of(record)).nodes else []
-        self._publish(tuple(kept[-MOST:]))
+        self._publish(tuple(kept[-MAX_FAILED_OPERATIONS:]))
 
     async def dismiss(self, session: Session, _: int, body: wire.DismissOperation) -> wire.ReplyBody:
-        kept = tuple(each for each in self._store.failed if each.number != body.number)
-        if kept == self._store.failed:
+        kept = tuple(each for each in self._store.failed_operations if each.number != body.number)
+        if kept == self._store.failed_operations:
             raise ProblemError("refused", f"Operation {body.number} is not in the list of problems.")
         text = f"dismiss operation {body.number}"
         self._store.audit(session.id.user, "", text, "done", origin=session.id.origin, operation=body.number)
@@ -57,12 +59,12 @@ class FailedOperations:
         return wire.Done()
 
     def _publish(self, failed: tuple[FailedOperation, ...]) -> None:
-        if failed != self._store.failed:
+        if failed != self._store.failed_operations:
             self._store.set_failed(failed)
-            self._memory.put(KEY, msgspec.msgpack.encode(failed))
+            self._memory.put(JOURNAL_KEY, msgspec.msgpack.encode(failed))
 
 
-def _kind(record: OperationRecord) -> str:
+def _kind_name_of(record: OperationRecord) -> str:
     return str(record.order.__struct_config__.tag)
 
 
@@ -74,52 +76,52 @@ def _failure_of(record: OperationRecord) -> FailedOperation:
     failed = [row for row in record.nodes if row.state is OperationState.FAILED]
     return FailedOperation(
         record.number,
-        _kind(record),
+        _kind_name_of(record),
         order_words(record.order),
         record.end,
         tuple(replace(row, steps=(), phases=(), basis=None) for row in failed),
-        tuple(row.node for row in failed if _phase_is(row, Phase.GO_BACK, PhaseState.DONE)),
+        tuple(row.node for row in failed if _has_phase_in_state(row, Phase.GO_BACK, PhaseState.DONE)),
         tuple(row.node for row in record.nodes if row.state is OperationState.CANCELLED and not row.disturbed),
         is_retry=bool(record.retry_of),
         retried=tuple(row.node for row in failed_nodes(record)),
         runs_command=_runs_command(record),
         disturbed=tuple(row.node for row in failed if row.disturbed),
-        not_back=tuple(row.node for row in failed if _phase_is(row, Phase.GO_BACK, PhaseState.FAILED)),
-        achieved=tuple(row.node for row in failed if _has_achieved(record, row)),
+        not_back=tuple(row.node for row in failed if _has_phase_in_state(row, Phase.GO_BACK, PhaseState.FAILED)),
+        achieved=tuple(row.node for row in failed if _has_completed_main_phase(record, row)),
     )
 
 
-def _has_achieved(record: OperationRecord, row: NodeRecord) -> bool:
+def _has_completed_main_phase(record: OperationRecord, row: NodeRecord) -> bool:
     main_phase = Phase.RUN if _runs_command(record) else Phase.REBOOT
-    return isinstance(record.order, RebootOrder) and _phase_is(row, main_phase, PhaseState.DONE)
+    return isinstance(record.order, RebootOrder) and _has_phase_in_state(row, main_phase, PhaseState.DONE)
 
 
-def _phase_is(row: NodeRecord, phase: Phase, state: PhaseState) -> bool:
+def _has_phase_in_state(row: NodeRecord, phase: Phase, state: PhaseState) -> bool:
     return any(each.phase is phase and each.state is state for each in row.phases)
 
 
-def _needs_more_than_an_answer(failure: FailedOperation, state: NodeState | None) -> bool:
+def _matters_after_reboot_check(failure: FailedOperation, state: NodeState | None) -> bool:
     """Whether a failure still matters after a `reboot --if-needed` that has only asked its node."""
     is_out_of_service = state is not None and is_cordoned(state)
     return failure.kind != "reboot" or failure.runs_command or is_out_of_service
 
 
-def _not_superseded(
+def _without_superseded_nodes(
     failure: FailedOperation, later: OperationRecord, states: Mapping[str, NodeState]
 ) -> FailedOperation:
     """Return a failure without the nodes that a later operation has dealt with. One that was refused has not."""
-    kind, words = _kind(later), order_words(later.order)
+    kind, argv = _kind_name_of(later), order_words(later.order)
     over = {
         row.node
         for row in later.nodes
         if (row.state is OperationState.DONE or (row.state is OperationState.FAILED and row.steps))
         and failure.is_superseded_on(
-            row.node, kind, words, succeeded=row.state is OperationState.DONE, runs_command=_runs_command(later)
+            row.node, kind, argv, succeeded=row.state is OperationState.DONE, runs_command=_runs_command(later)
         )
     }
     if isinstance(later.order, RebootOrder) and later.order.if_needed and not later.order.run:
         only_asked = (row.node for row in later.nodes if not row.disturbed)
-        over -= {node for node in only_asked if _needs_more_than_an_answer(failure, states.get(node))}
+        over -= {node for node in only_asked if _matters_after_reboot_check(failure, states.get(node))}
     return replace(
         failure,
         nodes=tuple(row for row in failure.nodes if row.node not in over),

@@ -11,46 +11,49 @@ from collections.abc import Callable, Mapping
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.nodesets import fold
-from plasmatui.operations.runner.runner import Busy
+from plasmatui.operations.runner.runner import BusyWith
 
 
-class OrderedNodes:
+class FrozenEntries:
     """Holds back inventory changes of busy nodes, and shows a notice about them.
 
     Args:
         busy: the nodes that operations work on, or will.
     """
 
-    def __init__(self, store: Store, busy: Callable[[], Mapping[str, Busy]]) -> None:
+    def __init__(self, store: Store, busy: Callable[[], Mapping[str, BusyWith]]) -> None:
         self._store = store
-        self._busy = busy
-        self._kept: frozenset[str] = frozenset()
+        self._busy_nodes = busy
+        self._frozen_nodes: frozenset[str] = frozenset()
 
     @property
-    def over(self) -> bool:
+    def has_stale_entries(self) -> bool:
         """Return whether a node's entry is still kept although its operation has ended."""
-        return bool(self._kept) and not self._kept <= self._busy().keys()  # asked for each node that begins or ends
+        # Asked for each node that begins or ends.
+        return bool(self._frozen_nodes) and not self._frozen_nodes <= self._busy_nodes().keys()
 
-    def keep(self, read: Inventory, used: Inventory, changed: frozenset[str]) -> Inventory:
+    def with_frozen_entries(self, read: Inventory, used: Inventory, changed: frozenset[str]) -> Inventory:
         """Return the new inventory, but with the current entries of nodes that operations work on.
 
         Args:
             changed: nodes that an operation has just changed itself.
         """
-        busy = {node: each for node, each in self._busy().items() if node in used.nodes and node not in changed}
+        busy = {node: each for node, each in self._busy_nodes().items() if node in used.nodes and node not in changed}
         # A node that has not started will not start once it is removed from the inventory.
-        gone = {node: each.number for node, each in busy.items() if node not in read.nodes and each.begun}
+        gone = {
+            node: each.operation_number for node, each in busy.items() if node not in read.nodes and each.has_started
+        }
         other = {
-            node: each.number
+            node: each.operation_number
             for node, each in busy.items()
             if node in read.nodes and read.entry(node) != used.entry(node)
         }
-        self._say("removed", gone, "not in the inventory any more")
-        self._say("changed", other, "changed in the inventory")
-        self._kept = frozenset(gone | other)
-        return read.with_entries(used, self._kept) if self._kept else read
+        self._set_notice("removed", gone, "not in the inventory any more")
+        self._set_notice("changed", other, "changed in the inventory")
+        self._frozen_nodes = frozenset(gone | other)
+        return read.with_entries(used, self._frozen_nodes) if self._frozen_nodes else read
 
-    def _say(self, key: str, nodes: Mapping[str, int], what: str) -> None:
+    def _set_notice(self, key: str, nodes: Mapping[str, int], what: str) -> None:
         text = ""
         if nodes:
             numbers = sorted(set(nodes.values()))
@@ -61,4 +64,4 @@ class OrderedNodes:
                 f"planned. The change takes effect when the {'operations' if len(numbers) > 1 else 'operation'} {has} "
                 "ended"
             )
-        self._store.notice(f"ordered {key}", text)
+        self._store.set_notice(f"ordered {key}", text)

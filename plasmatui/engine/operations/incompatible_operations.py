@@ -8,25 +8,25 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.event import OperationTouched
 from plasmatui.model.operation import OperationRecord, Origin
-from plasmatui.operations.runner.interfaces import Guard, Locks
+from plasmatui.operations.runner.interfaces import Guard, NodeLocks
 
 
-class Withheld:
+class IncompatibleOperations:
     """Keeps the nodes of such operations reserved until a user releases them. The records stay unchanged, so that
     the version that wrote them can continue.
 
     Args:
-        freed: called when nodes were released that other operations may wait for.
+        on_released: called when nodes were released that other operations may wait for.
     """
 
     def __init__(
-        self, store: Store, journal: SqliteJournal, locks: Locks, guard: Guard, freed: Callable[[], None]
+        self, store: Store, journal: SqliteJournal, locks: NodeLocks, guard: Guard, on_released: Callable[[], None]
     ) -> None:
         self._store = store
         self._journal = journal
         self._locks = locks
         self._guard = guard
-        self._freed = freed
+        self._on_released = on_released
         self._records: dict[int, OperationRecord] = {}
 
     @property
@@ -34,37 +34,37 @@ class Withheld:
         return frozenset(self._records)
 
     @property
-    def said(self) -> tuple[str, ...]:
+    def descriptions(self) -> tuple[str, ...]:
         return tuple(f"operation {number}: {record.held}" for number, record in self._records.items())
 
-    def keep(self, record: OperationRecord) -> None:
+    def hold(self, record: OperationRecord) -> None:
         """Hold an operation. Nodes that it had begun count as lost, because their state is unknown."""
         self._records[record.number] = record
         unended = [node for node in record.nodes if not node.state.ended]
-        self._locks.take([node.node for node in unended], record.number)
+        self._locks.acquire([node.node for node in unended], record.number)
         for node in unended:
             if node.steps:
-                self._guard.resume(node.node, record.number)
-        self._store.operation(record)
+                self._guard.resume_as_lost(node.node, record.number)
+        self._store.update_operation(record)
         text = f"operation {record.number} is held: this version cannot continue what plasmatui {record.program} began"
-        self._store.notice(_notice(record.number), f"{text}; see plasmatui ops show {record.number}")
+        self._store.set_notice(_notice_key(record.number), f"{text}; see plasmatui ops show {record.number}")
 
     async def cancel(self, number: int, by: str, origin: Origin) -> OperationRecord:
         """End an operation and release its nodes, without touching them."""
         held = self._records.pop(number)
         text = f"cancelled by {by}. The changes that plasmatui {held.program} had made were not undone"
         record = await self._journal.cancel(number, text)
-        self._store.operation(record)
-        self._store.notice(_notice(number), "")
+        self._store.update_operation(record)
+        self._store.set_notice(_notice_key(number), "")
         self._store.audit(by, "", f"cancel operation {number}", "done", origin=origin, operation=number)
         for before, node in zip(held.nodes, record.nodes, strict=False):
             if not before.state.ended:
-                self._guard.leave(node.node, number)
+                self._guard.release_node(node.node, number)
                 self._locks.release(node.node, number)
-                self._store.tell(node.node, f"operation {number}", OperationTouched(number, node))
-        self._freed()
+                self._store.apply_event(node.node, f"operation {number}", OperationTouched(number, node))
+        self._on_released()
         return record
 
 
-def _notice(number: int) -> str:
+def _notice_key(number: int) -> str:
     return f"operation {number}"

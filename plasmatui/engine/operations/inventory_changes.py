@@ -8,19 +8,19 @@ from pathlib import Path
 
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.inventory.text.edit import Edit, EditError, Editor
-from plasmatui.operations.runner.site_access import Change
+from plasmatui.operations.runner.site_access import InventoryEdit
 
 
-class Amendments:
+class InventoryChanges:
     """Writes the inventory edits of operations. `reload` makes the engine use the new file for the changed nodes."""
 
     def __init__(self, path: Callable[[], Path], reload: Callable[[frozenset[str]], Awaitable[None]]) -> None:
-        self._path = path
+        self._inventory_path = path
         self._reload = reload
         self._lock = asyncio.Lock()
 
-    async def apply(self, change: Change) -> str:
-        """Write an edit and reload the inventory. Return the diff. See `Site.amend`."""
+    async def apply(self, change: InventoryEdit) -> str:
+        """Write an edit and reload the inventory. Return the diff. See `SiteAccess.edit_inventory`."""
         async with self._lock:
             edit = await asyncio.to_thread(self._write, change)
             if edit.before == edit.after and not edit.nodes:  # otherwise a person may have made the change meanwhile
@@ -31,8 +31,8 @@ class Amendments:
                 raise EditError(f"the inventory was written, and cannot be used: {error}") from error
             return edit.diff()
 
-    def _write(self, change: Change) -> Edit:
-        editor = Editor(self._path())
+    def _write(self, change: InventoryEdit) -> Edit:
+        editor = Editor(self._inventory_path())
         change(editor)
         edit = editor.edit()
         if edit.before != edit.after:

@@ -11,15 +11,15 @@ from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import Lifecycle, OperationState
-from plasmatui.operations.runner.node_in_use import FOUND
+from plasmatui.operations.runner.node_in_use import NEVER_INSTALLED_STATES
 
-SOURCE = "engine"
-CORDONED = "cordoned"
-ADOPTED = "adopted:"
+EVENT_SOURCE = "engine"
+CORDONED_FLAG = "cordoned"
+ADOPTED_KEY_PREFIX = "adopted:"
 """Journal key prefix, before a node's name."""
 
 
-def after_work(state: NodeState) -> LifecycleChanged:
+def lifecycle_after_operation(state: NodeState) -> LifecycleChanged:
     """Return the lifecycle of a node that an operation has left in one that means "at work". A cordon always stays,
     because only `undrain` or a later operation puts the node back."""
     if state.lifecycle is Lifecycle.DEPLOYING:
@@ -27,48 +27,53 @@ def after_work(state: NodeState) -> LifecycleChanged:
     if state.lifecycle is Lifecycle.JOINING:
         return LifecycleChanged(Lifecycle.INSTALLED)
     if state.is_drained:
-        return LifecycleChanged(Lifecycle.DRAINED, (CORDONED,))
+        return LifecycleChanged(Lifecycle.DRAINED, (CORDONED_FLAG,))
     if state.is_draining:
-        return LifecycleChanged(Lifecycle.MAINTENANCE, (CORDONED,))
-    return LifecycleChanged(Lifecycle.ACTIVE, (CORDONED,) if CORDONED in state.flags else ())
+        return LifecycleChanged(Lifecycle.MAINTENANCE, (CORDONED_FLAG,))
+    return LifecycleChanged(Lifecycle.ACTIVE, (CORDONED_FLAG,) if CORDONED_FLAG in state.flags else ())
 
 
-class Lifecycles:
+class LifecycleTracker:
     """Watches the operations of a store. `held_elsewhere` is true for a node that another host's engine works on."""
 
     def __init__(self, store: Store, held_elsewhere: Callable[[str], object], memory: Memory) -> None:
         self._memory = memory
         self._store = store
-        self._held_elsewhere = held_elsewhere
-        store.on_row.append(self._row_changed)
+        self._is_held_by_other_engine = held_elsewhere
+        store.on_row.append(self._on_row)
 
-    def settle_all(self) -> None:
+    def end_stale_lifecycles(self) -> None:
         """Correct what an earlier engine has left. Call it when its unfinished operations have been resumed."""
         for node in self._store.nodes:
-            self._settle(node)
+            self._end_lifecycle_if_idle(node)
 
-    def adopt(self, installed: Collection[str]) -> None:
+    def adopt_installed_nodes(self, installed: Collection[str]) -> None:
         """Put installed nodes into service if the journal does not know them, as after a move or a rename."""
         for node, state in list(self._store.states.items()):
-            if node in installed and state.lifecycle in FOUND:
-                self._store.tell(node, SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
-                self._memory.put(ADOPTED + node, str(time.time()).encode())
+            if node in installed and state.lifecycle in NEVER_INSTALLED_STATES:
+                self._store.apply_event(node, EVENT_SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
+                self._memory.put(ADOPTED_KEY_PREFIX + node, str(time.time()).encode())
 
     def adopted_at(self, node: str) -> float:
-        """Return the Unix seconds of a node's `adopt`, 0 if there was none."""
-        return float(self._memory.get(ADOPTED + node) or 0)
+        """Return the Unix seconds of a node's `adopt_installed_nodes`, 0 if there was none."""
+        return float(self._memory.get(ADOPTED_KEY_PREFIX + node) or 0)
 
-    def _row_changed(self, _: OperationRecord, row: NodeRecord) -> None:
+    def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
         if row.state.ended:
-            self._settle(row.node)
+            self._end_lifecycle_if_idle(row.node)
 
-    def _settle(self, node: str) -> None:
+    def _end_lifecycle_if_idle(self, node: str) -> None:
         state = self._store.states.get(node)
-        if state is None or not state.lifecycle.at_work or self._is_worked_on(node) or self._held_elsewhere(node):
+        if (
+            state is None
+            or not state.lifecycle.at_work
+            or self._has_active_operation(node)
+            or self._is_held_by_other_engine(node)
+        ):
             return
-        self._store.tell(node, SOURCE, after_work(state))
+        self._store.apply_event(node, EVENT_SOURCE, lifecycle_after_operation(state))
 
-    def _is_worked_on(self, node: str) -> bool:
+    def _has_active_operation(self, node: str) -> bool:
         """Whether an operation has begun on a node and has not ended. A resumed operation waits at first, but already
         has steps."""
         operations = self._store.operations

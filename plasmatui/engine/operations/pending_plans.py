@@ -27,34 +27,34 @@ from plasmatui.text import clean_line
 
 log = logging.getLogger(__name__)
 
-MOST = 20
-OUTPUT_LINES = 500
+MAX_PENDING_PLANS = 20
+MAX_OUTPUT_LINES = 500
 """The last lines of a plan's output that are kept."""
-LIFETIME = 24 * 3600.0
+ANSWER_TIMEOUT = 24 * 3600.0
 """Seconds for which a finished plan waits for an answer."""
 
-Show = Callable[[str], None]
-Planner = Callable[[Show, Show], Coroutine[Any, Any, Plan]]
+TextCallback = Callable[[str], None]
+Planner = Callable[[TextCallback, TextCallback], Coroutine[Any, Any, Plan]]
 """Makes a plan. It gets the functions that show its progress and a line of its output."""
 
 
-class _Planning:
-    """One plan in the making. Its progress goes to `show`."""
+class _PlanningJob:
+    """One plan in the making. Its progress goes to `show_progress`."""
 
-    def __init__(self, request: wire.PlanOrder, planner: Planner, show: Show) -> None:
+    def __init__(self, request: wire.PlanOrder, planner: Planner, show_progress: TextCallback) -> None:
         self.request = request
-        self.show = show
-        self.begin = time.time()
+        self.show_progress = show_progress
+        self.started_at = time.time()
         self.progress = ""
-        self.output: deque[str] = deque(maxlen=OUTPUT_LINES)
-        self.kept = False
-        self.task = asyncio.create_task(planner(self._progressed, self._printed), name="plan")
+        self.output: deque[str] = deque(maxlen=MAX_OUTPUT_LINES)
+        self.is_detached = False
+        self.task = asyncio.create_task(planner(self._on_progress, self._on_output), name="plan")
 
-    def _progressed(self, text: str) -> None:
+    def _on_progress(self, text: str) -> None:
         self.progress = text
-        self.show(text)
+        self.show_progress(text)
 
-    def _printed(self, text: str) -> None:
+    def _on_output(self, text: str) -> None:
         self.output.extend(clean_line(line) for line in text.splitlines())
 
 
@@ -63,59 +63,63 @@ class PendingPlans:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._numbers = itertools.count(1)
-        self._newest: dict[int, _Planning] = {}  # by client
-        self._kept: dict[int, _Planning] = {}
-        self._expiry: dict[int, asyncio.TimerHandle] = {}
+        self._plan_numbers = itertools.count(1)
+        self._newest_by_client: dict[int, _PlanningJob] = {}  # by client
+        self._pending_by_number: dict[int, _PlanningJob] = {}
+        self._expiry_timers: dict[int, asyncio.TimerHandle] = {}
 
-    async def make(self, session: Session, request: wire.PlanOrder, planner: Planner, show: Show) -> Plan:
+    async def make_plan(
+        self, session: Session, request: wire.PlanOrder, planner: Planner, show_progress: TextCallback
+    ) -> Plan:
         """Return the plan. If the request is cancelled, so is the planning, unless it is kept."""
-        if _is_meant(session, request):
-            self.supersede(request.order, request.nodes, by=session.id.user)
-        planning = self._newest[session.id.number] = _Planning(request, planner, show)
+        if _is_made_to_start(session, request):
+            self.drop_superseded(request.order, request.nodes, by=session.id.user)
+        planning = self._newest_by_client[session.id.number] = _PlanningJob(request, planner, show_progress)
         try:
             return await asyncio.shield(planning.task)
         finally:
-            if self._newest.get(session.id.number) is planning:
-                del self._newest[session.id.number]
-            if not planning.kept:
+            if self._newest_by_client.get(session.id.number) is planning:
+                del self._newest_by_client[session.id.number]
+            if not planning.is_detached:
                 planning.task.cancel()
                 await asyncio.gather(planning.task, return_exceptions=True)
 
-    async def keep(self, session: Session, _: int, body: wire.KeepPlan) -> wire.ReplyBody:
-        planning = self._newest.get(session.id.number)
-        if planning is None or planning.kept or planning.task.done():
+    async def keep_as_pending(self, session: Session, _: int, body: wire.KeepPlan) -> wire.ReplyBody:
+        planning = self._newest_by_client.get(session.id.number)
+        if planning is None or planning.is_detached or planning.task.done():
             return wire.Done()
-        self.supersede(planning.request.order, planning.request.nodes, by=session.id.user)
-        if len(self._kept) >= MOST:
-            raise ProblemError("refused", f"{MOST} plans are already pending. Confirm or cancel one of them first.")
-        number = next(self._numbers)
-        self._kept[number], planning.kept = planning, True
-        planning.show = lambda text: self._update(number, progress=text)
-        planning.task.add_done_callback(lambda task: self._finished(number, task))
+        self.drop_superseded(planning.request.order, planning.request.nodes, by=session.id.user)
+        if len(self._pending_by_number) >= MAX_PENDING_PLANS:
+            raise ProblemError(
+                "refused", f"{MAX_PENDING_PLANS} plans are already pending. Confirm or cancel one of them first."
+            )
+        number = next(self._plan_numbers)
+        self._pending_by_number[number], planning.is_detached = planning, True
+        planning.show_progress = lambda text: self._update(number, progress=text)
+        planning.task.add_done_callback(lambda task: self._on_planning_done(number, task))
         pending = wire.PendingPlan(
-            number, planning.request, session.id.user, planning.begin, body.retry_of, planning.progress
+            number, planning.request, session.id.user, planning.started_at, body.retry_of, planning.progress
         )
-        self._store.set_pending((*self._store.pending, pending))
+        self._store.set_pending((*self._store.pending_plans, pending))
         return wire.PlanKept(pending)
 
-    def supersede(self, order: Order | UnknownOrder, nodes: Collection[str], *, by: str | None = None) -> None:
+    def drop_superseded(self, order: Order | UnknownOrder, nodes: Collection[str], *, by: str | None = None) -> None:
         """Drop the plans of the same operation for these nodes, or for some of them. `by`: only those of this user."""
-        for pending in self._store.pending:
+        for pending in self._store.pending_plans:
             is_covered = set(pending.request.nodes).issubset(nodes)
-            if is_covered and by in (None, pending.by) and _is_same_order(pending.request.order, order):
+            if is_covered and by in (None, pending.by) and _is_same_operation(pending.request.order, order):
                 self._forget(pending.number)
 
-    def plan(self, number: int) -> Plan:
+    def finished_plan(self, number: int) -> Plan:
         """Return a finished plan. Raises `ProblemError` if there is none."""
         task = self._find(number).task
         if not task.done():
             raise ProblemError("busy", "The plan is not ready yet.")
         if (error := task.exception()) is not None:
-            raise ProblemError("refused", _explained(error))
+            raise ProblemError("refused", _explain_error(error))
         return task.result()
 
-    async def output(self, _: Session, __: int, body: wire.AskPlanOutput) -> wire.ReplyBody:
+    async def answer_output_request(self, _: Session, __: int, body: wire.AskPlanOutput) -> wire.ReplyBody:
         return wire.PlanOutput(tuple(self._find(body.number).output))
 
     async def drop(self, _: Session, __: int, body: wire.DropPlan) -> wire.ReplyBody:
@@ -124,36 +128,36 @@ class PendingPlans:
 
     async def close(self) -> None:
         """Stop all planning, and with it the programs that it runs."""
-        tasks = [planning.task for planning in self._kept.values()]
-        for number in list(self._kept):
+        tasks = [planning.task for planning in self._pending_by_number.values()]
+        for number in list(self._pending_by_number):
             self._forget(number)
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _find(self, number: int) -> _Planning:
-        if number not in self._kept:
+    def _find(self, number: int) -> _PlanningJob:
+        if number not in self._pending_by_number:
             raise ProblemError("refused", "This plan was confirmed or cancelled meanwhile, or it has expired.")
-        return self._kept[number]
+        return self._pending_by_number[number]
 
     def _forget(self, number: int) -> None:
-        if (planning := self._kept.pop(number, None)) is not None:
+        if (planning := self._pending_by_number.pop(number, None)) is not None:
             planning.task.cancel()
-        if (timer := self._expiry.pop(number, None)) is not None:
+        if (timer := self._expiry_timers.pop(number, None)) is not None:
             timer.cancel()
-        self._store.set_pending(tuple(each for each in self._store.pending if each.number != number))
+        self._store.set_pending(tuple(each for each in self._store.pending_plans if each.number != number))
 
     def _update(self, number: int, **fields: Any) -> None:
-        pending = self._store.pending
+        pending = self._store.pending_plans
         self._store.set_pending(tuple(replace(each, **fields) if each.number == number else each for each in pending))
 
-    def _finished(self, number: int, task: asyncio.Task[Plan]) -> None:
-        if task.cancelled() or number not in self._kept:
+    def _on_planning_done(self, number: int, task: asyncio.Task[Plan]) -> None:
+        if task.cancelled() or number not in self._pending_by_number:
             self._forget(number)
             return
-        self._expiry[number] = asyncio.get_running_loop().call_later(LIFETIME, self._forget, number)
+        self._expiry_timers[number] = asyncio.get_running_loop().call_later(ANSWER_TIMEOUT, self._forget, number)
         if (error := task.exception()) is not None:
             if not isinstance(error, ProblemError | BmcError):
                 log.error("a pending plan failed", exc_info=error)
-            self._update(number, end=time.time(), problem=clean_line(_explained(error)))
+            self._update(number, end=time.time(), problem=clean_line(_explain_error(error)))
             return
         plan = task.result()
         taking = [node for node in plan.nodes if not node.skipped]
@@ -166,13 +170,13 @@ class PendingPlans:
         )
 
 
-def _is_meant(session: Session, request: wire.PlanOrder) -> bool:
+def _is_made_to_start(session: Session, request: wire.PlanOrder) -> bool:
     """Whether a plan is made to be confirmed. One that somebody only reads must change nothing."""
     may_start = not session.read_only and session.role.covers(role_of_order(request.order))
-    return may_start and (request.to_start or session.kind == "tui")
+    return may_start and (request.to_start or session.client_kind == "tui")
 
 
-def _is_same_order(first: Order, second: Order | UnknownOrder) -> bool:
+def _is_same_operation(first: Order, second: Order | UnknownOrder) -> bool:
     """Whether two requests are for the same operation. Their options may differ, but their arguments may not: `power
     on` and `power off` are two operations."""
     if not isinstance(second, BaseOrder) or type(first) is not type(second):
@@ -181,7 +185,7 @@ def _is_same_order(first: Order, second: Order | UnknownOrder) -> bool:
     return all(each.of(first) == each.of(second) for each in arguments)
 
 
-def _explained(error: BaseException) -> str:
+def _explain_error(error: BaseException) -> str:
     if isinstance(error, ProblemError):
         return error.problem.message
     if isinstance(error, BmcError):

@@ -25,107 +25,116 @@ from plasmatui.model.retry_evidence import was_skipped_for_storage
 from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import without_node
-from plasmatui.report.next_steps import Situation
+from plasmatui.report.next_steps import NextStepAdvisor
 
-VALID: Final = 20.0
+MAX_ANSWER_AGE: Final = 20.0
 """Seconds after which the guards are asked again, although nothing was seen to change."""
 
-TICK: Final = 5.0
+IDLE_INTERVAL: Final = 5.0
 """Seconds between two rounds while nothing changes. A step may also become due by the clock."""
 
-PAUSE: Final = 0.2
-PAUSE_PER_NODE: Final = 0.001
+BUSY_INTERVAL: Final = 0.2
+BUSY_INTERVAL_PER_NODE: Final = 0.001
 """Seconds between two rounds while things change. A round takes about 50 µs for each node that is in trouble."""
 
-Objections = Callable[[Order, Collection[str]], Awaitable[Mapping[str, Problem | GuardRefusal]]]
-AskBlockers = Callable[[str], Awaitable[tuple[Blocker, ...]]]
+ObjectionFinder = Callable[[Order, Collection[str]], Awaitable[Mapping[str, Problem | GuardRefusal]]]
+BlockerFinder = Callable[[str], Awaitable[tuple[Blocker, ...]]]
 
 
 @dataclass
-class _Asked:
-    """The last question about a command. `basis`: what its answer rests on. `at`: monotonic seconds."""
+class _LastCheck:
+    """The last question about a command. `inputs`: what its answer rests on. `started_at`: monotonic seconds."""
 
-    basis: object
-    at: float
+    inputs: object
+    started_at: float
     task: asyncio.Task[None]
 
 
-def situation_of(store: Store, cluster: str) -> Situation:
+def situation_of(store: Store, cluster: str) -> NextStepAdvisor:
     operations = store.operations
     running = {number: operations[number] for number in operations if not operations.header(number).state.ended}
-    return Situation(store.states, store.groups, running, store.failed, time.time(), store.nodes, cluster)
+    return NextStepAdvisor(
+        store.states, store.raft_group_states, running, store.failed_operations, time.time(), store.nodes, cluster
+    )
 
 
 class PlanChecks:
     """Keeps `NodeState.plan_checks`.
 
     Args:
-        objections: see `Runner.objections`. cluster: returns its name. heard: whether anybody reads the steps.
-        effects: see `Runner.effects`. blockers: see `Runner.blockers`.
+        objections: see `Runner.find_refusals`. cluster: returns its name. has_listeners: whether anybody reads the
+            steps.
+        effects: see `Runner.possible_effects`. blockers: see `Runner.read_blockers`.
     """
 
     def __init__(
         self,
         store: Store,
         journal: Journal,
-        objections: Objections,
+        objections: ObjectionFinder,
         cluster: Callable[[], str],
-        heard: Callable[[], bool],
+        has_listeners: Callable[[], bool],
         effects: Callable[[Order, str], tuple[Effect, ...] | None] = lambda _, __: None,
-        blockers: AskBlockers | None = None,
+        blockers: BlockerFinder | None = None,
     ) -> None:
-        self._effects = effects
-        self._blockers = blockers
+        self._effects_of = effects
+        self._find_blockers = blockers
         self._store = store
         self._journal = journal
-        self._objections = objections
-        self._cluster = cluster
-        self._heard = heard
-        self._asked: dict[str, _Asked] = {}
-        self._changed = asyncio.Event()
-        store.on_change = self._changed.set
+        self._find_objections = objections
+        self._cluster_name = cluster
+        self._has_listeners = has_listeners
+        self._last_checks: dict[str, _LastCheck] = {}
+        self._state_changed = asyncio.Event()
+        store.on_change = self._state_changed.set
 
     async def run(self) -> None:
         """Check until cancelled. A cluster that is slow to answer delays no other command."""
         async with asyncio.TaskGroup() as tasks:
             while True:
-                self._changed.clear()
-                self._round(tasks)
-                await asyncio.sleep(PAUSE + PAUSE_PER_NODE * len(self._store.states))
+                self._state_changed.clear()
+                self._start_due_checks(tasks)
+                await asyncio.sleep(BUSY_INTERVAL + BUSY_INTERVAL_PER_NODE * len(self._store.states))
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(TICK):
-                        await self._changed.wait()
+                    async with asyncio.timeout(IDLE_INTERVAL):
+                        await self._state_changed.wait()
 
-    def _round(self, tasks: asyncio.TaskGroup) -> None:
-        commands = {step.without_nodes: step for step in self._commands()}
-        for command in self._asked.keys() - commands.keys():
-            self._asked.pop(command).task.cancel()
+    def _start_due_checks(self, tasks: asyncio.TaskGroup) -> None:
+        commands = {step.without_nodes: step for step in self._suggested_commands()}
+        for command in self._last_checks.keys() - commands.keys():
+            self._last_checks.pop(command).task.cancel()
         nodes = {command: frozenset(step.nodes) for command, step in commands.items()}
         for node, state in self._store.states.items():
             if state.plan_checks != ():
                 kept = tuple(each for each in state.plan_checks or () if node in nodes.get(each.command, ()))
-                self._store.tell(node, "planner", PlansChecked(kept))
+                self._store.apply_event(node, "planner", PlansChecked(kept))
         for command, step in commands.items():
-            last, basis = self._asked.get(command), self._basis(step)
-            is_outdated = last is not None and (last.basis != basis or time.monotonic() - last.at > VALID)
+            last, basis = self._last_checks.get(command), self._inputs_of(step)
+            is_outdated = last is not None and (
+                last.inputs != basis or time.monotonic() - last.started_at > MAX_ANSWER_AGE
+            )
             if last is None or (is_outdated and last.task.done()):
-                task = tasks.create_task(self._check(step), name=f"check of {command}")
-                self._asked[command] = _Asked(basis, time.monotonic(), task)
+                task = tasks.create_task(self._check_command(step), name=f"check of {command}")
+                self._last_checks[command] = _LastCheck(basis, time.monotonic(), task)
 
-    def _commands(self) -> list[Run]:
+    def _suggested_commands(self) -> list[Run]:
         store = self._store
         states = store.states.values()
-        is_quiet = not store.failed and not any(
+        is_quiet = not store.failed_operations and not any(
             each.findings or each.attempts or is_in_trouble(each) for each in states
         )
-        return [] if is_quiet or not self._heard() else situation_of(store, self._cluster()).commands()
+        return (
+            []
+            if is_quiet or not self._has_listeners()
+            else situation_of(store, self._cluster_name()).candidate_commands()
+        )
 
-    def _basis(self, step: Run) -> object:
+    def _inputs_of(self, step: Run) -> object:
         states = (self._store.states[node] for node in step.nodes if node in self._store.states)
         own = tuple((each.name, each.operation, each.power.value, each.bmc.finding) for each in states)
-        return own, tuple((group.name, group.since) for group in self._store.groups)
+        return own, tuple((group.name, group.since) for group in self._store.raft_group_states)
 
-    async def _check(self, step: Run) -> None:
+    async def _check_command(self, step: Run) -> None:
         nodes = [node for node in step.nodes if node in self._store.states]
         effects: dict[str, tuple[Effect, ...] | None] = {}
         blockers: dict[str, tuple[Blocker, ...]] = {}
@@ -134,11 +143,11 @@ class PlanChecks:
             found = (
                 dict.fromkeys(nodes, Problem("refused", order))
                 if isinstance(order, str)
-                else await self._objections(order, nodes)
+                else await self._find_objections(order, nodes)
             )
             if not isinstance(order, str):
-                effects = {node: self._effects(order, node) for node in nodes}
-                blockers = await self._blockers_of_refused(step)
+                effects = {node: self._effects_of(order, node) for node in nodes}
+                blockers = await self._blockers_of_refused_nodes(step)
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
             context = {"message": f"the check of `{step.line}`", "exception": error}
             asyncio.get_running_loop().call_exception_handler(context)
@@ -146,19 +155,21 @@ class PlanChecks:
         for node in nodes:
             if (state := self._store.states.get(node)) is not None:
                 others = (each for each in state.plan_checks or () if each.command != step.without_nodes)
-                answer = self._answer(step.without_nodes, node, found.get(node))
+                answer = self._to_plan_check(step.without_nodes, node, found.get(node))
                 checks = (*others, replace(answer, effects=effects.get(node), blockers=blockers.get(node, ())))
-                self._store.tell(node, "planner", PlansChecked(tuple(sorted(checks, key=lambda each: each.command))))
+                self._store.apply_event(
+                    node, "planner", PlansChecked(tuple(sorted(checks, key=lambda each: each.command)))
+                )
 
-    async def _blockers_of_refused(self, step: Run) -> dict[str, tuple[Blocker, ...]]:
+    async def _blockers_of_refused_nodes(self, step: Run) -> dict[str, tuple[Blocker, ...]]:
         """Ask the nodes that a retry's operation has left alone whether they are busy. Only a retry is proposed to
         restart a node that runs. Its other nodes may be thousands, and are asked at their turn."""
-        if self._blockers is None:
+        if self._find_blockers is None:
             return {}
-        failures = (each for each in self._store.failed if each.number == step.retry_of)
+        failures = (each for each in self._store.failed_operations if each.number == step.retry_of)
         rows = ((each, row) for each in failures for row in each.nodes if row.node in self._store.states)
         refused = [row.node for each, row in rows if row.error == "refused" or was_skipped_for_storage(each, row)]
-        return dict(zip(refused, await asyncio.gather(*map(self._blockers, refused)), strict=True))
+        return dict(zip(refused, await asyncio.gather(*map(self._find_blockers, refused)), strict=True))
 
     async def _order_of_retry(self, number: int) -> Order | str:
         operations = self._store.operations
@@ -167,13 +178,13 @@ class PlanChecks:
         records = await self._journal.summaries(1, number, 0)
         return order_again(records[0]) if records else f"the journal no longer has operation {number}"
 
-    def _answer(self, command: str, node: str, objection: Problem | GuardRefusal | None) -> PlanCheck:
+    def _to_plan_check(self, command: str, node: str, objection: Problem | GuardRefusal | None) -> PlanCheck:
         if objection is None:
             return PlanCheck(command)
         if isinstance(objection, Problem):
             return PlanCheck(command, without_node(objection.message, node))
         if objection.guard is GuardName.QUORUM:
-            override = ("--override-quorum", self._cluster())
+            override = ("--override-quorum", self._cluster_name())
             return PlanCheck(command, objection.summary or objection.reason, override, protects_quorum=True)
         override_each = tuple(word for service in objection.services for word in ("--override", service))
         return PlanCheck(command, objection.reason, override_each)

@@ -9,23 +9,23 @@ from statistics import median
 
 from msgspec.structs import replace
 
-from plasmatui.engine.operations.step_logs import OperationLogs
+from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.model.event import OperationTouched, Payload
 from plasmatui.model.operation import NodeRecord, OperationRecord, Origin
 
-INTENT_LIMIT = 3.0
+FLUSH_TIMEOUT = 3.0
 """Longest time in seconds that a step waits for the journal. A slow disk must not stop a machine."""
 
-ENOUGH = 3
+MIN_RUNS_FOR_TYPICAL_DURATION = 3
 
 
-class JournalLedger:
-    """Records operations in the journal and the store. See `operations.runner.interfaces.Ledger`.
+class JournalRecorder:
+    """Records operations in the journal and the store. See `operations.runner.interfaces.OperationRecorder`.
 
     Args:
-        on_touch: called when an operation took or released a node.
+        on_busy_nodes_changed: called when an operation took or released a node.
         on_row: called with each new state of a node's row.
     """
 
@@ -33,52 +33,52 @@ class JournalLedger:
         self,
         store: Store,
         journal: Journal,
-        logs: OperationLogs,
-        on_touch: Callable[[], None],
+        logs: StepLogs,
+        on_busy_nodes_changed: Callable[[], None],
         on_row: Callable[[int, NodeRecord], None] = lambda *_: None,
     ) -> None:
         self._store = store
         self._journal = journal
-        self._logs = logs
-        self._on_touch = on_touch
+        self._step_logs = logs
+        self._on_busy_nodes_changed = on_busy_nodes_changed
         self._on_row = on_row
-        self._usual: dict[tuple[str, str], float] = {}
+        self._typical_duration_cache: dict[tuple[str, str], float] = {}
 
-    async def intent(self) -> bool:
+    async def flush_journal(self) -> bool:
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(INTENT_LIMIT):
+            async with asyncio.timeout(FLUSH_TIMEOUT):
                 return await self._journal.flush()
         return False
 
-    async def trouble(self) -> str:
+    async def why_unwritable(self) -> str:
         try:
-            async with asyncio.timeout(INTENT_LIMIT):
+            async with asyncio.timeout(FLUSH_TIMEOUT):
                 return "" if await self._journal.flush() else self._journal.problem
         except TimeoutError:
-            return f"the journal was not written within {INTENT_LIMIT:g} s"
+            return f"the journal was not written within {FLUSH_TIMEOUT:g} s"
 
-    def changed(self, record: OperationRecord) -> None:
-        self._journal.put_operation(replace(self._store.operation(record), nodes=record.nodes))
+    def save_operation(self, record: OperationRecord) -> None:
+        self._journal.put_operation(replace(self._store.update_operation(record), nodes=record.nodes))
         if record.state.ended:
-            self._logs.ended(record.number)
-            self._usual.clear()
+            self._step_logs.on_operation_ended(record.number)
+            self._typical_duration_cache.clear()
 
-    def row(self, number: int, index: int, row: NodeRecord) -> None:
+    def save_row(self, number: int, index: int, row: NodeRecord) -> None:
         self._journal.put_row(number, index, row)
-        self._logs.changed(number, row)
+        self._step_logs.on_row(number, row)
         self._on_row(number, row)
-        self._store.row(number, row)
+        self._store.update_row(number, row)
 
-    def progress(self, number: int, row: NodeRecord) -> None:
-        self._store.row(number, row)
+    def publish_progress(self, number: int, row: NodeRecord) -> None:
+        self._store.update_row(number, row)
 
     def log(self, number: int, node: str, text: str) -> None:
-        self._logs.add(number, node, text)
+        self._step_logs.add(number, node, text)
 
-    def tell(self, node: str, source: str, payload: Payload) -> None:
-        self._store.tell(node, source, payload)
+    def record_event(self, node: str, source: str, payload: Payload) -> None:
+        self._store.apply_event(node, source, payload)
         if isinstance(payload, OperationTouched):
-            self._on_touch()
+            self._on_busy_nodes_changed()
 
     def audit(
         self,
@@ -94,16 +94,18 @@ class JournalLedger:
     ) -> None:
         self._store.audit(by, node, text, result, origin=origin, operation=operation, before=before, after=after)
 
-    def standing(self, node: str) -> str:
+    def describe_status(self, node: str) -> str:
         state = self._store.states.get(node)
         return "" if state is None else " ".join((state.lifecycle, *state.flags))
 
-    def usual(self, word: str, step: str) -> float:
-        key = (word, step)
-        if key not in self._usual:
+    def typical_duration(self, command_name: str, step: str) -> float:
+        key = (command_name, step)
+        if key not in self._typical_duration_cache:
             headers = map(self._store.operations.header, self._store.operations)
-            tallies = (each.tally for each in headers if each.tally and each.order.__struct_config__.tag == word)
+            tallies = (
+                each.tally for each in headers if each.tally and each.order.__struct_config__.tag == command_name
+            )
             runs = [tally.seconds[step] for tally in tallies if step in tally.seconds]
-            enough = sum(count for _, count in runs) >= ENOUGH
-            self._usual[key] = median(seconds for seconds, _ in runs) if enough else 0.0
-        return self._usual[key]
+            enough = sum(count for _, count in runs) >= MIN_RUNS_FOR_TYPICAL_DURATION
+            self._typical_duration_cache[key] = median(seconds for seconds, _ in runs) if enough else 0.0
+        return self._typical_duration_cache[key]

@@ -19,44 +19,44 @@ from plasmatui.model.words import OperationState
 
 log = logging.getLogger(__name__)
 
-MAX_LOG = SHOWN_OUTPUT
+MAX_LOG_HEAD_BYTES = SHOWN_OUTPUT
 """Bytes of one node's output in an operation that are written as they come, without the times of the lines."""
 
-KEPT_END = 256_000
+MAX_LOG_TAIL_BYTES = 256_000
 """Bytes that are kept of the end of longer output: the cause of a failure is there."""
 
-MAX_PENDING = 64_000_000
+MAX_PENDING_BYTES = 64_000_000
 """Most bytes of all logs that wait for the disk. Beyond that, a log keeps its end only."""
 
-FLUSH = 0.3
+FLUSH_INTERVAL = 0.3
 
-KEPT = 500
+MAX_KEPT_OPERATIONS = 500
 """Number of recent operations whose logs and jobs are kept. Unfinished ones are always kept."""
 
-KEPT_BYTES = 1_000_000_000
+MAX_KEPT_BYTES = 1_000_000_000
 """Most bytes that are kept of logs, and of jobs. The newest operation is kept whatever its size."""
 
-TIDY_PACE = 3600.0
+PRUNE_INTERVAL = 3600.0
 """Seconds between two cleanups, because an engine may run for months."""
 
 
 @dataclass
-class _End:
+class _LogTail:
     """The last lines of a log that is full."""
 
     lines: deque[bytes] = field(default_factory=deque)
     size: int = 0
-    dropped: bool = False
+    has_dropped_lines: bool = False
 
     def add(self, line: bytes) -> None:
         self.lines.append(line)
         self.size += len(line)
-        while self.size > KEPT_END:
+        while self.size > MAX_LOG_TAIL_BYTES:
             self.size -= len(self.lines.popleft())
-            self.dropped = True
+            self.has_dropped_lines = True
 
 
-class OperationLogs:
+class StepLogs:
     """Logs below one directory. `start` begins writing.
 
     Lines are `SECONDS TEXT`, Unix seconds with milliseconds. A full or slow disk costs log lines, but never stops an
@@ -66,16 +66,16 @@ class OperationLogs:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._pending: dict[tuple[int, str], bytearray] = {}
-        self._waiting = 0
-        self._sizes: dict[int, Counter[str]] = {}
-        self._ends: dict[tuple[int, str], _End] = {}
-        self._writing = asyncio.Lock()
+        self._unwritten: dict[tuple[int, str], bytearray] = {}
+        self._unwritten_bytes = 0
+        self._logged_bytes: dict[int, Counter[str]] = {}
+        self._tails_of_full_logs: dict[tuple[int, str], _LogTail] = {}
+        self._write_lock = asyncio.Lock()
         self._task: asyncio.Task[None] | None = None
-        self._news = asyncio.Event()
+        self._has_new_lines = asyncio.Event()
 
     def start(self) -> None:
-        self._task = asyncio.create_task(self._run(), name="operation logs")
+        self._task = asyncio.create_task(self._flush_periodically(), name="operation logs")
 
     async def close(self) -> None:
         """Write the remaining lines."""
@@ -83,104 +83,114 @@ class OperationLogs:
             self._task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await self._task
-        for key in list(self._ends):
-            self._add_end(key)
+        for key in list(self._tails_of_full_logs):
+            self._queue_tail(key)
         await self._flush()
 
     def add(self, number: int, node: str, text: str) -> None:
         """Add lines to a node's log in an operation. They must be sanitised already."""
         stamp, key = b"%.3f " % time.time(), (number, node)
-        sizes = self._sizes.setdefault(number, Counter())
+        sizes = self._logged_bytes.setdefault(number, Counter())
         for line in filter(None, text.encode().splitlines()):
             sizes[node] += len(line) + 1
-            if key not in self._ends and sizes[node] <= MAX_LOG and self._waiting < MAX_PENDING:
+            if (
+                key not in self._tails_of_full_logs
+                and sizes[node] <= MAX_LOG_HEAD_BYTES
+                and self._unwritten_bytes < MAX_PENDING_BYTES
+            ):
                 self._queue(key, stamp + line + b"\n")
                 continue
-            if key not in self._ends:
-                self._ends[key] = _End()
+            if key not in self._tails_of_full_logs:
+                self._tails_of_full_logs[key] = _LogTail()
                 self._queue(key, stamp + b"... the log is full; its last lines follow when the node has ended\n")
-            self._ends[key].add(stamp + line + b"\n")
+            self._tails_of_full_logs[key].add(stamp + line + b"\n")
 
-    def changed(self, number: int, row: NodeRecord) -> None:
+    def on_row(self, number: int, row: NodeRecord) -> None:
         """Write the end of a full log whose node prints no more for now."""
-        if (row.state.ended or row.state is OperationState.HELD) and (number, row.node) in self._ends:
-            self._add_end((number, row.node))
+        if (row.state.ended or row.state is OperationState.HELD) and (number, row.node) in self._tails_of_full_logs:
+            self._queue_tail((number, row.node))
 
-    def ended(self, number: int) -> None:
-        self._sizes.pop(number, None)
+    def on_operation_ended(self, number: int) -> None:
+        self._logged_bytes.pop(number, None)
 
-    def _add_end(self, key: tuple[int, str]) -> None:
-        end = self._ends.pop(key)
-        gap = end.lines[0].partition(b" ")[0] + b" ... output is omitted here\n" if end.dropped and end.lines else b""
+    def _queue_tail(self, key: tuple[int, str]) -> None:
+        end = self._tails_of_full_logs.pop(key)
+        gap = (
+            end.lines[0].partition(b" ")[0] + b" ... output is omitted here\n"
+            if end.has_dropped_lines and end.lines
+            else b""
+        )
         self._queue(key, gap + b"".join(end.lines))
 
     def _queue(self, key: tuple[int, str], data: bytes) -> None:
-        self._pending.setdefault(key, bytearray()).extend(data)
-        self._waiting += len(data)
-        self._news.set()
+        self._unwritten.setdefault(key, bytearray()).extend(data)
+        self._unwritten_bytes += len(data)
+        self._has_new_lines.set()
 
     async def read(self, number: int, node: str, offset: int) -> tuple[int, str]:
         """Return whole lines from byte `offset` on, and the offset after them. -1 returns the last page."""
         await self._flush()
         return await asyncio.to_thread(read_page, output_file(self._directory, number, node), offset)
 
-    async def _run(self) -> None:
+    async def _flush_periodically(self) -> None:
         while True:
-            await self._news.wait()
-            self._news.clear()
+            await self._has_new_lines.wait()
+            self._has_new_lines.clear()
             await self._flush()
-            await asyncio.sleep(FLUSH)
+            await asyncio.sleep(FLUSH_INTERVAL)
 
     async def _flush(self) -> None:
         await asyncio.shield(self._write_pending())  # a cancelled reader must not let the next batch overtake
 
     async def _write_pending(self) -> None:
-        async with self._writing:
-            pending, self._pending = self._pending, {}
+        async with self._write_lock:
+            pending, self._unwritten = self._unwritten, {}
             if pending:
-                await asyncio.to_thread(_write, {output_file(self._directory, *key): pending[key] for key in pending})
-                self._waiting -= sum(map(len, pending.values()))
+                await asyncio.to_thread(
+                    _append_to_files, {output_file(self._directory, *key): pending[key] for key in pending}
+                )
+                self._unwritten_bytes -= sum(map(len, pending.values()))
 
 
-def prune(directory: Path, unfinished: frozenset[int], kept: int = KEPT) -> None:
+def prune_by_count(directory: Path, unfinished: frozenset[int], kept: int = MAX_KEPT_OPERATIONS) -> None:
     """Remove the logs of old operations by their numbers. Never raises."""
-    numbers = _numbers(directory)
+    numbers = _operation_numbers_in(directory)
     for number in numbers[: max(0, len(numbers) - kept)]:
         if number not in unfinished:
             shutil.rmtree(directory / str(number), ignore_errors=True)
 
 
 def prune_by_bytes(directory: Path, unfinished: frozenset[int]) -> None:
-    """Remove the logs of old operations, and keep as many as fit into `KEPT_BYTES`. This looks at every file, so no
+    """Remove the logs of old operations, and keep as many as fit into `MAX_KEPT_BYTES`. This looks at every file, so no
     start waits for it."""
     total = kept = 0
-    for number in reversed(_numbers(directory)[-KEPT:]):
+    for number in reversed(_operation_numbers_in(directory)[-MAX_KEPT_OPERATIONS:]):
         for folder, _, names in os.walk(directory / str(number)):
             with contextlib.suppress(OSError):  # a job removes its files while they are counted
                 total += sum(os.lstat(os.path.join(folder, name)).st_size for name in names)
-        if kept and total > KEPT_BYTES:
+        if kept and total > MAX_KEPT_BYTES:
             break
         kept += 1
-    prune(directory, unfinished, kept)
+    prune_by_count(directory, unfinished, kept)
 
 
-def _numbers(directory: Path) -> list[int]:
+def _operation_numbers_in(directory: Path) -> list[int]:
     try:
         return sorted(int(entry.name) for entry in directory.iterdir() if entry.name.isdigit())
     except OSError:
         return []
 
 
-async def tidy(directories: Iterable[Path], unfinished: Callable[[], Iterable[int]]) -> None:
+async def prune_periodically(directories: Iterable[Path], unfinished: Callable[[], Iterable[int]]) -> None:
     """Call `prune_by_bytes` for these directories periodically, until cancelled. `unfinished` returns the numbers of
     running operations."""
     while True:
-        await asyncio.sleep(TIDY_PACE)
+        await asyncio.sleep(PRUNE_INTERVAL)
         for directory in directories:
             await asyncio.to_thread(prune_by_bytes, directory, frozenset(unfinished()))
 
 
-def _write(batch: dict[Path, bytearray]) -> None:
+def _append_to_files(batch: dict[Path, bytearray]) -> None:
     for path, data in batch.items():
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -38,31 +38,31 @@ def write_crash_file(error: BaseException, where: str) -> Path | None:
     return path
 
 
-def handle_faults(loop: asyncio.AbstractEventLoop) -> None:
+def install_crash_handlers(loop: asyncio.AbstractEventLoop) -> None:
     """Write a crash file for unexpected errors in callbacks, tasks and threads. The engine continues."""
 
-    def in_loop(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    def on_loop_error(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
         where = str(context.get("message", ""))
         if isinstance(error, Exception):
-            _report(error, where)
+            _report_crash(error, where)
         else:
             log.error("%s", where)
 
-    def in_thread(what: threading.ExceptHookArgs) -> None:
+    def on_thread_error(what: threading.ExceptHookArgs) -> None:
         if isinstance(what.exc_value, Exception):
-            _report(what.exc_value, f"thread {what.thread.name if what.thread else ''}")
+            _report_crash(what.exc_value, f"thread {what.thread.name if what.thread else ''}")
 
-    loop.set_exception_handler(in_loop)
-    threading.excepthook = in_thread
+    loop.set_exception_handler(on_loop_error)
+    threading.excepthook = on_thread_error
 
 
-def _report(error: Exception, where: str) -> None:
+def _report_crash(error: Exception, where: str) -> None:
     path = write_crash_file(error, where)
     log.error("unforeseen %s: %s; see %s", type(error).__name__, where, path)
 
 
-def log_stacks() -> None:
+def log_task_stacks() -> None:
     """Log where every task waits."""
     for task in asyncio.all_tasks():
         frames = "; ".join(f"{frame.f_code.co_name}:{frame.f_lineno}" for frame in task.get_stack())

@@ -12,14 +12,14 @@ from plasmatui import __version__
 from plasmatui.base.users import user_name
 from plasmatui.coordination.coordinator import Coordinator
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.operations.incompatible_operations import Withheld
-from plasmatui.engine.process.idleness import Idleness
-from plasmatui.engine.process.loop_meter import Meter
-from plasmatui.engine.process.lost_journal import NOTICE
+from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
+from plasmatui.engine.process.idleness import IdleTimer
+from plasmatui.engine.process.loop_meter import LoopMeter
+from plasmatui.engine.process.lost_journal import NOTICE_KEY
 from plasmatui.engine.server.server import Server
-from plasmatui.engine.server.shared_socket import Sharing
+from plasmatui.engine.server.shared_socket import SharedSocket
 from plasmatui.engine.state.store import Store
-from plasmatui.engine.team.operations import summaries
+from plasmatui.engine.team.operations import summarize_newest_operations
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
@@ -29,29 +29,29 @@ from plasmatui.paths import EnginePaths, crash_dir
 
 
 @dataclass(frozen=True)
-class Description:
+class EngineDescription:
     """Builds the engine's status, its welcome to clients, and what other engines learn of it.
 
     Attributes:
-        id: name of this engine among others. started: Unix seconds.
-        other_engine: why another engine seems to work on this rack without coordination, or "".
+        id: name of this engine among others. started_at: Unix seconds.
+        other_engine_warning: why another engine seems to work on this rack without coordination, or "".
     """
 
     id: str
-    started: float
+    started_at: float
     paths: EnginePaths
     inventory: Callable[[], Inventory]
     store: Store
     journal: SqliteJournal
     server: Server
-    sharing: Sharing
+    shared_socket: SharedSocket
     runner: Runner
-    withheld: Withheld
+    incompatible_operations: IncompatibleOperations
     consoles: ConsoleHub
-    meter: Meter
-    idleness: Idleness
+    loop_meter: LoopMeter
+    idle_timer: IdleTimer
     coordinator: Coordinator
-    other_engine: Callable[[], str]
+    other_engine_warning: Callable[[], str]
 
     def status(self) -> wire.EngineStatus:
         counts = Counter(str(state.bmc.status) for state in self.store.states.values())
@@ -59,11 +59,11 @@ class Description:
         return wire.EngineStatus(
             version=__version__,
             pid=os.getpid(),
-            started=self.started,
+            started=self.started_at,
             inventory=str(self.inventory().path),
             clients=self.server.clients,
-            running=self.runner.running,
-            consoles_open=self.consoles.open,
+            running=self.runner.running_numbers,
+            consoles_open=self.consoles.open_count,
             counts=dict(counts),
             paths={
                 "socket": str(self.paths.socket),
@@ -71,21 +71,21 @@ class Description:
                 "consoles": str(self.paths.consoles),
                 "log": str(self.paths.log),
                 "crashes": str(crash_dir()),
-                **({"shared socket": str(self.paths.shared)} if self.sharing.shared else {}),
+                **({"shared socket": str(self.paths.shared)} if self.shared_socket.is_open else {}),
             },
-            lag_p99_ms=self.meter.lag_p99_ms,
-            cpu_percent=self.meter.cpu_percent,
+            lag_p99_ms=self.loop_meter.lag_p99_ms,
+            cpu_percent=self.loop_meter.cpu_percent,
             journal=(
-                (self.journal.problem or self.journal.late or self.store.notices.get(NOTICE, "")) + lost
+                (self.journal.problem or self.journal.late or self.store.notices.get(NOTICE_KEY, "")) + lost
             ).removeprefix("; "),
-            idle_exit=self.idleness.limit,
-            held=self.withheld.said,
-            other_engine=self.other_engine(),
+            idle_exit=self.idle_timer.timeout,
+            held=self.incompatible_operations.descriptions,
+            other_engine=self.other_engine_warning(),
             engines=self.coordinator.engines,
             shared=self.coordinator.problem,
         )
 
-    def welcome(self, client: int, read_only: bool, role: Role) -> wire.Welcome:
+    def make_welcome(self, client: int, read_only: bool, role: Role) -> wire.Welcome:
         inventory = self.inventory()
         return wire.Welcome(
             wire.PROTOCOL,
@@ -102,8 +102,10 @@ class Description:
             {name: own.help for name, own in inventory.actions.items()},
         )
 
-    def info(self) -> wire.EngineInfo:
+    def info_for_other_engines(self) -> wire.EngineInfo:
         user = user_name()
-        host, read = socket.gethostname(), tuple(sorted(self.consoles.read_nodes))
-        clients, operations = self.server.clients, summaries(self.store.operations.values())
-        return wire.EngineInfo(self.id, host, user, __version__, os.getpid(), self.started, clients, read, operations)
+        host, read = socket.gethostname(), tuple(sorted(self.consoles.nodes_with_readers))
+        clients, operations = self.server.clients, summarize_newest_operations(self.store.operations.values())
+        return wire.EngineInfo(
+            self.id, host, user, __version__, os.getpid(), self.started_at, clients, read, operations
+        )

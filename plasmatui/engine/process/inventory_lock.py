@@ -5,19 +5,20 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from plasmatui.engine.process.process import TOUCH_PACE, EngineLock, EngineRunsError
+from plasmatui.engine.process.process import LOCK_TOUCH_INTERVAL, EngineAlreadyRunningError, EngineLock
 from plasmatui.paths import EnginePaths
 from plasmatui.paths.lock import runs_already, stray, this_process
 
 log = logging.getLogger(__name__)
 
 
-class Claim:
+class InventoryLock:
     """The locks of an engine: one with its state, and one in the runtime directory for programs that only look
     there."""
 
     def __init__(self, paths: EnginePaths) -> None:
-        """Take the locks. Raises `EngineRunsError` if another engine runs, `OSError` if no lock can be created."""
+        """Take the locks. Raises `EngineAlreadyRunningError` if another engine runs, `OSError` if no lock can be
+        created."""
         self.problem = ""
         self._locks: list[EngineLock] = []
         try:
@@ -28,15 +29,15 @@ class Claim:
             self._locks.append(EngineLock(paths.lock))
             other = stray(paths)
             if other is not None:
-                raise EngineRunsError(runs_already(other, paths.lock))
-        except (OSError, EngineRunsError):
+                raise EngineAlreadyRunningError(runs_already(other, paths.lock))
+        except (OSError, EngineAlreadyRunningError):
             self.release()
             raise
 
-    async def keep(self) -> None:
+    async def touch_periodically(self) -> None:
         """Touch the lock periodically, to show that this engine is alive."""
         while True:
-            await asyncio.sleep(TOUCH_PACE)
+            await asyncio.sleep(LOCK_TOUCH_INTERVAL)
             for lock in self._locks:
                 await asyncio.to_thread(lock.touch)
 

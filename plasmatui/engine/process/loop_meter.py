@@ -7,21 +7,21 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-INTERVAL = 0.25
-WINDOW = 60.0
+SAMPLE_INTERVAL = 0.25
+WINDOW_SECONDS = 60.0
 
 
-class Meter:
+class LoopMeter:
     """Measures lag as the time by which a sleep ends too late.
 
     Args:
-        on_beat: called about once a second from the loop, as a sign of life.
+        on_heartbeat: called about once a second from the loop, as a sign of life.
     """
 
-    def __init__(self, on_beat: Callable[[], None] = lambda: None) -> None:
-        self._on_beat = on_beat
-        self._lags: deque[float] = deque(maxlen=int(WINDOW / INTERVAL))
-        self._cpu: deque[tuple[float, float]] = deque([(time.monotonic(), time.process_time())], maxlen=61)
+    def __init__(self, on_heartbeat: Callable[[], None] = lambda: None) -> None:
+        self._on_heartbeat = on_heartbeat
+        self._lag_samples: deque[float] = deque(maxlen=int(WINDOW_SECONDS / SAMPLE_INTERVAL))
+        self._cpu_samples: deque[tuple[float, float]] = deque([(time.monotonic(), time.process_time())], maxlen=61)
 
     async def run(self) -> None:
         """Measure until cancelled."""
@@ -29,24 +29,24 @@ class Meter:
         beat = 0
         while True:
             begin = loop.time()
-            await asyncio.sleep(INTERVAL)
-            self._lags.append(max(0.0, loop.time() - begin - INTERVAL))
+            await asyncio.sleep(SAMPLE_INTERVAL)
+            self._lag_samples.append(max(0.0, loop.time() - begin - SAMPLE_INTERVAL))
             beat += 1
             if beat % 4 == 0:
-                self._cpu.append((time.monotonic(), time.process_time()))
-                self._on_beat()
+                self._cpu_samples.append((time.monotonic(), time.process_time()))
+                self._on_heartbeat()
 
     @property
     def lag_p99_ms(self) -> float:
         """Return the 99th percentile of the lag in milliseconds."""
-        if not self._lags:
+        if not self._lag_samples:
             return 0.0
-        ordered = sorted(self._lags)
+        ordered = sorted(self._lag_samples)
         return 1000 * ordered[min(len(ordered) - 1, int(len(ordered) * 0.99))]
 
     @property
     def cpu_percent(self) -> float:
         """Return the CPU use in percent of one core."""
-        begin, used = self._cpu[0]
+        begin, used = self._cpu_samples[0]
         elapsed = time.monotonic() - begin
         return 100 * (time.process_time() - used) / elapsed if elapsed > 0 else 0.0

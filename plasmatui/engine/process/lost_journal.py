@@ -10,53 +10,53 @@ from plasmatui import units
 from plasmatui.engine.state.store import Store
 from plasmatui.paths import EnginePaths
 
-NOTICE = "journal lost"
+NOTICE_KEY = "journal lost"
 """Key of the notice in the store."""
 
 
-def emptied(paths: EnginePaths) -> str:
+def describe_missing_journal(paths: EnginePaths) -> str:
     """Return what has happened if an engine has run here and left no journal, or "". Ask before it is opened."""
     files = paths.journal, paths.journal.with_name(f"{paths.journal.name}-wal")
-    if not _size(paths.engine_id) or any(map(_size, files)):
+    if not _size_or_zero(paths.engine_id) or any(map(_size_or_zero, files)):
         return ""
     return f"the journal {paths.journal} was empty or missing, and a new one was started"
 
 
-class LostJournal:
+class LostJournalNotice:
     """The warning that the journal was lost. It is kept in a file of its own: the next journal may be lost as well.
 
     Attributes:
-        notice: "" if there is none.
+        text: "" if there is none.
     """
 
     def __init__(self, paths: EnginePaths, store: Store) -> None:
         self._file = paths.journal.with_name("journal.lost")
         self._store = store
-        self.notice = ""
+        self.text = ""
         with contextlib.suppress(OSError):
-            self._show(self._file.read_text(encoding="utf-8", errors="replace"))
+            self._publish(self._file.read_text(encoding="utf-8", errors="replace"))
 
-    def happened(self, what: str) -> None:
-        self._show(
+    def record_loss(self, what: str) -> None:
+        self._publish(
             f"{units.dated(time.time(), seconds=False)}: {what}. Locks, drains, unfinished operations and the audit "
             "may be lost: lock and drain such nodes again, then run plasmatui engine acknowledge"
         )
         with contextlib.suppress(OSError):  # on a full disk it is shown while this engine runs
-            self._file.write_text(self.notice, encoding="utf-8")
+            self._file.write_text(self.text, encoding="utf-8")
 
     def acknowledge(self) -> str:
         """End the notice, and return it. Raises `OSError`."""
-        notice = self.notice
+        notice = self.text
         self._file.unlink(missing_ok=True)
-        self._show("")
+        self._publish("")
         return notice
 
-    def _show(self, notice: str) -> None:
-        self.notice = notice
-        self._store.notice(NOTICE, notice)
+    def _publish(self, notice: str) -> None:
+        self.text = notice
+        self._store.set_notice(NOTICE_KEY, notice)
 
 
-def _size(path: Path) -> int:
+def _size_or_zero(path: Path) -> int:
     try:
         return path.stat().st_size
     except OSError:

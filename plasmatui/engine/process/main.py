@@ -11,38 +11,38 @@ import signal
 import sys
 from collections.abc import Sequence
 
-from plasmatui.engine.alerts.failed_start import LastHook
+from plasmatui.engine.alerts.failed_start import FailedStartHook
 from plasmatui.engine.devices import make_devices
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.process.crash_files import handle_faults, log_stacks, write_crash_file
-from plasmatui.engine.process.inventory_lock import Claim
-from plasmatui.engine.process.memory import settle_memory
+from plasmatui.engine.process.crash_files import install_crash_handlers, log_task_stacks, write_crash_file
+from plasmatui.engine.process.inventory_lock import InventoryLock
+from plasmatui.engine.process.memory import tune_heap_and_gc
 from plasmatui.engine.process.process import (
-    EngineRunsError,
+    EngineAlreadyRunningError,
     EngineStartError,
-    look_up_apart,
     make_directories,
-    notify,
+    notify_systemd,
     raise_file_limit,
     set_up_log,
+    use_separate_dns_threads,
 )
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.orders import ORDERS
-from plasmatui.operations.kind_registry import kind_for
+from plasmatui.operations.kind_registry import kind_of_order_type
 from plasmatui.paths import EnginePaths, NoHomeError, UnsafeDirectoryError, check_shared, engine_paths
 
 log = logging.getLogger(__name__)
 
 EXIT_OK, EXIT_FAILED, EXIT_USAGE = 0, 1, 2
 
-EXIT_RUNS = 75
+EXIT_ALREADY_RUNNING = 75
 """Another engine holds the lock (EX_TEMPFAIL of sysexits(3)). The caller may try again when it has ended."""
 
-SETTLED = 60.0
+LATE_IMPORT_DELAY = 60.0
 """Seconds after the start until the engine loads the modules that it has not needed yet."""
 
-LATER = (
+LATE_IMPORTS = (
     "plasmatui.cluster.dns",
     "plasmatui.engine.boots.log_feed",
     "plasmatui.engine.boots.line_reader",
@@ -59,73 +59,75 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
     """
     try:
         make_directories(paths)
-        claim = Claim(paths)
-    except EngineRunsError as error:  # the log is the other engine's
-        return _say(str(error), EXIT_RUNS)
+        lock = InventoryLock(paths)
+    except EngineAlreadyRunningError as error:  # the log is the other engine's
+        return _print_error(str(error), EXIT_ALREADY_RUNNING)
     except (EngineStartError, OSError) as error:
-        _say(str(error), EXIT_FAILED)
-        await LastHook(paths).notify_failed_start(str(error))
+        _print_error(str(error), EXIT_FAILED)
+        await FailedStartHook(paths).notify_failed_start(str(error))
         return EXIT_FAILED
-    keeping = asyncio.create_task(claim.keep(), name="lock")
-    loading = asyncio.create_task(load_rest(), name="load the rest")
+    keeping = asyncio.create_task(lock.touch_periodically(), name="lock")
+    loading = asyncio.create_task(import_remaining_modules(), name="load the rest")
     try:
         set_up_log(paths.log)
         raise_file_limit()
-        look_up_apart(asyncio.get_running_loop())
-        handle_faults(asyncio.get_running_loop())
-        if claim.problem:
-            log.warning("%s", claim.problem)
+        use_separate_dns_threads(asyncio.get_running_loop())
+        install_crash_handlers(asyncio.get_running_loop())
+        if lock.problem:
+            log.warning("%s", lock.problem)
         try:
             inventory = await asyncio.to_thread(lambda: load(paths.current()))
             if inventory.policy.access is not None:
                 check_shared(paths.shared.parent)  # before any BMC has a session of an engine that may not be
-            engine = await Engine.start(paths, inventory, make_devices, idle=idle, before_serving=_handle_signals)
+            engine = await Engine.start(
+                paths, inventory, make_devices, idle=idle, before_serving=_install_signal_handlers
+            )
         except (InventoryError, OSError) as error:
-            return await _refuse(paths, str(error), EXIT_USAGE)
+            return await _fail_to_start(paths, str(error), EXIT_USAGE)
         except (EngineStartError, UnsafeDirectoryError) as error:
-            return await _refuse(paths, str(error), EXIT_FAILED)
+            return await _fail_to_start(paths, str(error), EXIT_FAILED)
         except Exception as error:
-            await LastHook(paths).notify_failed_start(f"It hit an unexpected {type(error).__name__}.")
+            await FailedStartHook(paths).notify_failed_start(f"It hit an unexpected {type(error).__name__}.")
             raise
-        notify(f"READY=1\nMAINPID={os.getpid()}")
-        await engine.stopped.wait()
-        notify("STOPPING=1")
+        notify_systemd(f"READY=1\nMAINPID={os.getpid()}")
+        await engine.stop_requested.wait()
+        notify_systemd("STOPPING=1")
         await engine.close()
         return EXIT_OK
     finally:
         keeping.cancel()
         loading.cancel()
-        claim.release()
+        lock.release()
 
 
-async def load_rest(after: float = SETTLED) -> None:
+async def import_remaining_modules(after: float = LATE_IMPORT_DELAY) -> None:
     """Load what was skipped for a quick start. When plasmatui is updated, running operations then end with the version
     that began them."""
     await asyncio.sleep(after)
-    for name in LATER:
+    for name in LATE_IMPORTS:
         await asyncio.to_thread(importlib.import_module, name)
     for order in ORDERS:
-        await asyncio.to_thread(kind_for, order)
+        await asyncio.to_thread(kind_of_order_type, order)
 
 
-async def _refuse(paths: EnginePaths, message: str, code: int) -> int:
+async def _fail_to_start(paths: EnginePaths, message: str, code: int) -> int:
     log.error("%s", message)
-    _say(message, code)
-    await LastHook(paths).notify_failed_start(message)
+    _print_error(message, code)
+    await FailedStartHook(paths).notify_failed_start(message)
     return code
 
 
-def _say(message: str, code: int) -> int:
+def _print_error(message: str, code: int) -> int:
     print(f"plasmatui engine: {message}", file=sys.stderr, flush=True)  # noqa: T201 - who starts it reads this
     return code
 
 
-def _handle_signals(engine: Engine) -> None:
+def _install_signal_handlers(engine: Engine) -> None:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, engine.stop, f"signal {number.name}")
     loop.add_signal_handler(signal.SIGHUP, engine.reload_soon)
-    loop.add_signal_handler(signal.SIGUSR1, log_stacks)
+    loop.add_signal_handler(signal.SIGUSR1, log_task_stacks)
 
 
 def _seconds(text: str) -> float:
@@ -135,7 +137,7 @@ def _seconds(text: str) -> float:
     return value
 
 
-def _arguments(arguments: Sequence[str]) -> argparse.Namespace:
+def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="plasmatui", description="Run the engine in the foreground.")
     parser.add_argument(
         "-i", "--inventory", metavar="FILE", default=os.environ.get("PLASMATUI_INVENTORY") or "inventory.yaml"
@@ -153,8 +155,8 @@ def _arguments(arguments: Sequence[str]) -> argparse.Namespace:
 
 def main(arguments: Sequence[str]) -> int:
     """Run the engine and return the exit code."""
-    chosen = _arguments(arguments)
-    settle_memory()
+    chosen = _parse_arguments(arguments)
+    tune_heap_and_gc()
     try:
         return asyncio.run(run_engine(engine_paths(chosen.inventory), idle=chosen.idle))
     except KeyboardInterrupt:

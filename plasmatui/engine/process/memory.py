@@ -7,14 +7,14 @@ import ctypes
 import gc
 from typing import Final
 
-PACE: Final = 120.0
+TRIM_INTERVAL: Final = 120.0
 """Seconds between two returns of free memory to the system. Each takes 4 ms with 1000 nodes."""
 
 _M_ARENA_MAX: Final = -8
 """Option of mallopt(3)."""
 
 
-def settle_memory() -> None:
+def tune_heap_and_gc() -> None:
     """Make all threads share one heap. By default, glibc gives each thread its own, and other threads cannot use the
     free memory in it. Python runs one thread at a time, so threads rarely wait for the shared heap.
 
@@ -28,15 +28,15 @@ def settle_memory() -> None:
     gc.set_threshold(10_000, 3, 33)
 
 
-async def return_memory() -> None:
-    """Return free memory to the system every `PACE` seconds. Otherwise glibc keeps it: 11 MB with 1000 nodes, after
-    their first connections and queries.
+async def trim_memory_periodically() -> None:
+    """Return free memory to the system every `TRIM_INTERVAL` seconds. Otherwise glibc keeps it: 11 MB with 1000 nodes,
+    after their first connections and queries.
 
     A finished `NodeWork` is a reference cycle in the garbage collector's oldest generation. With our thresholds, Python
     may not collect that generation for weeks. So it is collected here whenever objects have entered it."""
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
     while True:
-        await asyncio.sleep(PACE)
+        await asyncio.sleep(TRIM_INTERVAL)
         if gc.get_count()[2]:
             gc.collect()
         if trim is not None:

@@ -27,25 +27,25 @@ from plasmatui.model.operation import OperationRecord, Order
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationState, Power, Severity, Stage
 
-OUTCOMES: Final = ("installer-up", "healthy", "stopped")
-LAST_STAGES: Final = (Stage.FIRST_BOOT, Stage.SERVICES_UP, Stage.JOINING, Stage.VOTER, Stage.HEALTHY)
+BOOT_OUTCOMES: Final = ("installer-up", "healthy", "stopped")
+RUNNING_SYSTEM_STAGES: Final = (Stage.FIRST_BOOT, Stage.SERVICES_UP, Stage.JOINING, Stage.VOTER, Stage.HEALTHY)
 """Stages that also appear for systems that have been running for a long time."""
 
-OTHER: Final = "other"
+OTHER_LABEL: Final = "other"
 
-READY: Final = {True: "ready", False: "not-ready", None: "unknown"}
+READINESS_LABELS: Final = {True: "ready", False: "not-ready", None: "unknown"}
 
-BUCKETS: Final = (1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 240.0, 480.0, 900.0, 1800.0)
+STAGE_BUCKETS: Final = (1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 240.0, 480.0, 900.0, 1800.0)
 """Histogram buckets in seconds: a boot loader takes one, server firmware takes minutes."""
 
-ORDERS: Final = tuple(str(order.__struct_config__.tag) for order in get_args(Order))
+OPERATION_KINDS: Final = tuple(str(order.__struct_config__.tag) for order in get_args(Order))
 
-REMEMBERED: Final = 4096
+MAX_REMEMBERED_OPERATIONS: Final = 4096
 """Number of finished operations to remember, so that none is counted twice."""
 
 
 class EngineMetrics:
-    """Holds the Prometheus registry and its counters. Call `text` on the engine's loop to get the response.
+    """Holds the Prometheus registry and its counters. Call `render` on the engine's loop to get the response.
 
     Args:
         status: returns the state of the engine. started: Unix seconds from which on events are counted.
@@ -53,150 +53,154 @@ class EngineMetrics:
 
     def __init__(self, store: Store, status: Callable[[], wire.EngineStatus], started: float) -> None:
         self._store = store
-        self._started = started
-        self._findings = {name: _finding_ids(state) for name, state in store.states.items()}
-        self._bmcs = {name: state.bmc.finding for name, state in store.states.items()}
-        self._boots: dict[str, tuple[int, set[str]]] = {}
-        self._ended: OrderedDict[int, None] = OrderedDict()
+        self._started_at = started
+        self._last_finding_ids = {name: _finding_ids(state) for name, state in store.states.items()}
+        self._last_bmc_findings = {name: state.bmc.finding for name, state in store.states.items()}
+        self._counted_boot_events: dict[str, tuple[int, set[str]]] = {}
+        self._counted_operations: OrderedDict[int, None] = OrderedDict()
         registry = self._registry = CollectorRegistry()
-        self._begun = Counter("plasmatui_boots_begun_total", "Boots that began.", ["profile"], registry=registry)
-        self._outcomes = Counter(
+        self._boots_begun_counter = Counter(
+            "plasmatui_boots_begun_total", "Boots that began.", ["profile"], registry=registry
+        )
+        self._boot_outcome_counter = Counter(
             "plasmatui_boots_total",
             "Boots by outcome: installer-up, healthy or stopped. One boot may have several outcomes.",
             ["profile", "outcome"],
             registry=registry,
         )
-        self._stages = Histogram(
+        self._stage_histogram = Histogram(
             "plasmatui_boot_stage_seconds",
             "How long stages of boots and installations took.",
             ["stage", "profile"],
-            buckets=BUCKETS,
+            buckets=STAGE_BUCKETS,
             registry=registry,
         )
-        self._raised = Counter("plasmatui_findings_raised_total", "Findings raised.", ["finding"], registry=registry)
-        self._bmc_errors = Counter(
+        self._findings_raised_counter = Counter(
+            "plasmatui_findings_raised_total", "Findings raised.", ["finding"], registry=registry
+        )
+        self._bmc_error_counter = Counter(
             "plasmatui_bmc_errors_total", "Times that a BMC became unusable, by cause.", ["kind"], registry=registry
         )
-        self._operations = Counter(
+        self._operation_counter = Counter(
             "plasmatui_operations_total", "Operations that ended.", ["kind", "state"], registry=registry
         )
-        self._parts = Counter(
+        self._operation_node_counter = Counter(
             "plasmatui_operation_nodes_total", "Nodes of operations that ended.", ["kind", "state"], registry=registry
         )
-        self._failures = Counter(
+        self._failure_counter = Counter(
             "plasmatui_operation_failures_total",
             "Nodes that failed in finished operations, by cause.",
             ["kind", "error"],
             registry=registry,
         )
-        registry.register(_Standing(store, status))
-        self._profiles: set[str] = set()
-        self._errors: dict[int, dict[str, str]] = {}  # of the failed nodes of running operations
-        self._failing: set[str] = set()
-        self._begin()
+        registry.register(_GaugeCollector(store, status))
+        self._initialized_profiles: set[str] = set()
+        self._errors_by_operation: dict[int, dict[str, str]] = {}  # of the failed nodes of running operations
+        self._kinds_with_failure_series: set[str] = set()
+        self._create_zero_series()
 
-    def text(self) -> bytes:
+    def render(self) -> bytes:
         """Return all metrics in the exposition format."""
-        self._begin_profiles()
+        self._create_profile_series()
         return generate_latest(self._registry)
 
-    def _begin(self) -> None:
+    def _create_zero_series(self) -> None:
         """Create counters with 0 before anything happens. For Prometheus, a series that starts at 20 did not
         increase (its guide on instrumentation, "Avoid missing metrics")."""
-        known = (*FINDINGS, *FAILURES, OTHER)
+        known = (*FINDINGS, *FAILURES, OTHER_LABEL)
         for finding in known:
-            self._raised.labels(finding)
-        for finding in (each for each in known if each.startswith("bmc-") or each == OTHER):
-            self._bmc_errors.labels(finding)
-        for kind in ORDERS:
+            self._findings_raised_counter.labels(finding)
+        for finding in (each for each in known if each.startswith("bmc-") or each == OTHER_LABEL):
+            self._bmc_error_counter.labels(finding)
+        for kind in OPERATION_KINDS:
             for state in (state for state in OperationState if state.ended):
-                self._operations.labels(kind, state)
-                self._parts.labels(kind, state)
+                self._operation_counter.labels(kind, state)
+                self._operation_node_counter.labels(kind, state)
 
-    def _begin_profiles(self) -> None:
+    def _create_profile_series(self) -> None:
         """Create counters with 0 for the profiles of the inventory, which may change. Only the stage used in alerts is
         created, because each stage has fifteen series."""
-        for profile in {node.profile for node in self._store.nodes.values()} - self._profiles:
-            self._profiles.add(profile)
-            self._begun.labels(profile)
-            self._stages.labels(Stage.HTTP_INITRD, profile)
-            for outcome in OUTCOMES:
-                self._outcomes.labels(profile, outcome)
+        for profile in {node.profile for node in self._store.nodes.values()} - self._initialized_profiles:
+            self._initialized_profiles.add(profile)
+            self._boots_begun_counter.labels(profile)
+            self._stage_histogram.labels(Stage.HTTP_INITRD, profile)
+            for outcome in BOOT_OUTCOMES:
+                self._boot_outcome_counter.labels(profile, outcome)
 
     def on_changes(self, changes: wire.Changes, _frame: bytes) -> None:
         """Process a change set of the store."""
         for state in changes.states:
-            self._state(state)
+            self._count_state_change(state)
         for timeline in changes.timelines:
-            self._timeline(timeline)
+            self._count_boot(timeline)
         for row in changes.rows:
             if row.node.state is OperationState.FAILED:
-                self._errors.setdefault(row.number, {})[row.node.node] = row.node.error
+                self._errors_by_operation.setdefault(row.number, {})[row.node.node] = row.node.error
         for record in changes.operations:
-            self._operation(record)
+            self._count_operation(record)
 
-    def _state(self, state: NodeState) -> None:
-        before, now = self._findings.get(state.name, frozenset()), _finding_ids(state)
+    def _count_state_change(self, state: NodeState) -> None:
+        before, now = self._last_finding_ids.get(state.name, frozenset()), _finding_ids(state)
         for finding in now - before:
-            self._raised.labels(_known(finding)).inc()
-        self._findings[state.name] = now
-        if state.bmc.finding and state.bmc.finding != self._bmcs.get(state.name):
-            self._bmc_errors.labels(_known(state.bmc.finding)).inc()
-        self._bmcs[state.name] = state.bmc.finding
+            self._findings_raised_counter.labels(_known_id_or_other(finding)).inc()
+        self._last_finding_ids[state.name] = now
+        if state.bmc.finding and state.bmc.finding != self._last_bmc_findings.get(state.name):
+            self._bmc_error_counter.labels(_known_id_or_other(state.bmc.finding)).inc()
+        self._last_bmc_findings[state.name] = state.bmc.finding
 
-    def _timeline(self, timeline: BootTimeline) -> None:
+    def _count_boot(self, timeline: BootTimeline) -> None:
         """Count each stage and each outcome of a boot once, when first seen. A system that was already up did not
         boot, even if the end of its boot is seen."""
-        number, seen = self._boots.get(timeline.node, (0, set()))
+        number, seen = self._counted_boot_events.get(timeline.node, (0, set()))
         if timeline.number < number:
             return
         seen = set() if timeline.number > number else seen
-        self._boots[timeline.node] = timeline.number, seen
-        if all(span.stage in LAST_STAGES for span in timeline.stages):
+        self._counted_boot_events[timeline.node] = timeline.number, seen
+        if all(span.stage in RUNNING_SYSTEM_STAGES for span in timeline.stages):
             return
         node = self._store.nodes.get(timeline.node)
         profile = node.profile if node is not None else ""
-        if self._first(seen, "begun", timeline.begin):
-            self._begun.labels(profile).inc()
+        if self._is_first_sighting(seen, "begun", timeline.begin):
+            self._boots_begun_counter.labels(profile).inc()
         last = 0.0
         for span in timeline.stages:
             last = max(last, span.end or span.begin or 0.0)
             done = span.state == "done" and not span.inferred and span.begin is not None
-            if done and span.end is not None and self._first(seen, f"stage {span.stage}", span.end):
-                self._stages.labels(span.stage, profile).observe(max(0.0, span.end - (span.begin or 0.0)))
-        if timeline.outcome in OUTCOMES and self._first(seen, f"outcome {timeline.outcome}", last):
-            self._outcomes.labels(profile, timeline.outcome).inc()
+            if done and span.end is not None and self._is_first_sighting(seen, f"stage {span.stage}", span.end):
+                self._stage_histogram.labels(span.stage, profile).observe(max(0.0, span.end - (span.begin or 0.0)))
+        if timeline.outcome in BOOT_OUTCOMES and self._is_first_sighting(seen, f"outcome {timeline.outcome}", last):
+            self._boot_outcome_counter.labels(profile, timeline.outcome).inc()
 
-    def _first(self, seen: set[str], what: str, at: float | None) -> bool:
+    def _is_first_sighting(self, seen: set[str], what: str, at: float | None) -> bool:
         """Return whether something is seen for the first time, and by this engine process."""
         if what in seen:
             return False
         seen.add(what)
-        return at is not None and at >= self._started
+        return at is not None and at >= self._started_at
 
-    def _operation(self, record: OperationRecord) -> None:
+    def _count_operation(self, record: OperationRecord) -> None:
         kind = str(record.order.__struct_config__.tag)
-        if kind not in self._failing:  # all errors of all kinds would be two thousand series
-            self._failing.add(kind)
-            for error in (*FINDINGS, *FAILURES, OTHER):
-                self._failures.labels(kind, error)
+        if kind not in self._kinds_with_failure_series:  # all errors of all kinds would be two thousand series
+            self._kinds_with_failure_series.add(kind)
+            for error in (*FINDINGS, *FAILURES, OTHER_LABEL):
+                self._failure_counter.labels(kind, error)
         if (tally := record.tally) is None:
             return
-        errors = self._errors.pop(record.number, {})
-        if record.end < self._started or record.number in self._ended:
+        errors = self._errors_by_operation.pop(record.number, {})
+        if record.end < self._started_at or record.number in self._counted_operations:
             return
-        self._ended[record.number] = None
-        if len(self._ended) > REMEMBERED:
-            self._ended.popitem(last=False)
-        self._operations.labels(kind, record.state).inc()
-        self._parts.labels(kind, OperationState.DONE).inc(tally.done)
-        self._parts.labels(kind, OperationState.FAILED).inc(tally.failed)
-        self._parts.labels(kind, OperationState.CANCELLED).inc(tally.cancelled)
+        self._counted_operations[record.number] = None
+        if len(self._counted_operations) > MAX_REMEMBERED_OPERATIONS:
+            self._counted_operations.popitem(last=False)
+        self._operation_counter.labels(kind, record.state).inc()
+        self._operation_node_counter.labels(kind, OperationState.DONE).inc(tally.done)
+        self._operation_node_counter.labels(kind, OperationState.FAILED).inc(tally.failed)
+        self._operation_node_counter.labels(kind, OperationState.CANCELLED).inc(tally.cancelled)
         for error in errors.values():
-            self._failures.labels(kind, _known(error)).inc()
+            self._failure_counter.labels(kind, _known_id_or_other(error)).inc()
 
 
-class _Standing(Collector):
+class _GaugeCollector(Collector):
     """Gauges that are read from the store on request."""
 
     def __init__(self, store: Store, status: Callable[[], wire.EngineStatus]) -> None:
@@ -204,19 +208,19 @@ class _Standing(Collector):
         self._status = status
 
     def collect(self) -> Iterator[Metric]:
-        yield from self._engine()
-        yield from self._nodes()
-        yield from self._disks()
-        yield from self._cluster()
-        yield from self._workloads()
-        yield from self._logs()
+        yield from self._engine_gauges()
+        yield from self._node_gauges()
+        yield from self._disk_gauges()
+        yield from self._cluster_gauges()
+        yield from self._workload_gauges()
+        yield from self._log_source_gauges()
         operations = list(map(self._store.operations.header, self._store.operations))
         running = Count(str(record.order.__struct_config__.tag) for record in operations if not record.state.ended)
-        yield _family("plasmatui_operations_running", "Operations that have not ended.", "kind", running)
+        yield _labelled_gauge("plasmatui_operations_running", "Operations that have not ended.", "kind", running)
         held = sum(record.state is OperationState.HELD for record in operations)
         yield GaugeMetricFamily("plasmatui_operations_held", "Operations that wait for a person.", value=held)
 
-    def _engine(self) -> Iterator[Metric]:
+    def _engine_gauges(self) -> Iterator[Metric]:
         status = self._status()
         yield InfoMetricFamily("plasmatui_engine", "The engine.", value={"version": __version__})
         for name, text, value in (
@@ -233,12 +237,12 @@ class _Standing(Collector):
         ):
             yield GaugeMetricFamily(f"plasmatui_engine_{name}", text, value=value)
 
-    def _nodes(self) -> Iterator[Metric]:
+    def _node_gauges(self) -> Iterator[Metric]:
         states = self._store.states.values()
         power = Count(str(state.power.value) for state in states)
-        yield _family("plasmatui_nodes_power", "Nodes by power.", "power", power, Power)
+        yield _labelled_gauge("plasmatui_nodes_power", "Nodes by power.", "power", power, Power)
         health = Count(str(state.health) for state in states)
-        yield _family(
+        yield _labelled_gauge(
             "plasmatui_nodes_health",
             "Nodes by health of their services, or else their system.",
             "health",
@@ -246,31 +250,36 @@ class _Standing(Collector):
             Health,
         )
         bmcs = Count(str(state.bmc.status) for state in states)
-        yield _family("plasmatui_bmcs", "BMCs by the state of their connection.", "status", bmcs, BmcStatus)
+        yield _labelled_gauge("plasmatui_bmcs", "BMCs by the state of their connection.", "status", bmcs, BmcStatus)
         consoles = Count(str(state.console.status) for state in states)
-        yield _family("plasmatui_consoles", "Serial consoles by state.", "status", consoles, ConsoleStatus)
-        findings = Count(_known(finding.id) for state in states for finding in state.findings)
-        yield _family("plasmatui_findings", "Findings that stand now.", "finding", findings)
+        yield _labelled_gauge("plasmatui_consoles", "Serial consoles by state.", "status", consoles, ConsoleStatus)
+        findings = Count(_known_id_or_other(finding.id) for state in states for finding in state.findings)
+        yield _labelled_gauge("plasmatui_findings", "Findings that stand now.", "finding", findings)
         errors = Count(
-            _known(each.id) for state in states for each in state.findings if each.severity is Severity.ERROR
+            _known_id_or_other(each.id)
+            for state in states
+            for each in state.findings
+            if each.severity is Severity.ERROR
         )
-        yield _family("plasmatui_errors", "Findings of the severity error that stand now.", "finding", errors)
+        yield _labelled_gauge("plasmatui_errors", "Findings of the severity error that stand now.", "finding", errors)
         judgements = [judge(state) for state in states]
         verdicts = Count(str(each.verdict) for each in judgements)
-        yield _family("plasmatui_nodes_verdict", "Nodes by their worst fault.", "verdict", verdicts, Verdict)
+        yield _labelled_gauge("plasmatui_nodes_verdict", "Nodes by their worst fault.", "verdict", verdicts, Verdict)
         faults = (fault for each in judgements for fault in each.faults if fault.verdict is Verdict.NEEDS_PART)
         parts = Count(str(fault.part.kind) for fault in faults if fault.part is not None)
-        yield _family("plasmatui_parts_failed", "Parts that must be replaced or repaired.", "kind", parts)
+        yield _labelled_gauge("plasmatui_parts_failed", "Parts that must be replaced or repaired.", "kind", parts)
 
-    def _disks(self) -> Iterator[Metric]:
+    def _disk_gauges(self) -> Iterator[Metric]:
         disks = [disk for system in self._store.systems.values() for disk in system.disks]
         conditions = Count(str(disk.condition) for disk in disks)
-        yield _family("plasmatui_disks", "Disks by what SMART says of them.", "health", conditions, DiskCondition)
+        yield _labelled_gauge(
+            "plasmatui_disks", "Disks by what SMART says of them.", "health", conditions, DiskCondition
+        )
         wear = max((disk.wear or 0 for disk in disks), default=0)
         text = "Share of its rated endurance that the most worn disk has used."
         yield GaugeMetricFamily("plasmatui_disk_wear_max_ratio", text, value=wear / 100)
 
-    def _cluster(self) -> Iterator[Metric]:
+    def _cluster_gauges(self) -> Iterator[Metric]:
         services = Count(
             (service.service, str(service.status))
             for node in self._store.services.values()
@@ -282,28 +291,28 @@ class _Standing(Collector):
             for health in Health:
                 family.add_metric((name, health), services[name, health])
         yield family
-        groups = self._store.groups
+        groups = self._store.raft_group_states
         for word, text in (
             ("healthy", "Voters of a raft group that are known to be healthy."),
             ("voters", "Voters of a raft group."),
             ("needed", "How many voters are a majority."),
         ):
             counts = {group.name: getattr(group, word) for group in groups}
-            yield _family(f"plasmatui_raft_{word}", text, "group", counts)
+            yield _labelled_gauge(f"plasmatui_raft_{word}", text, "group", counts)
         leaders = {group.name: int(bool(group.leader)) for group in groups}
-        yield _family("plasmatui_raft_has_leader", "Whether a majority names a leader.", "group", leaders)
+        yield _labelled_gauge("plasmatui_raft_has_leader", "Whether a majority names a leader.", "group", leaders)
 
-    def _workloads(self) -> Iterator[Metric]:
+    def _workload_gauges(self) -> Iterator[Metric]:
         found = [each for state in self._store.states.values() for each in state.facts.workloads]
         services = sorted({each.service for each in found})
-        ready = Count((each.service, READY[each.ready]) for each in found if each.kind != "plasmavmc")
+        ready = Count((each.service, READINESS_LABELS[each.ready]) for each in found if each.kind != "plasmavmc")
         cordons = Count((each.service, "us" if each.ours else "others") for each in found if each.cordoned)
         nodes = GaugeMetricFamily("plasmatui_workload_nodes", "Nodes of a workload.", labels=("service", "state"))
         cordoned = GaugeMetricFamily(
             "plasmatui_workload_cordoned", "Nodes that are out of a workload's service.", labels=("service", "by")
         )
         for service in sorted({service for service, _ in ready}):
-            for state in READY.values():
+            for state in READINESS_LABELS.values():
                 nodes.add_metric((service, state), ready[service, state])
             for by in ("us", "others"):
                 cordoned.add_metric((service, by), cordons[service, by])
@@ -312,15 +321,15 @@ class _Standing(Collector):
             name: [each.count for each in found if each.service == name and each.count is not None] for name in services
         }
         work = {name: sum(each) for name, each in counts.items() if each}
-        yield _family("plasmatui_workload_items", "Pods, jobs or VMs, summed over the nodes.", "service", work)
+        yield _labelled_gauge("plasmatui_workload_items", "Pods, jobs or VMs, summed over the nodes.", "service", work)
 
-    def _logs(self) -> Iterator[Metric]:
+    def _log_source_gauges(self) -> Iterator[Metric]:
         """Report the worst source of each kind and format. Source names are no labels, because they contain paths."""
         labels = ("kind", "format")
         lag = GaugeMetricFamily("plasmatui_log_lag_seconds", "How far the reading of a log lags behind.", labels=labels)
         stuck = GaugeMetricFamily("plasmatui_log_sources_failed", "Log sources that cannot be read.", labels=labels)
         dropped = GaugeMetricFamily("plasmatui_log_dropped_lines", "Lines that did not fit.", labels=labels)
-        sources = self._store.sources.values()
+        sources = self._store.log_sources.values()
         for key in sorted({(source.kind, source.format) for source in sources}):
             each = [source for source in sources if (source.kind, source.format) == key]
             lag.add_metric(key, max(source.lag for source in each))
@@ -329,12 +338,12 @@ class _Standing(Collector):
         yield from (lag, stuck, dropped)
 
 
-def _family(
-    name: str, text: str, label: str, counts: Count[str] | dict[str, int], words: type | None = None
+def _labelled_gauge(
+    name: str, text: str, label: str, counts: Count[str] | dict[str, int], all_values: type | None = None
 ) -> GaugeMetricFamily:
-    """Return a gauge with one label. `words`: all values of the label, so that missing ones are reported as 0."""
+    """Return a gauge with one label. `all_values`: all values of the label, so that missing ones are reported as 0."""
     family = GaugeMetricFamily(name, text, labels=(label,))
-    values = [str(word) for word in words] if words is not None else []  # type: ignore[attr-defined]
+    values = [str(word) for word in all_values] if all_values is not None else []  # type: ignore[attr-defined]
     for value in dict.fromkeys((*values, *sorted(counts))):
         family.add_metric((value,), counts.get(value, 0))
     return family
@@ -344,5 +353,5 @@ def _finding_ids(state: NodeState) -> frozenset[str]:
     return frozenset(finding.id for finding in state.findings)
 
 
-def _known(finding: str) -> str:
-    return finding if finding in FINDINGS or finding in FAILURES else OTHER
+def _known_id_or_other(finding: str) -> str:
+    return finding if finding in FINDINGS or finding in FAILURES else OTHER_LABEL

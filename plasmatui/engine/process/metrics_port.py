@@ -18,65 +18,65 @@ if TYPE_CHECKING:  # loaded when metrics are asked for
 
 log = logging.getLogger(__name__)
 
-ANSWER_LIMIT: Final = 5.0
+SCRAPE_TIMEOUT: Final = 5.0
 """Time limit in seconds for the engine's loop to answer a scrape."""
 
-NOTICE: Final = "metrics"
+NOTICE_KEY: Final = "metrics"
 
 
 class MetricsPort:
-    """Serves the metrics over HTTP. Call `retarget` after the inventory was read, and `close` at the end."""
+    """Serves the metrics over HTTP. Call `listen_on` after the inventory was read, and `close` at the end."""
 
     def __init__(self, store: Store, status: Callable[[], wire.EngineStatus], started: float) -> None:
         self._store = store
         self._status = status
-        self._started = started
+        self._started_at = started
         self._metrics: EngineMetrics | None = None
         self._unsubscribe: Callable[[], None] = lambda: None
         self._server: WSGIServer | None = None
-        self._place = ""
+        self._address = ""
 
     @property
-    def place(self) -> str:
+    def address(self) -> str:
         """Return the address it listens on, "" if none."""
-        return self._place if self._server is not None else ""
+        return self._address if self._server is not None else ""
 
-    async def retarget(self, place: str) -> None:
+    async def listen_on(self, address: str) -> None:
         """Listen on `HOST:PORT`, or stop listening. A failure only causes a notice."""
-        if place == self._place and (self._server is not None or not place):
+        if address == self._address and (self._server is not None or not address):
             return
-        await self._shut()
-        self._place = place
-        self._store.notice(NOTICE, "")
-        if not place:
+        await self._stop_server()
+        self._address = address
+        self._store.set_notice(NOTICE_KEY, "")
+        if not address:
             return
-        host, _, port = place.rpartition(":")
+        host, _, port = address.rpartition(":")
         try:
-            self._server = await asyncio.to_thread(self._listen, host, int(port), asyncio.get_running_loop())
+            self._server = await asyncio.to_thread(self._start_server, host, int(port), asyncio.get_running_loop())
         except OSError as error:
             text = (
-                f"metrics are not served, because the engine cannot listen on {place} (policy.metrics): "
+                f"metrics are not served, because the engine cannot listen on {address} (policy.metrics): "
                 f"{error.strerror or error}"
             )
             log.warning("%s", text)
-            self._store.notice(NOTICE, text)
+            self._store.set_notice(NOTICE_KEY, text)
             return
-        metrics = self._counting()
+        metrics = self._get_or_create_metrics()
         self._unsubscribe = self._store.subscribe(metrics.on_changes)
-        log.info("metrics at http://%s/metrics", place)
+        log.info("metrics at http://%s/metrics", address)
 
     async def close(self) -> None:
-        await self._shut()
+        await self._stop_server()
 
-    def _counting(self) -> EngineMetrics:
+    def _get_or_create_metrics(self) -> EngineMetrics:
         """Return the metrics. They keep their counters when the address changes."""
         from plasmatui.engine.process.metrics import EngineMetrics
 
         if self._metrics is None:
-            self._metrics = EngineMetrics(self._store, self._status, self._started)
+            self._metrics = EngineMetrics(self._store, self._status, self._started_at)
         return self._metrics
 
-    def _listen(self, host: str, port: int, loop: asyncio.AbstractEventLoop) -> WSGIServer:
+    def _start_server(self, host: str, port: int, loop: asyncio.AbstractEventLoop) -> WSGIServer:
         """Start serving. The text is created on the engine's loop, where the state is; each request waits in its own
         thread."""
         import threading
@@ -84,14 +84,14 @@ class MetricsPort:
 
         from prometheus_client.exposition import ThreadingWSGIServer
 
-        class Quiet(WSGIRequestHandler):
-            timeout = ANSWER_LIMIT
+        class QuietHandler(WSGIRequestHandler):
+            timeout = SCRAPE_TIMEOUT
 
             def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the library's name
                 pass
 
-        async def text() -> bytes:
-            return self._counting().text()
+        async def render() -> bytes:
+            return self._get_or_create_metrics().render()
 
         def answer(environ: dict[str, object], start: Callable[..., object]) -> list[bytes]:
             if environ.get("PATH_INFO") not in ("/metrics", "/") or environ.get("REQUEST_METHOD") not in (
@@ -101,18 +101,18 @@ class MetricsPort:
                 start("404 Not Found", [("Content-Type", "text/plain")])
                 return [b"/metrics\n"]
             try:
-                body = asyncio.run_coroutine_threadsafe(text(), loop).result(ANSWER_LIMIT)
+                body = asyncio.run_coroutine_threadsafe(render(), loop).result(SCRAPE_TIMEOUT)
             except (LateError, RuntimeError):
                 start("503 Service Unavailable", [("Content-Type", "text/plain")])
                 return [b"the engine does not answer\n"]
             start("200 OK", [("Content-Type", "text/plain; version=0.0.4; charset=utf-8")])
             return [body]
 
-        server = make_server(host, port, answer, ThreadingWSGIServer, handler_class=Quiet)
+        server = make_server(host, port, answer, ThreadingWSGIServer, handler_class=QuietHandler)
         threading.Thread(target=server.serve_forever, name="metrics", daemon=True).start()
         return server
 
-    async def _shut(self) -> None:
+    async def _stop_server(self) -> None:
         self._unsubscribe()
         self._unsubscribe = lambda: None
         server, self._server = self._server, None

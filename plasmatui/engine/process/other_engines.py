@@ -12,20 +12,20 @@ from pathlib import Path
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import ConsoleStatus
 
-SHARE = 0.8
+MIN_HELD_CONSOLE_FRACTION = 0.8
 """Share of consoles held by another client from which on it must be an engine: a person does not open so many."""
 
-OTHER = (
+OTHER_ENGINE_WARNING = (
     "another client holds nearly every serial console. A second engine may be using this rack, from another host or "
     "with a copy of the inventory. Two engines do not see each other's operations and locks, and may take two voters "
     "down at once. Stop one of them (plasmatui engine stop) and share the other, or set policy.shared"
 )
 
-_WANTED = (ConsoleStatus.OPEN, ConsoleStatus.HELD, ConsoleStatus.CONNECTING, ConsoleStatus.WAITING)
+_WANTED_CONSOLE_STATUSES = (ConsoleStatus.OPEN, ConsoleStatus.HELD, ConsoleStatus.CONNECTING, ConsoleStatus.WAITING)
 
 
-def other_engine(states: Iterable[NodeState], own: Set[str]) -> str:
-    """Return `OTHER` if another client holds nearly all consoles that we need, else "".
+def detect_other_engine(states: Iterable[NodeState], own: Set[str]) -> str:
+    """Return `OTHER_ENGINE_WARNING` if another client holds nearly all consoles that we need, else "".
 
     Args:
         own: consoles that a BMC still holds for our previous engine process.
@@ -34,10 +34,14 @@ def other_engine(states: Iterable[NodeState], own: Set[str]) -> str:
     held = sum(state.console.status is ConsoleStatus.HELD and state.name not in own for state in states)
     if held < 2:
         return ""
-    return OTHER if held >= SHARE * sum(state.console.status in _WANTED for state in states) else ""
+    return (
+        OTHER_ENGINE_WARNING
+        if held >= MIN_HELD_CONSOLE_FRACTION * sum(state.console.status in _WANTED_CONSOLE_STATUSES for state in states)
+        else ""
+    )
 
 
-def engine_id(path: Path) -> str:
+def load_or_create_engine_id(path: Path) -> str:
     """Return the id in `path`, created if missing. A copy of the state on another host gets a new id."""
     host = socket.gethostname()
     with contextlib.suppress(OSError, UnicodeDecodeError):

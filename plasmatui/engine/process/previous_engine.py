@@ -19,8 +19,8 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.interfaces import ClientId
-from plasmatui.engine.operations.incompatible_operations import Withheld
-from plasmatui.engine.operations.step_logs import prune
+from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
+from plasmatui.engine.operations.step_logs import prune_by_count
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.journal.memory import Memory
@@ -29,35 +29,35 @@ from plasmatui.model.facts import BOOT_ID
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import ConsoleStatus
 from plasmatui.operations.kind_registry import kind_of, order_of
-from plasmatui.operations.runner.interfaces import Ledger
-from plasmatui.operations.runner.runner import Runner, interrupted
+from plasmatui.operations.runner.interfaces import OperationRecorder
+from plasmatui.operations.runner.runner import Runner, mark_interrupted
 
-ALIVE = "alive"
+LAST_ALIVE_KEY = "alive"
 """Journal key: Unix seconds when an engine last ran."""
 
-UPTIME = "alive-uptime"
+LAST_ALIVE_UPTIME_KEY = "alive-uptime"
 """Journal key: the same moment as an `_Uptime`, which no change of the clock affects."""
 
-ALIVE_PACE = 10.0
+ALIVE_WRITE_INTERVAL = 10.0
 """Seconds between two writes of these keys."""
 
-SET_BACK = 60.0
+MAX_CLOCK_CORRECTION = 60.0
 """Seconds by which a clock may be corrected without a doubt about the time that has passed."""
 
-CONSOLES = "consoles"
+OPEN_CONSOLES_KEY = "consoles"
 """Journal key: the consoles that the engine holds open. Empty after an orderly shutdown."""
 
-LIFECYCLE = "lifecycle:"
+LIFECYCLE_KEY_PREFIX = "lifecycle:"
 """Journal key prefix, before a node's name."""
 
-_LIFECYCLES = msgspec.msgpack.Decoder(LifecycleChanged | None)
-_NAMES = msgspec.msgpack.Decoder(list[str])
-_WALL = msgspec.json.Decoder(float)
+_LIFECYCLE_DECODER = msgspec.msgpack.Decoder(LifecycleChanged | None)
+_NAMES_DECODER = msgspec.msgpack.Decoder(list[str])
+_TIMESTAMP_DECODER = msgspec.json.Decoder(float)
 
-LONG_AGO = 1.0
+UNKNOWN_LAST_RUN_TIME = 1.0
 """Assumed Unix seconds of the last run if there is no record of it. Its unfinished operations then wait for a user."""
 
-SESSIONS_LAST = 120.0
+MAX_BMC_SESSION_LIFETIME = 120.0
 """Seconds after which no BMC keeps a dead engine's session."""
 
 
@@ -68,10 +68,10 @@ class _Uptime(msgspec.Struct, frozen=True):
     seconds: float = 0.0
 
 
-_UPTIME = msgspec.msgpack.Decoder(_Uptime)
+_UPTIME_DECODER = msgspec.msgpack.Decoder(_Uptime)
 
 
-def _uptime() -> _Uptime:
+def _read_uptime() -> _Uptime:
     try:
         return _Uptime(Path(BOOT_ID).read_text().strip(), time.clock_gettime(time.CLOCK_BOOTTIME))
     except OSError:
@@ -85,7 +85,7 @@ class PreviousEngine:
         spawn: runs a task of the engine.
 
     Attributes:
-        away: seconds without a running engine; 0 if none ever ran, infinite if no clock can tell.
+        downtime_seconds: seconds without a running engine; 0 if none ever ran, infinite if no clock can tell.
     """
 
     def __init__(
@@ -96,46 +96,54 @@ class PreviousEngine:
         journal: Journal,
         spawn: Callable[[Coroutine[Any, Any, None], str], None],
     ) -> None:
-        self.away = 0.0
+        self.downtime_seconds = 0.0
         self._memory = memory
         self._consoles = consoles
         self._store = store
         self._journal = journal
         self._spawn = spawn
-        self._left: set[str] = set()
-        self._until = 0.0
-        self._kept = 0.0
+        self._leftover_consoles: set[str] = set()
+        self._leftovers_expire_at = 0.0
+        self._alive_saved_at = 0.0
 
-    def recall(self) -> None:
+    def restore(self) -> None:
         """Read the stored state, once the journal is loaded."""
-        self.away = self._time_away()
-        held = self._memory.read_one(CONSOLES, _NAMES.decode, list[str]())
-        if held and self.away < SESSIONS_LAST:
-            self._left = set(held)
-            self._until = time.monotonic() + SESSIONS_LAST
-        for node, payload in self._memory.read(LIFECYCLE, _LIFECYCLES, None).items():
+        self.downtime_seconds = self._measure_downtime()
+        held = self._memory.read_one(OPEN_CONSOLES_KEY, _NAMES_DECODER.decode, list[str]())
+        if held and self.downtime_seconds < MAX_BMC_SESSION_LIFETIME:
+            self._leftover_consoles = set(held)
+            self._leftovers_expire_at = time.monotonic() + MAX_BMC_SESSION_LIFETIME
+        for node, payload in self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, None).items():
             if payload is None:
-                self._store.note("another version of plasmatui stored a state that this version does not know", node)
+                self._store.publish_note(
+                    "another version of plasmatui stored a state that this version does not know", node
+                )
             elif node in self._store.states:
-                self._store.tell(node, "journal", payload)
+                self._store.apply_event(node, "journal", payload)
 
-    def _time_away(self) -> float:
-        last = self._memory.read_one(ALIVE, _WALL.decode, LONG_AGO)
+    def _measure_downtime(self) -> float:
+        last = self._memory.read_one(LAST_ALIVE_KEY, _TIMESTAMP_DECODER.decode, UNKNOWN_LAST_RUN_TIME)
         by_wall_clock = time.time() - last if last else 0.0
-        then, now = self._memory.read_one(UPTIME, _UPTIME.decode, _Uptime()), _uptime()
+        then, now = self._memory.read_one(LAST_ALIVE_UPTIME_KEY, _UPTIME_DECODER.decode, _Uptime()), _read_uptime()
         if then is not None and now.boot_id and then.boot_id == now.boot_id and then.seconds <= now.seconds:
             # The uptime of a virtual machine stands still while it is saved. Only the wall clock shows that time.
             return max(by_wall_clock, now.seconds - then.seconds)
-        return max(0.0, by_wall_clock) if by_wall_clock > -SET_BACK else math.inf
+        return max(0.0, by_wall_clock) if by_wall_clock > -MAX_CLOCK_CORRECTION else math.inf
 
-    def _note_alive(self) -> None:
-        self._memory.put(ALIVE, repr(time.time()).encode())
-        self._memory.put(UPTIME, msgspec.msgpack.encode(_uptime()))
+    def _save_alive_time(self) -> None:
+        self._memory.put(LAST_ALIVE_KEY, repr(time.time()).encode())
+        self._memory.put(LAST_ALIVE_UPTIME_KEY, msgspec.msgpack.encode(_read_uptime()))
 
-    def keep(self, node: str, payload: LifecycleChanged) -> None:
-        self._memory.put(LIFECYCLE + node, msgspec.msgpack.encode(payload))
+    def save_lifecycle(self, node: str, payload: LifecycleChanged) -> None:
+        self._memory.put(LIFECYCLE_KEY_PREFIX + node, msgspec.msgpack.encode(payload))
 
-    async def take_up(self, runner: Runner, withheld: Withheld, ledger: Ledger, directories: tuple[Path, ...]) -> None:
+    async def resume_operations(
+        self,
+        runner: Runner,
+        incompatible: IncompatibleOperations,
+        recorder: OperationRecorder,
+        directories: tuple[Path, ...],
+    ) -> None:
         """Continue unfinished operations of the previous engine, or mark them as failed.
 
         Args:
@@ -144,16 +152,16 @@ class PreviousEngine:
         unfinished = await self._journal.unfinished()
         numbers = frozenset(record.number for record in unfinished)
         for directory in directories:
-            await asyncio.to_thread(prune, directory, numbers)
+            await asyncio.to_thread(prune_by_count, directory, numbers)
         for record in unfinished:
             if record.unknown:
-                withheld.keep(record)
+                incompatible.hold(record)
                 continue
-            if kind_of(order_of(record)).resumes:
-                runner.resume(record, self.away)
-                self._store.note(f"operation {record.number} of the previous engine continues: {record.cli}")
+            if kind_of(order_of(record)).is_resumable:
+                runner.resume(record, self.downtime_seconds)
+                self._store.publish_note(f"operation {record.number} of the previous engine continues: {record.cli}")
                 continue
-            ledger.changed(interrupted(record, time.time()))
+            recorder.save_operation(mark_interrupted(record, time.time()))
             self._store.audit(
                 record.by,
                 "",
@@ -162,38 +170,42 @@ class PreviousEngine:
                 origin=record.origin,
                 operation=record.number,
             )
-            self._store.note(f"operation {record.number} was not finished by the previous engine: {record.cli}")
+            self._store.publish_note(f"operation {record.number} was not finished by the previous engine: {record.cli}")
 
-    def beat(self) -> None:
+    def save_heartbeat(self) -> None:
         """Store that this engine runs and which consoles it holds, about once a second."""
-        self._memory.put(CONSOLES, msgspec.msgpack.encode(sorted(self._consoles.open_nodes | self._left)))
-        if time.monotonic() - self._kept >= ALIVE_PACE:
-            self._kept = time.monotonic()
-            self._note_alive()
+        self._memory.put(
+            OPEN_CONSOLES_KEY, msgspec.msgpack.encode(sorted(self._consoles.open_nodes | self._leftover_consoles))
+        )
+        if time.monotonic() - self._alive_saved_at >= ALIVE_WRITE_INTERVAL:
+            self._alive_saved_at = time.monotonic()
+            self._save_alive_time()
 
     def close(self) -> None:
         """Store that this engine released all consoles."""
-        self._note_alive()
-        self._memory.put(CONSOLES, msgspec.msgpack.encode([]))
+        self._save_alive_time()
+        self._memory.put(OPEN_CONSOLES_KEY, msgspec.msgpack.encode([]))
 
     @property
-    def left(self) -> frozenset[str]:
+    def leftover_consoles(self) -> frozenset[str]:
         """Return the consoles that BMCs may still hold for the previous engine."""
-        return frozenset(self._left) if time.monotonic() < self._until else frozenset()
+        return frozenset(self._leftover_consoles) if time.monotonic() < self._leftovers_expire_at else frozenset()
 
-    def on_console(self, node: str, state: ConsoleState) -> None:
+    def on_console_state(self, node: str, state: ConsoleState) -> None:
         """Take back a console that the previous engine still holds, once."""
-        if node not in self._left:
+        if node not in self._leftover_consoles:
             return
-        if state.status is ConsoleStatus.OPEN or time.monotonic() > self._until:
-            self._left.discard(node)
+        if state.status is ConsoleStatus.OPEN or time.monotonic() > self._leftovers_expire_at:
+            self._leftover_consoles.discard(node)
         elif state.status is ConsoleStatus.HELD:
-            self._left.discard(node)
-            self._spawn(self._take_back(node), f"reconnect the console of {node}, which the last engine had left open")
+            self._leftover_consoles.discard(node)
+            self._spawn(
+                self._reclaim_console(node), f"reconnect the console of {node}, which the last engine had left open"
+            )
 
-    async def _take_back(self, node: str) -> None:
-        self._store.note("console reconnected: the last engine crashed", node)
+    async def _reclaim_console(self, node: str) -> None:
+        self._store.publish_note("console reconnected: the last engine crashed", node)
         try:
             await self._consoles.reopen(node, ClientId(0, "engine", "engine"), takeover=True)
         except BmcError as error:
-            self._store.note(f"the console could not be taken back: {error.message}", node)
+            self._store.publish_note(f"the console could not be taken back: {error.message}", node)

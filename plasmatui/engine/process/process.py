@@ -23,30 +23,30 @@ import msgspec
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError, crash_dir, make_private
 from plasmatui.paths.lock import Holder, read_holder, runs_already
 
-LOG_SIZE = 2 * 1024 * 1024
-LOG_FILES = 4
-PROBE_LIMIT = 0.2
+MAX_LOG_BYTES = 2 * 1024 * 1024
+MAX_LOG_FILES = 4
+LOCK_PROBE_TIMEOUT = 0.2
 """Seconds within which a program that only tests the lock has released it."""
 
-TOUCH_PACE = 5.0
+LOCK_TOUCH_INTERVAL = 5.0
 """Seconds between two touches of the lock file."""
 
-CLOCKS_APART = 600.0
+STALE_LOCK_AGE = 600.0
 """Seconds without a touch after which a lock counts as stale, even if the clocks of two hosts differ."""
 
-_NO_LOCKS = (errno.ENOLCK, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS)
+_LOCKING_UNSUPPORTED_ERRNOS = (errno.ENOLCK, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS)
 
-OPEN_FILES = 8192
+OPEN_FILES_LIMIT = 8192
 """Requested limit of open files: one socket per BMC, and some spare."""
 
-LOOKUPS = 32
+MAX_PARALLEL_DNS_LOOKUPS = 32
 
 
 class EngineStartError(Exception):
     """The engine cannot start. The message is for users."""
 
 
-class EngineRunsError(EngineStartError):
+class EngineAlreadyRunningError(EngineStartError):
     """Another engine for the same inventory and user is running."""
 
 
@@ -58,28 +58,32 @@ class EngineLock:
     """
 
     def __init__(self, path: Path, record: Holder | None = None) -> None:
-        """Take the lock. Raises `EngineRunsError` if another engine holds the lock, `OSError` if the file cannot be
-        created."""
+        """Take the lock. Raises `EngineAlreadyRunningError` if another engine holds the lock, `OSError` if the file
+        cannot be created."""
         self._path = path
-        self._fd = _open_lock(path)
+        self._fd = _open_lock_file(path)
         try:
             touched = os.fstat(self._fd).st_mtime
-            taken = self._take()
+            taken = self._try_acquire()
             text = os.pread(self._fd, 4096, 0)
             former = read_holder(text)
             if not taken:
-                raise EngineRunsError(runs_already(former, path))
+                raise EngineAlreadyRunningError(runs_already(former, path))
             self._write(f"{os.getpid()}\n".encode() if record is None else msgspec.json.encode(record))
-            if record is not None and time.time() - touched < CLOCKS_APART and _still_touched(path, former):
+            if (
+                record is not None
+                and time.time() - touched < STALE_LOCK_AGE
+                and _is_touched_by_other_host(path, former)
+            ):
                 self._write(text)
-                raise EngineRunsError(runs_already(former, path))
-        except (OSError, EngineRunsError):
+                raise EngineAlreadyRunningError(runs_already(former, path))
+        except (OSError, EngineAlreadyRunningError):
             os.close(self._fd)
             raise
 
-    def _take(self) -> bool:
+    def _try_acquire(self) -> bool:
         """Take the lock. A client that tests whether an engine runs holds it for a moment, so wait that long."""
-        deadline = time.monotonic() + PROBE_LIMIT
+        deadline = time.monotonic() + LOCK_PROBE_TIMEOUT
         while True:
             try:
                 fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -88,7 +92,7 @@ class EngineLock:
                     return False
                 time.sleep(0.01)
             except OSError as error:
-                if error.errno not in _NO_LOCKS:
+                if error.errno not in _LOCKING_UNSUPPORTED_ERRNOS:
                     raise
                 return True  # the file is still touched, which is what other hosts check
             else:
@@ -111,7 +115,7 @@ class EngineLock:
         os.close(self._fd)
 
 
-def _open_lock(path: Path) -> int:
+def _open_lock_file(path: Path) -> int:
     flags = os.O_CLOEXEC | os.O_NOFOLLOW
     try:
         return os.open(path, os.O_RDWR | os.O_CREAT | flags, 0o600)
@@ -121,15 +125,15 @@ def _open_lock(path: Path) -> int:
         return os.open(path, os.O_RDONLY | flags)
 
 
-def _still_touched(path: Path, former: Holder) -> bool:
+def _is_touched_by_other_host(path: Path, former: Holder) -> bool:
     """Return whether an engine on another host still touches the file although we got the lock. Some file systems
     keep locks per host (NFS with nolock, some of FUSE) and would let two engines run."""
     if former.here or former.host == socket.gethostname():  # this host was rebooted
         return False
     first = _touched_at(path)
-    deadline = time.monotonic() + 3 * TOUCH_PACE
+    deadline = time.monotonic() + 3 * LOCK_TOUCH_INTERVAL
     while time.monotonic() < deadline:
-        time.sleep(TOUCH_PACE / 10)
+        time.sleep(LOCK_TOUCH_INTERVAL / 10)
         if _touched_at(path) != first:
             return True
     return False
@@ -153,7 +157,7 @@ def make_directories(paths: EnginePaths) -> None:
         raise EngineStartError(f"the engine's directories cannot be used: {error}") from error
 
 
-class _PrivateLog(RotatingFileHandler):
+class _PrivateLogHandler(RotatingFileHandler):
     """Log file that only this user can read. A fatal signal leaves the stacks of all threads in it."""
 
     def _open(self) -> object:  # type: ignore[override]
@@ -172,7 +176,7 @@ def set_up_log(path: Path) -> None:
     root.setLevel(logging.INFO)
     handlers: list[logging.Handler] = []
     with contextlib.suppress(OSError):
-        handlers.append(_PrivateLog(path, maxBytes=LOG_SIZE, backupCount=LOG_FILES - 1))
+        handlers.append(_PrivateLogHandler(path, maxBytes=MAX_LOG_BYTES, backupCount=MAX_LOG_FILES - 1))
     if not handlers or sys.stderr.isatty() or os.environ.get("NOTIFY_SOCKET"):
         handlers.append(logging.StreamHandler())
     for handler in handlers:
@@ -186,16 +190,16 @@ def set_up_log(path: Path) -> None:
 def raise_file_limit() -> None:
     """Raise the limit of open files as far as needed and allowed."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
+    wanted = OPEN_FILES_LIMIT if hard == resource.RLIM_INFINITY else min(OPEN_FILES_LIMIT, hard)
     if soft < wanted:
         with contextlib.suppress(OSError, ValueError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
-def look_up_apart(loop: asyncio.AbstractEventLoop) -> None:
+def use_separate_dns_threads(loop: asyncio.AbstractEventLoop) -> None:
     """Give name lookups threads of their own. With a dead name server each one takes many seconds, and asyncio's few
     threads also read files and passwords."""
-    threads = ThreadPoolExecutor(LOOKUPS, thread_name_prefix="lookup")
+    threads = ThreadPoolExecutor(MAX_PARALLEL_DNS_LOOKUPS, thread_name_prefix="lookup")
 
     async def getaddrinfo(host: str, port: int, **hints: int) -> object:
         return await loop.run_in_executor(threads, partial(socket.getaddrinfo, host, port, **hints))
@@ -203,7 +207,7 @@ def look_up_apart(loop: asyncio.AbstractEventLoop) -> None:
     loop.getaddrinfo = getaddrinfo  # type: ignore[method-assign, assignment]
 
 
-def notify(state: str) -> None:
+def notify_systemd(state: str) -> None:
     """Notify systemd (sd_notify(3)). Does nothing if systemd did not start the engine."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address or address[0] not in "/@":

@@ -10,55 +10,58 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-PACE = 0.25
+CHECK_INTERVAL = 0.25
 """Seconds between two comparisons of the clocks."""
 
-LEAST = 5.0
+MIN_SUSPENSION_SECONDS = 5.0
 """Shortest gap in seconds that counts. A busy host causes shorter ones."""
 
-KEPT = 100
+MAX_REMEMBERED_SUSPENSIONS = 100
 
 
-class Standstills:
+class SuspensionDetector:
     """Compares clocks. CLOCK_BOOTTIME (clock_gettime(2)) keeps counting while a host is suspended, so a gap between two
     checks shows that nothing ran. In a paused virtual machine this clock stops too; there the time of day jumps forward
     later.
 
     Args:
-        on_found: called with the length of each suspension in seconds.
-        boot, wall: the two clocks.
+        on_suspension: called with the length of each suspension in seconds.
+        boot_clock, wall_clock: the two clocks.
     """
 
     def __init__(
         self,
-        on_found: Callable[[float], None],
-        boot: Callable[[], float] = lambda: time.clock_gettime(time.CLOCK_BOOTTIME),
-        wall: Callable[[], float] = time.time,
+        on_suspension: Callable[[float], None],
+        boot_clock: Callable[[], float] = lambda: time.clock_gettime(time.CLOCK_BOOTTIME),
+        wall_clock: Callable[[], float] = time.time,
     ) -> None:
-        self._on_found = on_found
-        self._boot, self._wall = boot, wall
-        self._last = (boot(), wall())
-        self._found: deque[tuple[float, float]] = deque(maxlen=KEPT)
+        self._on_suspension = on_suspension
+        self._boot_clock, self._wall_clock = boot_clock, wall_clock
+        self._last_clock_readings = (boot_clock(), wall_clock())
+        self._suspensions: deque[tuple[float, float]] = deque(maxlen=MAX_REMEMBERED_SUSPENSIONS)
 
     async def run(self) -> None:
         """Check until cancelled."""
-        self._last = (self._boot(), self._wall())
+        self._last_clock_readings = (self._boot_clock(), self._wall_clock())
         while True:
-            await asyncio.sleep(PACE)
-            self._look()
+            await asyncio.sleep(CHECK_INTERVAL)
+            self._compare_clocks()
 
-    def since(self, begin: float) -> float:
+    def suspended_seconds_since(self, begin: float) -> float:
         """Return the seconds of suspension that ended after `begin` (Unix seconds)."""
-        self._look()  # the caller may wake up before `run` does
-        return sum(seconds for end, seconds in self._found if end >= begin)
+        self._compare_clocks()  # the caller may wake up before `run` does
+        return sum(seconds for end, seconds in self._suspensions if end >= begin)
 
-    def _look(self) -> None:
-        boot, wall = self._boot(), self._wall()
-        before_boot, before_wall = self._last
-        self._last = (boot, wall)
-        if (set_back := (boot - before_boot) - (wall - before_wall)) >= LEAST:  # else they would end in the future
-            self._found = deque(((end - set_back, seconds) for end, seconds in self._found), maxlen=KEPT)
+    def _compare_clocks(self) -> None:
+        boot, wall = self._boot_clock(), self._wall_clock()
+        before_boot, before_wall = self._last_clock_readings
+        self._last_clock_readings = (boot, wall)
+        # Else they would end in the future.
+        if (set_back := (boot - before_boot) - (wall - before_wall)) >= MIN_SUSPENSION_SECONDS:
+            self._suspensions = deque(
+                ((end - set_back, seconds) for end, seconds in self._suspensions), maxlen=MAX_REMEMBERED_SUSPENSIONS
+            )
         gap = max(boot - before_boot, wall - before_wall)
-        if gap >= LEAST:
-            self._found.append((wall, gap))
-            self._on_found(gap)
+        if gap >= MIN_SUSPENSION_SECONDS:
+            self._suspensions.append((wall, gap))
+            self._on_suspension(gap)

@@ -7,7 +7,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 
-class Tasks:
+class BackgroundTasks:
     """Starts background tasks, reports their crashes, and cancels them together."""
 
     def __init__(self) -> None:
@@ -16,17 +16,17 @@ class Tasks:
     def spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
         """Run `work` beside the others."""
         task = asyncio.create_task(work, name=name)
-        task.add_done_callback(self._ended)
+        task.add_done_callback(self._on_task_done)
         self._running.append(task)
 
-    async def cancel(self) -> None:
+    async def cancel_all(self) -> None:
         """Cancel all tasks, and wait until they have ended."""
         tasks = tuple(self._running)
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._running.remove(task)
         if not task.cancelled() and task.exception() is not None:
             asyncio.get_running_loop().call_exception_handler(

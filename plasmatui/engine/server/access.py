@@ -19,12 +19,12 @@ from dataclasses import dataclass
 from plasmatui.inventory.inventory import Access
 from plasmatui.model.words import Role
 
-LOOKUP_LIMIT = 5.0
+LOOKUP_TIMEOUT = 5.0
 """Time limit in seconds for looking up users and groups."""
 
 _UCRED = struct.Struct("3i")  # pid, uid, gid
 _SO_PEERGROUPS = 59  # Linux 4.13; asm-generic/socket.h
-_MOST_GROUPS = 4096
+_MAX_GROUPS = 4096
 
 
 @dataclass(frozen=True)
@@ -37,14 +37,14 @@ class Peer:
 
 
 @dataclass(frozen=True)
-class Standing:
+class GrantedAccess:
     """Role of a peer. `user`: its name, "" if the name sent by the client is trusted."""
 
     user: str
     role: Role
 
 
-class RefusedError(Exception):
+class AccessRefusedError(Exception):
     """The peer may not connect. The message says why and what to do."""
 
 
@@ -52,7 +52,7 @@ def peer_of(connection: socket.socket) -> Peer:
     """Return the process at the other end."""
     pid, uid, gid = _UCRED.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
     try:
-        groups = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, 4 * _MOST_GROUPS)
+        groups = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, 4 * _MAX_GROUPS)
     except OSError:  # an older kernel, or too many groups: use the user database
         groups = b""
     return Peer(pid, uid, frozenset((gid, *(number for (number,) in struct.iter_unpack("=I", groups)))))
@@ -69,16 +69,16 @@ class Gatekeeper:
     def __init__(
         self, access: Callable[[], Access | None], on_refused: Callable[[str, int], None] = lambda *_: None
     ) -> None:
-        self._access = access
+        self._access_rules = access
         self._on_refused = on_refused
-        self._refused: set[int] = set()
-        self._threads = ThreadPoolExecutor(4, thread_name_prefix="accounts")
+        self._refused_uids: set[int] = set()
+        self._lookup_threads = ThreadPoolExecutor(4, thread_name_prefix="accounts")
 
     def close(self) -> None:
         """Stop all lookups."""
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        self._lookup_threads.shutdown(wait=False, cancel_futures=True)
 
-    async def admit(self, peer: Peer) -> Standing:
+    async def admit(self, peer: Peer) -> GrantedAccess:
         """Return the role of `peer`. The engine's user and root may do everything, since they control the process
         anyway.
 
@@ -86,40 +86,42 @@ class Gatekeeper:
             RefusedError: the peer may not connect.
         """
         if peer.uid in (0, os.getuid()):
-            return Standing("", Role.ADMIN)
-        access = self._access()
+            return GrantedAccess("", Role.ADMIN)
+        access = self._access_rules()
         if access is None:
-            raise RefusedError(
+            raise AccessRefusedError(
                 f"this engine belongs to user {os.getuid()}, not to user {peer.uid}. To share it, add policy.access "
                 "to its inventory."
             )
         try:
-            async with asyncio.timeout(LOOKUP_LIMIT):
-                found = await asyncio.get_running_loop().run_in_executor(self._threads, _look_up, peer, access)
+            async with asyncio.timeout(LOOKUP_TIMEOUT):
+                found = await asyncio.get_running_loop().run_in_executor(
+                    self._lookup_threads, _look_up_role, peer, access
+                )
         except TimeoutError:
-            raise RefusedError(
-                f"the databases of users and groups did not answer within {LOOKUP_LIMIT:g} s, so user {peer.uid} "
+            raise AccessRefusedError(
+                f"the databases of users and groups did not answer within {LOOKUP_TIMEOUT:g} s, so user {peer.uid} "
                 "could not be identified. Try again"
             ) from None
         if found.role is None:
-            if peer.uid not in self._refused:
-                self._refused.add(peer.uid)
+            if peer.uid not in self._refused_uids:
+                self._refused_uids.add(peer.uid)
                 self._on_refused(found.user, peer.uid)
-            raise RefusedError(
+            raise AccessRefusedError(
                 f"{found.user} (user {peer.uid}) has no role here. Neither the user nor one of the user's groups is "
                 "in policy.access of the inventory. Ask the person who runs the engine."
             )
-        self._refused.discard(peer.uid)
-        return Standing(found.user, found.role)
+        self._refused_uids.discard(peer.uid)
+        return GrantedAccess(found.user, found.role)
 
 
 @dataclass(frozen=True)
-class _Found:
+class _LookupResult:
     user: str
     role: Role | None
 
 
-def _look_up(peer: Peer, access: Access) -> _Found:
+def _look_up_role(peer: Peer, access: Access) -> _LookupResult:
     """Look up the peer's name and its highest role. Runs in a thread."""
     try:
         entry = pwd.getpwuid(peer.uid)
@@ -129,12 +131,12 @@ def _look_up(peer: Peer, access: Access) -> _Found:
         user, gids = entry.pw_name, peer.gids | {entry.pw_gid}
     for role in reversed(Role):
         for name in getattr(access, role):
-            if name == user or (name.startswith("%") and _member(name[1:], user, gids)):
-                return _Found(user, role)
-    return _Found(user, None)
+            if name == user or (name.startswith("%") and _is_group_member(name[1:], user, gids)):
+                return _LookupResult(user, role)
+    return _LookupResult(user, None)
 
 
-def _member(group: str, user: str, gids: frozenset[int]) -> bool:
+def _is_group_member(group: str, user: str, gids: frozenset[int]) -> bool:
     try:
         entry = grp.getgrnam(group)
     except (KeyError, OSError):

@@ -8,11 +8,11 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, Protocol
 
-from plasmatui.engine.boots.boot_watch import WatchHub
-from plasmatui.engine.boots.log_lines import shown, store_filter
-from plasmatui.engine.boots.old_logs import read_old
+from plasmatui.engine.boots.boot_watch import BootWatchHub
+from plasmatui.engine.boots.log_lines import to_client_line, to_store_filter
+from plasmatui.engine.boots.old_logs import search_old_lines
 from plasmatui.engine.bundle.bundles import pack_bundle, write_bundle
-from plasmatui.engine.bundle.evidence import BEFORE, Collector
+from plasmatui.engine.bundle.evidence import LEAD_TIME_SECONDS, EvidenceCollector
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
@@ -22,53 +22,60 @@ from plasmatui.journal.journal import Journal
 from plasmatui.model import wire
 from plasmatui.watch.lines.store import Order
 
-MAX_PAGE = 2000
+MAX_PAGE_LINES = 2000
 
 MAX_BOOTS = 100
 
-MAX_HITS = 100_000
+MAX_SEARCH_HITS = 100_000
 
-RULER = 128
+SCROLL_RULER_SEGMENTS = 128
 """Number of parts of the stored log for the marks beside it."""
 
 Handler = Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]
 
 
-class Reloads(Protocol):
+class InventoryReloader(Protocol):
     """Reads the inventory again."""
 
     async def reload(self) -> None:
         """Read the inventory again. Raises `ProblemError` "inventory" if it is invalid."""
 
 
-class WatchRequests:
+class BootWatchRequests:
     """Answers the requests of boot watch. A lock ensures that two edits of the inventory do not overlap."""
 
-    def __init__(self, store: Store, hub: WatchHub, journal: Journal, evidence: Collector, control: Reloads) -> None:
+    def __init__(
+        self,
+        store: Store,
+        boot_watch: BootWatchHub,
+        journal: Journal,
+        evidence: EvidenceCollector,
+        control: InventoryReloader,
+    ) -> None:
         self._journal = journal
-        self._evidence = evidence
+        self._evidence_collector = evidence
         self._store = store
-        self._hub = hub
-        self._control = control
-        self._enrolling = asyncio.Lock()
+        self._boot_watch = boot_watch
+        self._reloader = control
+        self._enrol_lock = asyncio.Lock()
         self.handlers: dict[type, Handler] = {
-            wire.AskTimeline: self._timeline,
-            wire.ListLogs: self._logs,
-            wire.ListOldLogs: self._old_logs,
-            wire.FollowLogs: self._follow,
-            wire.SearchLogs: self._search,
-            wire.MakeBundle: self._bundle,
-            wire.EnrolNode: self._enrol,
+            wire.AskTimeline: self._list_timelines,
+            wire.ListLogs: self._list_logs,
+            wire.ListOldLogs: self._list_old_logs,
+            wire.FollowLogs: self._follow_logs,
+            wire.SearchLogs: self._search_logs,
+            wire.MakeBundle: self._make_bundle,
+            wire.EnrolNode: self._enrol_node,
         }
 
-    async def _timeline(self, _: Session, __: int, body: wire.AskTimeline) -> wire.ReplyBody:
+    async def _list_timelines(self, _: Session, __: int, body: wire.AskTimeline) -> wire.ReplyBody:
         if body.node not in self._store.nodes:
             raise ProblemError("unknown-node", f"the inventory has no node {body.node}")
-        return wire.Timelines(await self._hub.boots.timelines(body.node, max(1, min(body.limit, MAX_BOOTS))))
+        return wire.Timelines(await self._boot_watch.boots.timelines(body.node, max(1, min(body.limit, MAX_BOOTS))))
 
-    async def _logs(self, _: Session, __: int, body: wire.ListLogs) -> wire.ReplyBody:
-        lines, wanted = self._hub.lines, store_filter(body.filter)
-        limit = max(1, min(body.limit, MAX_PAGE))
+    async def _list_logs(self, _: Session, __: int, body: wire.ListLogs) -> wire.ReplyBody:
+        lines, wanted = self._boot_watch.lines, to_store_filter(body.filter)
+        limit = max(1, min(body.limit, MAX_PAGE_LINES))
         if body.forward:
             found = await lines.after(body.seq, limit + 1, wanted, Order.TIME)
             page = found[:limit]
@@ -78,38 +85,40 @@ class WatchRequests:
         else:
             found = await lines.tail(limit + 1, wanted, Order.TIME)
             page = found[-limit:]
-        told = tuple(shown(line, self._hub.kind_of(line.source)) for line in page)
-        return wire.LogPage(told, len(found) > limit, lines.ruler(RULER))
+        client_lines = tuple(to_client_line(line, self._boot_watch.kind_of_source(line.source)) for line in page)
+        return wire.LogPage(client_lines, len(found) > limit, lines.ruler(SCROLL_RULER_SEGMENTS))
 
-    async def _old_logs(self, _: Session, __: int, body: wire.ListOldLogs) -> wire.ReplyBody:
-        return wire.OldLogs(*await read_old(self._hub.logs.feeds, self._hub.lines, body.filter, body.limit))
+    async def _list_old_logs(self, _: Session, __: int, body: wire.ListOldLogs) -> wire.ReplyBody:
+        return wire.OldLogs(
+            *await search_old_lines(self._boot_watch.log_feeds.feeds, self._boot_watch.lines, body.filter, body.limit)
+        )
 
-    async def _search(self, _: Session, __: int, body: wire.SearchLogs) -> wire.ReplyBody:
-        lines, wanted = self._hub.lines, store_filter(body.filter, body.pattern)
-        limit = max(1, min(body.limit, MAX_HITS))
+    async def _search_logs(self, _: Session, __: int, body: wire.SearchLogs) -> wire.ReplyBody:
+        lines, wanted = self._boot_watch.lines, to_store_filter(body.filter, body.pattern)
+        limit = max(1, min(body.limit, MAX_SEARCH_HITS))
         found = await lines.after(0, limit, wanted, Order.TIME)
         total = len(found) if len(found) < limit else (await lines.count(wanted)).total
         return wire.LogHits(tuple(line.seq for line in found), tuple(line.wall for line in found), total)
 
-    async def _follow(self, session: Session, _: int, body: wire.FollowLogs) -> wire.ReplyBody:
+    async def _follow_logs(self, session: Session, _: int, body: wire.FollowLogs) -> wire.ReplyBody:
         if body.filter is None:
-            self._hub.followers.leave(session.id.number)
+            self._boot_watch.log_followers.unfollow(session.id.number)
         else:
-            self._hub.followers.follow(session.id.number, session.outbound, store_filter(body.filter))
+            self._boot_watch.log_followers.follow(session.id.number, session.outbound, to_store_filter(body.filter))
         return wire.Done()
 
-    def left(self, session: Session) -> None:
+    def on_disconnect(self, session: Session) -> None:
         """Stop pushing log lines to a disconnected client."""
-        self._hub.followers.leave(session.id.number)
+        self._boot_watch.log_followers.unfollow(session.id.number)
 
-    async def _bundle(self, session: Session, _: int, body: wire.MakeBundle) -> wire.ReplyBody:
+    async def _make_bundle(self, session: Session, _: int, body: wire.MakeBundle) -> wire.ReplyBody:
         names, since = body.nodes, body.since
         if body.operation:
             record = next(iter(await self._journal.operations(1, body.operation)), None)
             if record is None:
                 raise ProblemError("no-such-operation", f"there is no operation {body.operation}")
             names = names or tuple(each.node for each in record.nodes if each.node in self._store.nodes)
-            since = since or record.begin - BEFORE
+            since = since or record.begin - LEAD_TIME_SECONDS
         unknown = [node for node in names if node not in self._store.nodes]
         if unknown or not names:
             raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
@@ -117,9 +126,9 @@ class WatchRequests:
         if not directory.is_absolute():
             raise ProblemError("refused", f"{body.directory}: give an absolute path")
         nodes = tuple(dict.fromkeys(names))
-        content = await self._evidence.collect(nodes, since)
+        content = await self._evidence_collector.collect(nodes, since)
         try:
-            redactor = await asyncio.to_thread(Redactor, self._hub.inventory)
+            redactor = await asyncio.to_thread(Redactor, self._boot_watch.inventory)
             if body.remote or (body.can_unpack and session.peer.uid != os.getuid()):
                 files, packed = await asyncio.to_thread(pack_bundle, content, redactor)
             else:
@@ -132,20 +141,22 @@ class WatchRequests:
             )
         text = f"incident bundle of {', '.join(nodes)} in {directory}"
         self._store.audit(session.id.user, "", text, "done", origin=session.id.origin)
-        return wire.BundleReply(str(directory), files, nodes, tuple(map(redactor.text, content.left_out)), packed)
+        return wire.BundleReply(
+            str(directory), files, nodes, tuple(map(redactor.redact_text, content.left_out)), packed
+        )
 
-    async def _enrol(self, session: Session, _: int, body: wire.EnrolNode) -> wire.ReplyBody:
+    async def _enrol_node(self, session: Session, _: int, body: wire.EnrolNode) -> wire.ReplyBody:
         if session.read_only and body.apply:
             raise ProblemError("read-only", "this client was started with --read-only, so it cannot change anything")
         values: dict[str, Any] = {"mac": body.mac}
         for key in ("profile", "bmc", "provisioning_ip"):
             if getattr(body, key):
                 values[key] = getattr(body, key)
-        async with self._enrolling:
+        async with self._enrol_lock:
             try:
-                editor = await asyncio.to_thread(Editor, self._hub.inventory.path)
+                editor = await asyncio.to_thread(Editor, self._boot_watch.inventory.path)
                 known = body.name in editor.nodes
-                await asyncio.to_thread(_fill if known else Editor.add_node, editor, body.name, values)
+                await asyncio.to_thread(_add_nic_to_node if known else Editor.add_node, editor, body.name, values)
                 edit = editor.edit()
                 if body.apply and edit.before != edit.after:
                     await asyncio.to_thread(edit.apply)
@@ -161,11 +172,11 @@ class WatchRequests:
                     before="without this MAC" if known else "not in the inventory",
                     after=" / ".join(line for line in edit.diff().splitlines() if line.startswith("+ "))[:500],
                 )
-                await self._control.reload()
+                await self._reloader.reload()
         return wire.EnrolReply(edit.diff(), body.apply)
 
 
-def _fill(editor: Editor, name: str, values: dict[str, Any]) -> None:
+def _add_nic_to_node(editor: Editor, name: str, values: dict[str, Any]) -> None:
     """Give a node of the inventory another NIC, and the other values."""
     editor.add_card(name, values["mac"], values.get("provisioning_ip", ""))
     if "profile" in values:

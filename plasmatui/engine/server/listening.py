@@ -12,9 +12,9 @@ from typing import Any
 
 from plasmatui.paths import check_shared, make_private, socket_name
 
-Connected = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
+ConnectionCallback = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
 
-_KEEP_FILE: dict[str, Any] = {"cleanup_socket": False} if sys.version_info >= (3, 13) else {}
+_KEEP_SOCKET_FILE_KWARGS: dict[str, Any] = {"cleanup_socket": False} if sys.version_info >= (3, 13) else {}
 """Disable automatic removal. The bound path may belong to another socket by then, so we remove the file ourselves."""
 
 
@@ -25,10 +25,10 @@ class Listener:
         shared: also for other Unix users who are in the group of its directory. Roles are checked elsewhere.
     """
 
-    def __init__(self, path: Path, connected: Connected, *, shared: bool = False) -> None:
+    def __init__(self, path: Path, on_connected: ConnectionCallback, *, shared: bool = False) -> None:
         self.path = path
-        self._connected = connected
-        self._shared = shared
+        self._on_connected = on_connected
+        self._is_shared = shared
         self._server: asyncio.Server | None = None
         self._inode = 0
 
@@ -40,14 +40,14 @@ class Listener:
             UnsafeDirectoryError: other users may write to its directory.
             OSError: the socket cannot be created.
         """
-        if self._server is not None and await asyncio.to_thread(self._is_there):
+        if self._server is not None and await asyncio.to_thread(self._is_socket_file_ours):
             return
-        self._stop()
-        listener = await asyncio.to_thread(_bind_shared if self._shared else _bind_private, self.path)
+        self._close_server()
+        listener = await asyncio.to_thread(_bind_shared if self._is_shared else _bind_private, self.path)
         try:
             self._inode = await asyncio.to_thread(_inode, self.path)
             self._server = await asyncio.start_unix_server(
-                self._connected, sock=listener, limit=1 << 18, backlog=128, **_KEEP_FILE
+                self._on_connected, sock=listener, limit=1 << 18, backlog=128, **_KEEP_SOCKET_FILE_KWARGS
             )
         except OSError:
             listener.close()
@@ -55,16 +55,16 @@ class Listener:
 
     def close(self) -> None:
         """Stop listening. Existing connections stay open."""
-        if self._server is not None and self._is_there():
+        if self._server is not None and self._is_socket_file_ours():
             self.path.unlink(missing_ok=True)
-        self._stop()
+        self._close_server()
 
-    def _stop(self) -> None:
+    def _close_server(self) -> None:
         if self._server is not None:
             self._server.close()
             self._server = None
 
-    def _is_there(self) -> bool:
+    def _is_socket_file_ours(self) -> bool:
         try:
             return _inode(self.path) == self._inode
         except OSError:

@@ -6,16 +6,16 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 
-from plasmatui.engine.state.change_batch import Batch
+from plasmatui.engine.state.change_batch import ChangeBatch
 from plasmatui.model import wire
 
-SLOW = 256 * 1024
+SLOW_CLIENT_BYTES = 256 * 1024
 """Unsent bytes above which a client counts as slow."""
 
-FULL = 4 * 1024 * 1024
+MAX_QUEUED_BYTES = 4 * 1024 * 1024
 """Unsent bytes of answers above which no more requests of this client are read."""
 
-STALL = 60.0
+STALL_TIMEOUT = 60.0
 """Seconds with full buffers and no progress after which a client is disconnected."""
 
 
@@ -23,98 +23,98 @@ class SlowClientError(Exception):
     """The client has stopped reading."""
 
 
-class Outbound:
+class OutboundQueue:
     """Send queue of one client. The task `run` empties it.
 
     Args:
-        stall: see `STALL`.
+        stall_timeout: see `STALL_TIMEOUT`.
     """
 
-    def __init__(self, writer: asyncio.StreamWriter, *, stall: float = STALL) -> None:
+    def __init__(self, writer: asyncio.StreamWriter, *, stall_timeout: float = STALL_TIMEOUT) -> None:
         self._writer = writer
         self._transport: asyncio.WriteTransport = writer.transport
-        self._transport.set_write_buffer_limits(high=SLOW // 2)
-        self._stall = stall
+        self._transport.set_write_buffer_limits(high=SLOW_CLIENT_BYTES // 2)
+        self._stall_timeout = stall_timeout
         self._queue: deque[bytes] = deque()
-        self._queued = 0
-        self._merged = Batch()
-        self._seq = 0
-        self._ready = asyncio.Event()
-        self._room = asyncio.Event()
-        self._room.set()
-        self._idle = asyncio.Event()
-        self._idle.set()
+        self._queued_bytes = 0
+        self._merged_changes = ChangeBatch()
+        self._merged_seq = 0
+        self._has_data = asyncio.Event()
+        self._has_room = asyncio.Event()
+        self._has_room.set()
+        self._is_flushed = asyncio.Event()
+        self._is_flushed.set()
 
     @property
-    def slow(self) -> bool:
-        return self._queued + self._transport.get_write_buffer_size() > SLOW
+    def is_client_slow(self) -> bool:
+        return self._queued_bytes + self._transport.get_write_buffer_size() > SLOW_CLIENT_BYTES
 
     @property
-    def full(self) -> bool:
-        return not self._room.is_set()
+    def is_full(self) -> bool:
+        return not self._has_room.is_set()
 
-    def message(self, frame: bytes) -> None:
-        """Queue an answer. Answers are never dropped; call `room` first to limit them."""
+    def queue_message(self, frame: bytes) -> None:
+        """Queue an answer. Answers are never dropped; call `wait_for_room` first to limit them."""
         self._queue.append(frame)
-        self._queued += len(frame)
-        self._ready.set()
-        self._idle.clear()
-        if self._queued > FULL:
-            self._room.clear()
+        self._queued_bytes += len(frame)
+        self._has_data.set()
+        self._is_flushed.clear()
+        if self._queued_bytes > MAX_QUEUED_BYTES:
+            self._has_room.clear()
 
-    def changes(self, changes: wire.Changes, frame: bytes) -> None:
+    def queue_changes(self, changes: wire.Changes, frame: bytes) -> None:
         """Queue a change set. While the client is slow, waiting change sets are merged."""
-        if self._merged or self.slow:
-            self._merged.merge(changes)
-            self._seq = changes.seq
-            self._ready.set()
-            self._idle.clear()
+        if self._merged_changes or self.is_client_slow:
+            self._merged_changes.merge(changes)
+            self._merged_seq = changes.seq
+            self._has_data.set()
+            self._is_flushed.clear()
         else:
-            self.message(frame)
+            self.queue_message(frame)
 
-    def console(self, _: wire.ConsoleData, frame: bytes) -> None:
+    def queue_console_data(self, _: wire.ConsoleData, frame: bytes) -> None:
         """Queue console bytes, or drop them while the client is slow. It notices the gap by the next offset."""
-        if not self.slow:
-            self.message(frame)
+        if not self.is_client_slow:
+            self.queue_message(frame)
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Wait until more answers may be queued."""
-        await self._room.wait()
+        await self._has_room.wait()
 
-    async def flushed(self) -> None:
+    async def wait_until_flushed(self) -> None:
         """Wait until everything was passed to the buffer of the kernel or the transport."""
-        await self._idle.wait()
+        await self._is_flushed.wait()
 
     async def run(self) -> None:
         """Send until cancelled.
 
         Raises:
-            SlowClientError: the client read nothing for `STALL` seconds.
+            SlowClientError: the client read nothing for `STALL_TIMEOUT` seconds.
             OSError: the client is gone.
         """
         while True:
-            await self._ready.wait()
-            self._ready.clear()
-            while self._queue or self._merged:
-                self._writer.write(self._next())
+            await self._has_data.wait()
+            self._has_data.clear()
+            while self._queue or self._merged_changes:
+                self._writer.write(self._pop_next_frame())
                 await self._drain()
-            self._idle.set()
+            self._is_flushed.set()
 
-    def _next(self) -> bytes:
+    def _pop_next_frame(self) -> bytes:
         if not self._queue:
-            merged, self._merged = self._merged, Batch()
-            return wire.encode(merged.changes(self._seq))
+            merged, self._merged_changes = self._merged_changes, ChangeBatch()
+            return wire.encode(merged.to_changes(self._merged_seq))
         frame = self._queue.popleft()
-        self._queued -= len(frame)
-        if self._queued <= FULL // 2:
-            self._room.set()
+        self._queued_bytes -= len(frame)
+        if self._queued_bytes <= MAX_QUEUED_BYTES // 2:
+            self._has_room.set()
         return frame
 
     async def _drain(self) -> None:
         while True:
             before = self._transport.get_write_buffer_size()
             try:
-                async with asyncio.timeout(self._stall):
+                async with asyncio.timeout(self._stall_timeout):
                     await self._writer.drain()
                 return
             except TimeoutError:

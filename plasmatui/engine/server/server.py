@@ -15,9 +15,9 @@ from pathlib import Path
 import msgspec
 
 from plasmatui import __version__
-from plasmatui.engine.server.access import Gatekeeper, Peer, RefusedError, Standing, peer_of
+from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, GrantedAccess, Peer, peer_of
 from plasmatui.engine.server.listening import Listener
-from plasmatui.engine.server.outbound import STALL, Outbound
+from plasmatui.engine.server.outbound import STALL_TIMEOUT, OutboundQueue
 from plasmatui.engine.server.session import Handler, ProtocolError, Session, read_frame
 from plasmatui.model import greeting, wire
 from plasmatui.model.access import REQUEST_ROLES
@@ -28,17 +28,17 @@ from plasmatui.text import clean_line
 
 log = logging.getLogger(__name__)
 
-HANDSHAKE_LIMIT = 10.0
+HANDSHAKE_TIMEOUT = 10.0
 MAX_CLIENTS = 200
-MAX_OF_A_USER = 50
+MAX_CLIENTS_PER_USER = 50
 """Most clients per user other than the engine's own, so that one user cannot block the others."""
 
 
 @dataclass(frozen=True)
-class _Guest:
+class _AdmittedClient:
     hello: wire.Hello
     peer: Peer
-    standing: Standing
+    access: GrantedAccess
 
 
 class Server:
@@ -46,10 +46,10 @@ class Server:
 
     Args:
         paths: the engine's own sockets, of which one is enough.
-        gate: decides who may connect.
+        gatekeeper: decides who may connect.
         welcome: creates the answer to an accepted client from its number, whether it only reads, and its role.
-        on_clients: called after a client connected or left.
-        stall: seconds after which a client that reads nothing is disconnected.
+        on_clients_changed: called after a client connected or left.
+        stall_timeout: seconds after which a client that reads nothing is disconnected.
     """
 
     def __init__(
@@ -57,21 +57,21 @@ class Server:
         paths: tuple[Path, ...],
         handler: Handler,
         welcome: Callable[[int, bool, Role], wire.Welcome],
-        gate: Gatekeeper,
+        gatekeeper: Gatekeeper,
         *,
-        on_clients: Callable[[], None] = lambda: None,
-        stall: float = STALL,
+        on_clients_changed: Callable[[], None] = lambda: None,
+        stall_timeout: float = STALL_TIMEOUT,
     ) -> None:
-        self._own = tuple(Listener(path, self._connected) for path in paths)
+        self._private_listeners = tuple(Listener(path, self._on_connected) for path in paths)
         self._handler = handler
-        self._welcome = welcome
-        self._gate = gate
-        self._on_clients = on_clients
-        self._stall = stall
-        self._numbers = itertools.count(1)
+        self._make_welcome = welcome
+        self._gatekeeper = gatekeeper
+        self._on_clients_changed = on_clients_changed
+        self._stall_timeout = stall_timeout
+        self._client_numbers = itertools.count(1)
         self._sessions: dict[int, Session] = {}
         self._tasks: set[asyncio.Task[None]] = set()
-        self._shared: Listener | None = None
+        self._shared_listener: Listener | None = None
 
     async def start(self) -> None:
         """Listen.
@@ -79,23 +79,23 @@ class Server:
         Raises:
             OSError, UnsafeDirectoryError: no socket can be created.
         """
-        failed = await self.renew()
+        failed = await self.recreate_missing_sockets()
         for path, error in failed.items():
             log.warning("no socket %s: %s", path, error)
-        if len(failed) == len(self._own):
-            raise failed[self._own[0].path]
+        if len(failed) == len(self._private_listeners):
+            raise failed[self._private_listeners[0].path]
 
-    async def renew(self) -> dict[Path, OSError | UnsafeDirectoryError]:
+    async def recreate_missing_sockets(self) -> dict[Path, OSError | UnsafeDirectoryError]:
         """Create missing sockets again. Return the error of each one that cannot be created."""
         failed: dict[Path, OSError | UnsafeDirectoryError] = {}
-        for listener in self._own:
+        for listener in self._private_listeners:
             try:
                 await listener.listen()
             except (OSError, UnsafeDirectoryError) as error:
                 failed[listener.path] = error
         return failed
 
-    async def share(self, path: Path) -> None:
+    async def open_shared_socket(self, path: Path) -> None:
         """Also listen for other users. The group of the directory can open the socket; the gatekeeper checks their
         roles.
 
@@ -103,35 +103,35 @@ class Server:
             UnsafeDirectoryError: see `check_shared`.
             OSError: the socket cannot be created or its group cannot be set.
         """
-        shared = self._shared or Listener(path, self._connected, shared=True)
+        shared = self._shared_listener or Listener(path, self._on_connected, shared=True)
         await shared.listen()
-        self._shared = shared
+        self._shared_listener = shared
 
-    def unshare(self) -> None:
+    def close_shared_socket(self) -> None:
         """Stop listening for other users."""
-        if self._shared is not None:
-            self._shared.close()
-            self._shared = None
+        if self._shared_listener is not None:
+            self._shared_listener.close()
+            self._shared_listener = None
 
-    async def regrade(self) -> None:
+    async def recheck_client_roles(self) -> None:
         """Disconnect clients whose role changed, so that they connect again with the new one."""
         for session in tuple(self._sessions.values()):
             try:
-                standing = await self._gate.admit(session.peer)
-            except RefusedError as error:
-                session.goodbye("peer", str(error))
+                access = await self._gatekeeper.admit(session.peer)
+            except AccessRefusedError as error:
+                session.send_goodbye("peer", str(error))
                 continue
-            if standing.role is not session.role:
-                session.goodbye("role", f"your role is {standing.role} now, not {session.role}: connect again")
+            if access.role is not session.role:
+                session.send_goodbye("role", f"your role is {access.role} now, not {session.role}: connect again")
 
     async def close(self, message: str) -> None:
         """Stop accepting clients, send a goodbye to all, and wait briefly for them to read it."""
-        for listener in self._own:
+        for listener in self._private_listeners:
             listener.close()
-        self.unshare()
-        self._gate.close()
+        self.close_shared_socket()
+        self._gatekeeper.close()
         for session in tuple(self._sessions.values()):
-            session.goodbye("stopping", message)
+            session.send_goodbye("stopping", message)
         if self._tasks:
             _, late = await asyncio.wait(tuple(self._tasks), timeout=2.0)
             for task in late:
@@ -143,52 +143,52 @@ class Server:
     def clients(self) -> tuple[wire.ClientInfo, ...]:
         return tuple(session.info for session in self._sessions.values())
 
-    def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        number = next(self._numbers)
-        task = asyncio.create_task(self._serve(number, reader, writer), name=f"client {number}")
+    def _on_connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        number = next(self._client_numbers)
+        task = asyncio.create_task(self._serve_client(number, reader, writer), name=f"client {number}")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _serve(self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_client(self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            guest = await self._handshake(reader, writer)
-            if guest is None:
+            client = await self._handshake(reader, writer)
+            if client is None:
                 return
-            outbound = Outbound(writer, stall=self._stall)
-            session = Session(number, guest.hello, reader, outbound, self._handler, guest.peer, guest.standing)
+            outbound = OutboundQueue(writer, stall_timeout=self._stall_timeout)
+            session = Session(number, client.hello, reader, outbound, self._handler, client.peer, client.access)
             self._sessions[number] = session
-            outbound.message(wire.encode(self._welcome(number, guest.hello.read_only, session.role)))
-            self._on_clients()
+            outbound.queue_message(wire.encode(self._make_welcome(number, client.hello.read_only, session.role)))
+            self._on_clients_changed()
             try:
                 await session.run()
             finally:
                 del self._sessions[number]
-                self._on_clients()
+                self._on_clients_changed()
         except Exception:
             # An error with one client must not affect the others.
             log.exception("client %d", number)
         finally:
-            self._end(writer)
+            self._close_connection(writer)
 
-    async def _handshake(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> _Guest | None:
+    async def _handshake(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> _AdmittedClient | None:
         """Return the client and its greeting, or None after telling it why it may not connect."""
         # Read before anything is refused: what lies unread when we close would cost the other side our answer.
         frame = b""
         try:
-            async with asyncio.timeout(HANDSHAKE_LIMIT):
+            async with asyncio.timeout(HANDSHAKE_TIMEOUT):
                 frame = await read_frame(reader)
-            refused, hello = _check(frame)
+            refused, hello = _parse_hello(frame)
         except ProtocolError as error:
             refused, hello = wire.Goodbye("protocol", f"no greeting of plasmatui: {error}"), None
         except (TimeoutError, EOFError, OSError):
             return None
         peer = peer_of(writer.get_extra_info("socket"))
-        unwelcome, standing = await self._stand(peer)
+        unwelcome, access = await self._admit_or_refuse(peer)
         refused = unwelcome or refused
-        if refused is None and hello is not None and standing is not None:
-            return _Guest(hello, peer, standing)
-        if standing is not None and (asked := _asked(frame)) is not None:
-            writer.write(greeting.encode(self._introduce(asked, peer, standing)))
+        if refused is None and hello is not None and access is not None:
+            return _AdmittedClient(hello, peer, access)
+        if access is not None and (asked := _parse_versionless_request(frame)) is not None:
+            writer.write(greeting.encode(self._answer_versionless_request(asked, peer, access)))
         else:
             assert refused is not None
             writer.write(wire.encode(refused))
@@ -197,31 +197,35 @@ class Server:
                 await writer.drain()
         return None
 
-    def _introduce(self, asked: greeting.Who | greeting.End, peer: Peer, standing: Standing) -> greeting.Engine:
+    def _answer_versionless_request(
+        self, asked: greeting.Who | greeting.End, peer: Peer, access: GrantedAccess
+    ) -> greeting.Engine:
         """Answer a program of any protocol version."""
         refused = ""
         if isinstance(asked, greeting.End):
-            user = standing.user or clean_line(asked.user, 64)
-            if standing.role.covers(REQUEST_ROLES[wire.StopEngine]):
-                refused = self._handler.end(user, Origin(peer.uid, "another version"), force=asked.force)
+            user = access.user or clean_line(asked.user, 64)
+            if access.role.covers(REQUEST_ROLES[wire.StopEngine]):
+                refused = self._handler.stop_engine(user, Origin(peer.uid, "another version"), force=asked.force)
             else:
-                refused = f"{user} is {standing.role} here: only an admin may stop the engine"
+                refused = f"{user} is {access.role} here: only an admin may stop the engine"
         return greeting.Engine(__version__, wire.PROTOCOL, os.getpid(), refused)
 
-    async def _stand(self, peer: Peer) -> tuple[wire.Goodbye | None, Standing | None]:
+    async def _admit_or_refuse(self, peer: Peer) -> tuple[wire.Goodbye | None, GrantedAccess | None]:
         """Return what a peer may do, or why it may not connect."""
         try:
-            standing = await self._gate.admit(peer)
-        except RefusedError as error:
+            access = await self._gatekeeper.admit(peer)
+        except AccessRefusedError as error:
             return wire.Goodbye("peer", str(error)), None
         if len(self._sessions) >= MAX_CLIENTS:
             return wire.Goodbye("peer", f"{MAX_CLIENTS} clients are already connected: close some of them"), None
         uids = Counter(session.peer.uid for session in self._sessions.values())
-        if peer.uid not in (0, os.getuid()) and uids[peer.uid] >= MAX_OF_A_USER:
-            return wire.Goodbye("peer", f"user {peer.uid} has {MAX_OF_A_USER} clients connected: close some"), None
-        return None, standing
+        if peer.uid not in (0, os.getuid()) and uids[peer.uid] >= MAX_CLIENTS_PER_USER:
+            return wire.Goodbye(
+                "peer", f"user {peer.uid} has {MAX_CLIENTS_PER_USER} clients connected: close some"
+            ), None
+        return None, access
 
-    def _end(self, writer: asyncio.StreamWriter) -> None:
+    def _close_connection(self, writer: asyncio.StreamWriter) -> None:
         """Close after sending the remaining data. A client that does not read is cut off."""
         transport = writer.transport
         if transport.get_write_buffer_size() and not transport.is_closing():
@@ -229,21 +233,21 @@ class Server:
         writer.close()
 
 
-def _check(frame: bytes) -> tuple[wire.Goodbye | None, wire.Hello | None]:
+def _parse_hello(frame: bytes) -> tuple[wire.Goodbye | None, wire.Hello | None]:
     """Return the greeting in `frame`, or why the client cannot be served."""
     try:
         hello = wire.HELLO.decode(frame)
     except wire.UNREADABLE as error:
-        protocol = _protocol_of(frame)
+        protocol = _protocol_number_of(frame)
         if protocol is None or protocol == wire.PROTOCOL:
             return wire.Goodbye("protocol", f"no greeting of plasmatui: {clean_line(str(error), 200)}"), None
-        return _version(protocol, "another version"), None
+        return _version_mismatch_goodbye(protocol, "another version"), None
     if hello.protocol != wire.PROTOCOL:
-        return _version(hello.protocol, hello.version), None
+        return _version_mismatch_goodbye(hello.protocol, hello.version), None
     return None, hello
 
 
-def _asked(frame: bytes) -> greeting.Who | greeting.End | None:
+def _parse_versionless_request(frame: bytes) -> greeting.Who | greeting.End | None:
     """Return the request of a program of any protocol version, None for another frame."""
     try:
         return greeting.ASKED.decode(frame)
@@ -251,7 +255,7 @@ def _asked(frame: bytes) -> greeting.Who | greeting.End | None:
         return None
 
 
-def _protocol_of(frame: bytes) -> int | None:
+def _protocol_number_of(frame: bytes) -> int | None:
     """Return the protocol number of a greeting whose other fields are unknown."""
     try:
         loose = msgspec.msgpack.decode(frame)
@@ -261,7 +265,7 @@ def _protocol_of(frame: bytes) -> int | None:
     return number if isinstance(number, int) else None
 
 
-def _version(protocol: int, version: str) -> wire.Goodbye:
+def _version_mismatch_goodbye(protocol: int, version: str) -> wire.Goodbye:
     return wire.Goodbye(
         "version",
         f"the engine is plasmatui {__version__} (protocol {wire.PROTOCOL}), this program is {clean_line(version, 32)} "

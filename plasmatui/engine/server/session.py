@@ -14,8 +14,8 @@ from typing import Protocol
 from plasmatui import units
 from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.interfaces import ClientId, ProblemError
-from plasmatui.engine.server.access import Peer, Standing
-from plasmatui.engine.server.outbound import Outbound, SlowClientError
+from plasmatui.engine.server.access import GrantedAccess, Peer
+from plasmatui.engine.server.outbound import OutboundQueue, SlowClientError
 from plasmatui.model import wire
 from plasmatui.model.operation import Origin, login_suffix
 from plasmatui.model.words import Role
@@ -23,10 +23,10 @@ from plasmatui.text import clean_line
 
 log = logging.getLogger(__name__)
 
-MAX_REQUESTS = 256
+MAX_PARALLEL_REQUESTS = 256
 """Requests of one client that run in parallel. Further ones wait in the socket."""
 
-GOODBYE_LIMIT = 1.0
+GOODBYE_TIMEOUT = 1.0
 """Seconds that a client gets to read the last frames."""
 
 
@@ -36,14 +36,14 @@ class Handler(Protocol):
     async def answer(self, session: Session, number: int, body: wire.RequestBody) -> wire.ReplyBody:
         """Answer a request. Raises `ProblemError` or `BmcError` to send an error instead."""
 
-    def left(self, session: Session) -> None:
+    def on_disconnect(self, session: Session) -> None:
         """Release everything that a disconnected client held."""
 
-    def end(self, user: str, origin: Origin, *, force: bool) -> str:
+    def stop_engine(self, user: str, origin: Origin, *, force: bool) -> str:
         """Start the shutdown of the engine. Return why it cannot stop, "" on success."""
 
 
-def _may_choose_code(peer: Peer) -> bool:
+def _may_choose_nix_path(peer: Peer) -> bool:
     return peer.uid in (0, os.getuid())
 
 
@@ -54,7 +54,7 @@ class Session:
         id: its number, user and terminal, as others see it.
         peer: identity from the kernel. role: its role.
         nix_path: its NIX_PATH. None for another user, who may not choose the code that the engine evaluates.
-        place: the view it has open, as reported by the client.
+        current_view: the view it has open, as reported by the client.
         unsubscribe: ends its change sets, if it receives them.
     """
 
@@ -63,75 +63,75 @@ class Session:
         number: int,
         hello: wire.Hello,
         reader: asyncio.StreamReader,
-        outbound: Outbound,
+        outbound: OutboundQueue,
         handler: Handler,
         peer: Peer,
-        standing: Standing,
+        access: GrantedAccess,
     ) -> None:
         self.peer = peer
-        self.role: Role = standing.role
-        self.kind = _name(hello.kind)
-        self.address = _name(hello.address)
-        self.place = ""
-        terminal = _name(hello.terminal)
-        client = f"{self.kind} {terminal}" + (f" from {self.address}" if self.address else "")
-        login = _name(hello.login)
+        self.role: Role = access.role
+        self.client_kind = _clean_name(hello.kind)
+        self.address = _clean_name(hello.address)
+        self.current_view = ""
+        terminal = _clean_name(hello.terminal)
+        client = f"{self.client_kind} {terminal}" + (f" from {self.address}" if self.address else "")
+        login = _clean_name(hello.login)
         origin = Origin(peer.uid, client + (login_suffix(login) if login else ""), login)
-        self.id = ClientId(number, standing.user or _name(hello.user), terminal, origin)
+        self.id = ClientId(number, access.user or _clean_name(hello.user), terminal, origin)
         self.read_only = hello.read_only
-        self.nix_path = hello.nix_path if _may_choose_code(peer) else None
-        self.since = time.time()
+        self.nix_path = hello.nix_path if _may_choose_nix_path(peer) else None
+        self.connected_at = time.time()
         self.outbound = outbound
         self.unsubscribe: Callable[[], None] | None = None
         self._reader = reader
         self._handler = handler
-        self._tasks: dict[int, asyncio.Task[None]] = {}
-        self._slots = asyncio.Semaphore(MAX_REQUESTS)
-        self._goodbye = asyncio.Event()
+        self._request_tasks: dict[int, asyncio.Task[None]] = {}
+        self._request_slots = asyncio.Semaphore(MAX_PARALLEL_REQUESTS)
+        self._should_close = asyncio.Event()
 
     @property
     def info(self) -> wire.ClientInfo:
         return wire.ClientInfo(
             self.id.number,
-            self.kind,
+            self.client_kind,
             self.id.user,
             self.id.terminal,
-            self.since,
+            self.connected_at,
             self.read_only,
             self.role,
             self.peer.uid,
             self.address,
-            self.place,
+            self.current_view,
         )
 
-    def item(self, number: int, answer: wire.ItemBody) -> None:
+    def send_item(self, number: int, answer: wire.ItemBody) -> None:
         """Send a part of the answer to request `number`."""
-        self.outbound.message(wire.encode(wire.Item(number, answer)))
+        self.outbound.queue_message(wire.encode(wire.Item(number, answer)))
 
-    def goodbye(self, id_: str, message: str) -> None:
+    def send_goodbye(self, id_: str, message: str) -> None:
         """Send everything in the queue and this message, then close the connection."""
-        self.outbound.message(wire.encode(wire.Goodbye(id_, message)))
-        self._goodbye.set()
+        self.outbound.queue_message(wire.encode(wire.Goodbye(id_, message)))
+        self._should_close.set()
 
     async def run(self) -> None:
-        """Serve until the client leaves, breaks the protocol, stops reading, or `goodbye` is called. Does not raise
-        in these cases."""
+        """Serve until the client leaves, breaks the protocol, stops reading, or `send_goodbye` is called. Does not
+        raise in these cases."""
         name = f"client {self.id.number}"
-        reading = asyncio.create_task(self._read(), name=f"{name} reader")
+        reading = asyncio.create_task(self._read_requests(), name=f"{name} reader")
         writing = asyncio.create_task(self.outbound.run(), name=f"{name} writer")
-        leaving = asyncio.create_task(self._goodbye.wait(), name=f"{name} goodbye")
+        leaving = asyncio.create_task(self._should_close.wait(), name=f"{name} goodbye")
         tasks = (reading, writing, leaving)
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            if not writing.done() and (leaving.done() or self._explain(reading)):
+            if not writing.done() and (leaving.done() or self._report_protocol_error(reading)):
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(GOODBYE_LIMIT):
-                        await self.outbound.flushed()
+                    async with asyncio.timeout(GOODBYE_TIMEOUT):
+                        await self.outbound.wait_until_flushed()
         finally:
             if self.unsubscribe is not None:
                 self.unsubscribe()
-            self._handler.left(self)
-            requests = tuple(self._tasks.values())
+            self._handler.on_disconnect(self)
+            requests = tuple(self._request_tasks.values())
             for task in (*tasks, *requests):
                 task.cancel()
             results = await asyncio.gather(*tasks, *requests, return_exceptions=True)
@@ -141,44 +141,44 @@ class Session:
             elif isinstance(result, Exception) and not isinstance(result, OSError | EOFError | ProtocolError):
                 raise result
 
-    def _explain(self, reading: asyncio.Task[None]) -> bool:
+    def _report_protocol_error(self, reading: asyncio.Task[None]) -> bool:
         """Tell a client that broke the protocol why it is disconnected. Return whether it can still be reached."""
         if reading.done() and not reading.cancelled():
             error = reading.exception()
             if isinstance(error, ProtocolError):
                 log.warning("client %d broke the protocol: %s", self.id.number, error)
-                self.outbound.message(wire.encode(wire.Goodbye("protocol", f"malformed frame: {error}")))
+                self.outbound.queue_message(wire.encode(wire.Goodbye("protocol", f"malformed frame: {error}")))
                 return True
         return False
 
-    async def _read(self) -> None:
+    async def _read_requests(self) -> None:
         while True:
-            await self.outbound.room()
+            await self.outbound.wait_for_room()
             frame = await read_frame(self._reader)
             try:
                 message = wire.CLIENT_MESSAGE.decode(frame)
             except wire.UNREADABLE as error:
                 raise ProtocolError(clean_line(str(error), 200)) from None
             if isinstance(message, wire.Cancel):
-                task = self._tasks.get(message.id)
+                task = self._request_tasks.get(message.id)
                 if task is not None:
                     task.cancel()
                 continue
-            if message.id in self._tasks:
+            if message.id in self._request_tasks:
                 raise ProtocolError(f"request {message.id} is already being worked on")
-            await self._slots.acquire()
+            await self._request_slots.acquire()
             kind = message.body.__struct_config__.tag
             task = asyncio.create_task(
-                self._serve(message), name=f"client {self.id.number} request {message.id} {kind}"
+                self._serve_request(message), name=f"client {self.id.number} request {message.id} {kind}"
             )
-            self._tasks[message.id] = task
-            task.add_done_callback(functools.partial(self._served, message.id))
+            self._request_tasks[message.id] = task
+            task.add_done_callback(functools.partial(self._on_request_done, message.id))
 
-    def _served(self, number: int, _: asyncio.Task[None]) -> None:
-        self._tasks.pop(number, None)
-        self._slots.release()
+    def _on_request_done(self, number: int, _: asyncio.Task[None]) -> None:
+        self._request_tasks.pop(number, None)
+        self._request_slots.release()
 
-    async def _serve(self, request: wire.Request) -> None:
+    async def _serve_request(self, request: wire.Request) -> None:
         body: wire.ReplyBody | None = None
         problem: wire.Problem | None = None
         try:
@@ -203,7 +203,7 @@ class Session:
         if len(frame) > wire.MAX_ANSWER:
             text = f"the answer has more than {units.size(wire.MAX_ANSWER)}: ask for fewer nodes or operations"
             frame = wire.encode(wire.Reply(request.id, problem=wire.Problem("refused", text)))
-        self.outbound.message(frame)
+        self.outbound.queue_message(frame)
 
 
 class ProtocolError(Exception):
@@ -226,6 +226,6 @@ async def read_frame(reader: asyncio.StreamReader) -> bytes:
         raise EOFError("end of stream") from error
 
 
-def _name(text: str) -> str:
+def _clean_name(text: str) -> str:
     """Clean a client's self-reported name for display."""
     return clean_line(text, 64)

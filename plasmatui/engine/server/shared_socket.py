@@ -6,16 +6,16 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 
-from plasmatui.engine.process.process import EngineLock, EngineRunsError, EngineStartError
+from plasmatui.engine.process.process import EngineAlreadyRunningError, EngineLock, EngineStartError
 from plasmatui.engine.server.server import Server
 from plasmatui.inventory.inventory import Access
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError, check_shared, symlinks
 
-RENEW_PACE = 2.0
+SOCKET_CHECK_INTERVAL = 2.0
 """Seconds between two checks that the engine's sockets exist."""
 
 
-class Sharing:
+class SharedSocket:
     """Opens and closes the shared socket. Only one engine of the machine can have it."""
 
     def __init__(self, paths: EnginePaths, server: Server) -> None:
@@ -24,30 +24,30 @@ class Sharing:
         self._lock: EngineLock | None = None
 
     @property
-    def shared(self) -> bool:
+    def is_open(self) -> bool:
         """Return whether this engine has the socket."""
         return self._lock is not None
 
-    async def retarget(self, access: Access | None) -> None:
+    async def apply_access_policy(self, access: Access | None) -> None:
         """Listen for other users if there is an `access`, else stop.
 
         Raises:
             EngineStartError: the shared socket cannot be created, or another engine has it.
         """
         if access is None:
-            self._server.unshare()
-            self.release()
+            self._server.close_shared_socket()
+            self.release_lock()
             return
         try:
             check_shared(self._paths.shared.parent)
             if self._lock is None:
                 self._lock = EngineLock(self._paths.shared_lock)
             await asyncio.to_thread(self._publish_links)
-            await self._server.share(self._paths.shared)
-        except EngineRunsError as error:
+            await self._server.open_shared_socket(self._paths.shared)
+        except EngineAlreadyRunningError as error:
             raise EngineStartError(f"{error}; it is shared, and belongs to another user") from None
         except (OSError, UnsafeDirectoryError) as error:
-            self.release()
+            self.release_lock()
             raise EngineStartError(
                 f"policy.access is set, but the socket {self._paths.shared} for other users cannot be made: {error}"
             ) from None
@@ -57,22 +57,22 @@ class Sharing:
         if (linked := self._paths.linked()) is not None:
             symlinks.write(linked, self._paths.shared.parent, 0o644)
 
-    async def keep(self, access: Callable[[], Access | None]) -> None:
+    async def keep_sockets_alive(self, access: Callable[[], Access | None]) -> None:
         """Create removed sockets and their directories again, until cancelled."""
         lost = False
         while True:
-            await asyncio.sleep(RENEW_PACE)
-            await self._server.renew()
+            await asyncio.sleep(SOCKET_CHECK_INTERVAL)
+            await self._server.recreate_missing_sockets()
             if self._lock is not None and not await asyncio.to_thread(self._paths.shared.exists):
-                self._server.unshare()
-                self.release()  # its file went with the directory, so that another engine may have taken a new one
+                self._server.close_shared_socket()
+                self.release_lock()  # its file went with the directory, so that another engine may have taken a new one
                 lost = True
             if lost:
                 with contextlib.suppress(EngineStartError):
-                    await self.retarget(access())
+                    await self.apply_access_policy(access())
                     lost = False
 
-    def release(self) -> None:
+    def release_lock(self) -> None:
         """Release the socket for another engine. The server closes it."""
         if self._lock is not None:
             self._lock.release()

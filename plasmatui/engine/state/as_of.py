@@ -13,7 +13,7 @@ from plasmatui.model.words import OperationState
 
 def boots_at(boots: tuple[BootTimeline, ...], at: float) -> tuple[BootTimeline, ...]:
     """Return the boots (newest first) that had begun, as they were then."""
-    begun = [boot for boot in boots if (begin := _begin(boot)) is not None and begin <= at]
+    begun = [boot for boot in boots if (begin := _begin_time_of(boot)) is not None and begin <= at]
     return tuple(boot_at(boot, at) for boot in begun)
 
 
@@ -22,29 +22,29 @@ def boot_at(boot: BootTimeline, at: float) -> BootTimeline:
     running stage are not stored."""
     known = [place for place, span in enumerate(boot.stages) if span.begin is not None and span.begin <= at]
     spans = boot.stages[: known[-1] + 1] if known else ()
-    stages = tuple(_span(span, at) for span in spans if span.begin is None or span.begin <= at)
+    stages = tuple(_span_at(span, at) for span in spans if span.begin is None or span.begin <= at)
     complete = len(spans) == len(boot.stages) and all(span.end is None or span.end <= at for span in spans)
     done = [span.stage for span in stages if span.state == "done"]
     return replace(
         boot,
         stages=stages,
         reached=boot.reached if complete else done[-1] if done else None,
-        outcome=boot.outcome if complete and _is_old(boot, at) else "running",
+        outcome=boot.outcome if complete and _was_outcome_known(boot, at) else "running",
         findings=tuple(finding for finding in boot.findings if finding.since <= at),
     )
 
 
-def _begin(boot: BootTimeline) -> float | None:
+def _begin_time_of(boot: BootTimeline) -> float | None:
     return boot.begin if boot.begin is not None else next((s.begin for s in boot.stages if s.begin is not None), None)
 
 
-def _is_old(boot: BootTimeline, at: float) -> bool:
+def _was_outcome_known(boot: BootTimeline, at: float) -> bool:
     """Return whether the reason why a boot stopped was already known. A stalled boot is reported as stopped only
     later."""
     return boot.outcome != "stopped" or not boot.findings or any(finding.since <= at for finding in boot.findings)
 
 
-def _span(span: StageSpan, at: float) -> StageSpan:
+def _span_at(span: StageSpan, at: float) -> StageSpan:
     if span.end is None and span.state == "running":
         return replace(span, bytes=None, percent=None)
     if span.end is None or span.end <= at:
@@ -61,13 +61,13 @@ def operation_at(record: OperationRecord, at: float) -> OperationRecord:
     """Return an operation as it was then: steps that had begun. Wait reasons and progress are not stored."""
     if record.state.ended and record.end and record.end <= at:
         return record
-    nodes = tuple(_node(node, at) for node in record.nodes)
+    nodes = tuple(_node_record_at(node, at) for node in record.nodes)
     return replace(record, state=OperationState.RUNNING, end=0.0, held="", nodes=nodes, tally=None)
 
 
-def _node(node: NodeRecord, at: float) -> NodeRecord:
+def _node_record_at(node: NodeRecord, at: float) -> NodeRecord:
     """Return a node's part. It ended with its last step; without steps its end is unknown."""
-    steps = tuple(_step(step, at) for step in node.steps if step.begin <= at)
+    steps = tuple(_step_at(step, at) for step in node.steps if step.begin <= at)
     later = len(steps) < len(node.steps) or any(step.end == 0.0 or step.end > at for step in node.steps)
     if steps and not later:
         return node
@@ -82,7 +82,7 @@ def _node(node: NodeRecord, at: float) -> NodeRecord:
     return NodeRecord(node.node, state, steps, before=before, planned=node.planned, phases=phases, wave=node.wave)
 
 
-def _step(step: StepRecord, at: float) -> StepRecord:
+def _step_at(step: StepRecord, at: float) -> StepRecord:
     if step.end and step.end <= at:
         return step
     return replace(step, end=0.0, result=None, message="", progress="", percent=None)

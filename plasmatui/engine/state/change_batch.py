@@ -14,11 +14,11 @@ from plasmatui.model.node import Node, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.rows import merged
 
-KEPT_EVENTS = 500
+MAX_KEPT_EVENTS = 500
 
 
 @dataclass
-class Batch:
+class ChangeBatch:
     """Unsent changes: the latest value of each key, and a limited number of lines.
 
     A slow client has its own batch, into which later change sets are merged.
@@ -27,34 +27,34 @@ class Batch:
     states: dict[str, NodeState] = field(default_factory=dict)
     operations: dict[int, OperationRecord] = field(default_factory=dict)
     rows: dict[tuple[int, str], NodeRecord] = field(default_factory=dict)
-    events: deque[EventLine] = field(default_factory=lambda: deque(maxlen=KEPT_EVENTS))
-    audit: deque[AuditLine] = field(default_factory=lambda: deque(maxlen=KEPT_EVENTS))
-    notices: dict[str, None] = field(default_factory=dict)
+    events: deque[EventLine] = field(default_factory=lambda: deque(maxlen=MAX_KEPT_EVENTS))
+    audit: deque[AuditLine] = field(default_factory=lambda: deque(maxlen=MAX_KEPT_EVENTS))
+    new_notices: dict[str, None] = field(default_factory=dict)
     nodes: tuple[Node, ...] | None = None
-    sources: dict[str, SourceState] = field(default_factory=dict)
-    unknown: tuple[UnknownClient, ...] | None = None
+    log_sources: dict[str, SourceState] = field(default_factory=dict)
+    unknown_machines: tuple[UnknownClient, ...] | None = None
     timelines: dict[tuple[str, int], BootTimeline] = field(default_factory=dict)
     services: dict[str, NodeServices] = field(default_factory=dict)
-    groups: tuple[GroupState, ...] | None = None
-    look: HealthLook | None = None
+    raft_groups: tuple[GroupState, ...] | None = None
+    health_check_state: HealthLook | None = None
     clients: tuple[wire.ClientInfo, ...] | None = None
     systems: dict[str, NodeSystem] = field(default_factory=dict)
-    standing: tuple[str, ...] | None = None
-    failed: tuple[FailedOperation, ...] | None = None
-    pending: tuple[wire.PendingPlan, ...] | None = None
+    current_notices: tuple[str, ...] | None = None
+    failed_operations: tuple[FailedOperation, ...] | None = None
+    pending_plans: tuple[wire.PendingPlan, ...] | None = None
 
     def __bool__(self) -> bool:
         return (
-            bool(self.states or self.operations or self.rows or self.events or self.audit or self.notices)
-            or bool(self.sources or self.timelines or self.services or self.systems)
+            bool(self.states or self.operations or self.rows or self.events or self.audit or self.new_notices)
+            or bool(self.log_sources or self.timelines or self.services or self.systems)
             or self.nodes is not None
-            or self.unknown is not None
-            or self.groups is not None
-            or self.look is not None
+            or self.unknown_machines is not None
+            or self.raft_groups is not None
+            or self.health_check_state is not None
             or self.clients is not None
-            or self.standing is not None
-            or self.failed is not None
-            or self.pending is not None
+            or self.current_notices is not None
+            or self.failed_operations is not None
+            or self.pending_plans is not None
         )
 
     def merge(self, changes: wire.Changes) -> None:
@@ -69,41 +69,41 @@ class Batch:
             self.add_row(row.number, row.node)
         self.events.extend(changes.events)
         self.audit.extend(changes.audit)
-        self.notices.update(dict.fromkeys(changes.notices))
-        self.sources.update((source.name, source) for source in changes.sources)
-        self.unknown = self.unknown if changes.unknown is None else changes.unknown
+        self.new_notices.update(dict.fromkeys(changes.notices))
+        self.log_sources.update((source.name, source) for source in changes.sources)
+        self.unknown_machines = self.unknown_machines if changes.unknown is None else changes.unknown
         self.timelines.update(((each.node, each.number), each) for each in changes.timelines)
         self.services.update((each.node, each) for each in changes.services)
-        self.groups = self.groups if changes.groups is None else changes.groups
-        self.look = self.look if changes.look is None else changes.look
+        self.raft_groups = self.raft_groups if changes.groups is None else changes.groups
+        self.health_check_state = self.health_check_state if changes.look is None else changes.look
         self.clients = self.clients if changes.clients is None else changes.clients
         self.systems.update((each.node, each) for each in changes.systems)
-        self.standing = self.standing if changes.standing is None else changes.standing
-        self.failed = self.failed if changes.failed is None else changes.failed
-        self.pending = self.pending if changes.pending is None else changes.pending
+        self.current_notices = self.current_notices if changes.standing is None else changes.standing
+        self.failed_operations = self.failed_operations if changes.failed is None else changes.failed
+        self.pending_plans = self.pending_plans if changes.pending is None else changes.pending
 
     def add_row(self, number: int, row: NodeRecord) -> None:
         self.rows[number, row.node] = merged(self.rows.get((number, row.node)), row)
 
-    def changes(self, seq: int) -> wire.Changes:
+    def to_changes(self, seq: int) -> wire.Changes:
         return wire.Changes(
             seq,
             tuple(self.states.values()),
             tuple(self.operations.values()),
             tuple(self.events),
             tuple(self.audit),
-            tuple(self.notices),
+            tuple(self.new_notices),
             self.nodes,
-            tuple(self.sources.values()),
-            self.unknown,
+            tuple(self.log_sources.values()),
+            self.unknown_machines,
             tuple(self.timelines.values()),
             tuple(self.services.values()),
-            self.groups,
-            self.look,
+            self.raft_groups,
+            self.health_check_state,
             self.clients,
             tuple(self.systems.values()),
-            self.standing,
+            self.current_notices,
             tuple(wire.Row(number, row) for (number, _), row in self.rows.items()),
-            failed=self.failed,
-            pending=self.pending,
+            failed=self.failed_operations,
+            pending=self.pending_plans,
         )

@@ -41,7 +41,7 @@ from plasmatui.model.words import BmcStatus, ConsoleStatus, Lifecycle, Operation
 from plasmatui.text import clean_line
 
 
-def describe(before: NodeState, event: Event) -> str:
+def describe_event(before: NodeState, event: Event) -> str:
     """Return one clean line for `event`, given the state before it, "" if it is not worth a line."""
     payload = event.payload
     match payload:
@@ -50,18 +50,18 @@ def describe(before: NodeState, event: Event) -> str:
             word = "power is" if before.power.value is Power.UNKNOWN and not by else "power"  # a reading, no change
             text = f"{word} {payload.value}{by}" if payload.value != before.power.value else ""
         case BmcChanged():
-            text = _bmc(before.bmc, payload.state)
+            text = _describe_bmc_change(before.bmc, payload.state)
         case ConsoleChanged():
-            text = _console(before.console, payload.state)
+            text = _describe_console_change(before.console, payload.state)
         case BootDeviceSeen():
-            text = _boot(before, payload)
+            text = _describe_boot_device_change(before, payload)
         case BootProgressSeen():
             text = f"the BMC reports: {payload.state}"
         case IdentifySeen():
             text = f"identify light {'on' if payload.on else 'off'}" if payload.on != before.identify else ""
         case FindingRaised():
             finding = payload.finding
-            known = any(_extent(each) == _extent(finding) for each in before.findings)
+            known = any(_finding_signature(each) == _finding_signature(finding) for each in before.findings)
             text = "" if known else " ".join((f"{finding.id}: {finding.cause}", *finding.evidence[:1]))
         case FindingCleared():
             taken_over = payload.id == "quorum-at-risk"  # also cleared when an operation takes the missing voter
@@ -69,18 +69,18 @@ def describe(before: NodeState, event: Event) -> str:
             ending = "resolved" if payload.repaired and not taken_over else "is no longer reported"
             text = f"{payload.id} {ending}" if known else ""
         case OperationTouched():
-            text = _operation(payload.number, payload.record)
+            text = _describe_operation_state(payload.number, payload.record)
         case LifecycleChanged():
             more = [flag for flag in payload.flags if (payload.lifecycle, flag) != (Lifecycle.DRAINED, "cordoned")]
             flags = f" ({', '.join(more)})" if more else ""
             text = f"{payload.lifecycle}{flags}" if payload.lifecycle != before.lifecycle else ""
         case StageSeen():
-            text = _stage(before.stage, payload.stage)
+            text = _describe_stage_change(before.stage, payload.stage)
         case HealthSeen():
             why = f": {payload.reason}" if payload.reason else ""
             text = f"health is {payload.health}{why}" if payload.health != before.health else ""
         case LockChanged():
-            text = _lock(before, payload)
+            text = _describe_lock_change(before, payload)
         case NotesChanged():
             if len(payload.notes) > len(before.notes):
                 text = f"note by {payload.notes[-1].by}: {payload.notes[-1].text}" if payload.by else ""
@@ -89,7 +89,7 @@ def describe(before: NodeState, event: Event) -> str:
         case Note():
             text = payload.text
         case FactsSeen():
-            text = "; ".join(filter(None, (_cordon(before, each) for each in payload.workloads or ())))
+            text = "; ".join(filter(None, (_describe_cordon_change(before, each) for each in payload.workloads or ())))
         case (
             NodesKnown()
             | ServicesSeen()
@@ -108,7 +108,7 @@ def describe(before: NodeState, event: Event) -> str:
     return clean_line(text, own=True)
 
 
-def _lock(before: NodeState, payload: LockChanged) -> str:
+def _describe_lock_change(before: NodeState, payload: LockChanged) -> str:
     if payload.lock == before.lock:
         return ""
     if payload.lock is not None:
@@ -116,7 +116,7 @@ def _lock(before: NodeState, payload: LockChanged) -> str:
     return f"unlocked by {payload.by}" if payload.by else "its lock expired"
 
 
-def boot_words(boot: BootDevice | None) -> str:
+def describe_boot_override(boot: BootDevice | None) -> str:
     """Describe a boot override: "pxe", "disk persistent uefi", "unknown"."""
     if boot is None:
         return "unknown"
@@ -126,17 +126,17 @@ def boot_words(boot: BootDevice | None) -> str:
     return f"{boot.device}{' persistent' if boot.persistent else ''}{mode}"
 
 
-def _operation(number: int, record: NodeRecord) -> str:
+def _describe_operation_state(number: int, record: NodeRecord) -> str:
     """Describe a node's state in an operation: "done in operation 7: off -> on". Other nodes may continue."""
     if not record.state.ended:
         return f"operation {number} started"
     change = f"{record.before} -> {record.after}" if record.before and record.after else record.after
-    told = (record.message, change) if record.state is OperationState.FAILED else (change, record.message)
-    detail = "; ".join(part for part in told if part)
+    parts = (record.message, change) if record.state is OperationState.FAILED else (change, record.message)
+    detail = "; ".join(part for part in parts if part)
     return f"{record.state} in operation {number}{': ' if detail else ''}{detail}"
 
 
-def _bmc(before: BmcState, after: BmcState) -> str:
+def _describe_bmc_change(before: BmcState, after: BmcState) -> str:
     """Describe important BMC events: reached, lost, refused. Retries are in the state, not in the list."""
     same = before.status == after.status and before.finding == after.finding
     if same or after.status in (BmcStatus.UNKNOWN, BmcStatus.NONE, BmcStatus.CONNECTING):
@@ -146,7 +146,7 @@ def _bmc(before: BmcState, after: BmcState) -> str:
     return f"BMC {after.status}: {after.message or after.finding}"
 
 
-def _console(before: ConsoleState, after: ConsoleState) -> str:
+def _describe_console_change(before: ConsoleState, after: ConsoleState) -> str:
     parts: list[str] = []
     if before.pen != after.pen:
         if after.pen is not None:
@@ -167,14 +167,14 @@ def _console(before: ConsoleState, after: ConsoleState) -> str:
     return "; ".join(parts)
 
 
-def _boot(before: NodeState, payload: BootDeviceSeen) -> str:
+def _describe_boot_device_change(before: NodeState, payload: BootDeviceSeen) -> str:
     if before.boot == payload.boot and before.boot_verified == payload.verified:
         return ""
     verdict = {True: ", read back", False: ", which is not what was set", None: ""}[payload.verified]
-    return f"boot device {boot_words(payload.boot)}{verdict}"
+    return f"boot device {describe_boot_override(payload.boot)}{verdict}"
 
 
-def _stage(before: StageState | None, after: StageState | None) -> str:
+def _describe_stage_change(before: StageState | None, after: StageState | None) -> str:
     """Describe a stage that begins, fails or ends a boot. Percentages are in the state, not in the list."""
     if after is None:
         return ""
@@ -196,14 +196,14 @@ def _stage(before: StageState | None, after: StageState | None) -> str:
     return f"boot: {after.stage.words}{' failed' if after.state == 'failed' else ''}"
 
 
-def _cordon(state: NodeState, after: WorkloadFacts) -> str:
+def _describe_cordon_change(state: NodeState, after: WorkloadFacts) -> str:
     before = state.facts.workload(after.service)
     if before is None or before.problem or after.problem or before.cordoned_by == after.cordoned_by:
         return ""
     return f"{after.service}: {after.state if after.cordoned else 'no longer cordoned'}"
 
 
-def _extent(finding: Finding) -> tuple[object, ...]:
+def _finding_signature(finding: Finding) -> tuple[object, ...]:
     """Return what makes a finding worth another line: other parts, or a part in another state."""
     levels = [part.level for part in finding.subjects] if finding.parts else []
     return finding.id, finding.parts, levels

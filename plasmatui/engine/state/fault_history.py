@@ -12,7 +12,7 @@ from plasmatui.model.past import PastFault
 from plasmatui.model.words import Severity
 
 
-def faults_of(events: Iterable[Event]) -> tuple[PastFault, ...]:
+def past_faults_from_events(events: Iterable[Event]) -> tuple[PastFault, ...]:
     """Return the errors and restarts that began in these events, which are given oldest first."""
     faults: dict[tuple[str, str], PastFault] = {}
     for event in events:

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.engine.health.expected_state import LOGGED_IN
+from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import SystemHeld
@@ -19,10 +19,10 @@ from plasmatui.model.facts import SystemFacts
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Lifecycle
-from plasmatui.operations.runner.node_in_use import FOUND
-from plasmatui.operations.update.generation_marks import note_login
+from plasmatui.operations.runner.node_in_use import NEVER_INSTALLED_STATES
+from plasmatui.operations.update.generation_marks import note_booted_system
 
-SYSTEM: Final = "system:"
+HOLDS_SYSTEM_KEY_PREFIX: Final = "system:"
 """Journal key prefix, before a node's name."""
 
 _DECODER: Final = msgspec.msgpack.Decoder(SystemHeld)
@@ -41,25 +41,25 @@ class InstalledSystems:
     ) -> None:
         self._store = store
         self._memory = memory
-        self._is_in_doubt = is_in_doubt
-        self._share = share
-        store.on_system_answer = self._system_answered
-        store.on_system_login = self._logged_in
-        store.on_system_held = self._save
+        self._is_identity_in_doubt = is_in_doubt
+        self._share_with_other_engines = share
+        store.on_system_answer = self._on_system_answer
+        store.on_system_login = self._on_system_login
+        store.on_holds_system_changed = self._save_and_share
 
-    def recall(self) -> None:
+    def restore(self) -> None:
         """Restore the fact of each node: at the start, after the lifecycles, and when the inventory has changed."""
-        stored = self._memory.read(SYSTEM, _DECODER, SystemHeld(holds=True))
+        stored = self._memory.read(HOLDS_SYSTEM_KEY_PREFIX, _DECODER, SystemHeld(holds=True))
         for node, state in list(self._store.states.items()):
             fact = stored.get(node, SystemHeld(self._was_found_running(state)))
-            self._store.tell(node, "journal", fact)
+            self._store.apply_event(node, "journal", fact)
 
     def _was_found_running(self, state: NodeState) -> bool:
         """Read what versions up to 0.7.0 have stored. Their entries outlast a wipe, which only the lifecycle shows."""
-        has_answered = any(self._memory.get(prefix + state.name) for prefix in (LOGGED_IN, ANSWERED))
-        return has_answered and state.lifecycle in FOUND
+        has_answered = any(self._memory.get(prefix + state.name) for prefix in (LOGGED_IN_KEY_PREFIX, ANSWERED))
+        return has_answered and state.lifecycle in NEVER_INSTALLED_STATES
 
-    def _system_answered(self, node: str) -> None:
+    def _on_system_answer(self, node: str) -> None:
         state = self._store.states.get(node)
         if state is None or state.holds_system:
             return
@@ -67,14 +67,14 @@ class InstalledSystems:
             return
         if state.lifecycle is Lifecycle.DEPLOYING:  # the answer may be older than the wipe
             return
-        if not self._is_in_doubt(node):
-            self._store.tell(node, "engine", SystemHeld(holds=True))
+        if not self._is_identity_in_doubt(node):
+            self._store.apply_event(node, "engine", SystemHeld(holds=True))
 
-    def _logged_in(self, node: str, facts: SystemFacts) -> None:
-        if not self._is_in_doubt(node):
-            note_login(node, self._memory, facts)
+    def _on_system_login(self, node: str, facts: SystemFacts) -> None:
+        if not self._is_identity_in_doubt(node):
+            note_booted_system(node, self._memory, facts)
 
-    def _save(self, node: str, fact: SystemHeld) -> None:
+    def _save_and_share(self, node: str, fact: SystemHeld) -> None:
         value = msgspec.msgpack.encode(fact)
-        self._memory.put(SYSTEM + node, value)
-        self._share(node, value)
+        self._memory.put(HOLDS_SYSTEM_KEY_PREFIX + node, value)
+        self._share_with_other_engines(node, value)

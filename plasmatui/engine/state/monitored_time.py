@@ -11,9 +11,9 @@ import msgspec
 
 from plasmatui.journal.memory import Memory
 
-MONITORED: Final = "monitored-periods"
+MONITORED_PERIODS_KEY: Final = "monitored-periods"
 
-TICK: Final = 5.0
+TICK_INTERVAL: Final = 5.0
 SAVE_INTERVAL: Final = 60.0
 MAX_PERIODS: Final = 100
 
@@ -36,21 +36,21 @@ class MonitoredTime:
 
     async def run(self) -> None:
         """Keep the record until cancelled."""
-        self._periods = self._memory.read_one(MONITORED, _DECODER.decode, list[_Period]()) or []
-        self._extend()
+        self._periods = self._memory.read_one(MONITORED_PERIODS_KEY, _DECODER.decode, list[_Period]()) or []
+        self._extend_current_period()
         saved_at = time.monotonic()
         try:
             while True:
-                await asyncio.sleep(TICK)
+                await asyncio.sleep(TICK_INTERVAL)
                 if self._is_monitoring():
-                    self._extend()
+                    self._extend_current_period()
                 if time.monotonic() - saved_at >= SAVE_INTERVAL:
                     self._save()
                     saved_at = time.monotonic()
         finally:
             self._save()
 
-    def unmonitored_since(self, since: float) -> float:
+    def unmonitored_seconds_since(self, since: float) -> float:
         """Return the seconds without monitoring after a Unix time. Those before the oldest record are not counted."""
         if not self._periods:
             return 0.0
@@ -59,13 +59,13 @@ class MonitoredTime:
         monitored = sum(max(0.0, min(each.end, now) - max(each.begin, begin)) for each in self._periods)
         return max(0.0, now - begin - monitored)
 
-    def _extend(self) -> None:
+    def _extend_current_period(self) -> None:
         now = time.time()
-        if self._periods and 0 <= now - self._periods[-1].end <= 3 * TICK:
+        if self._periods and 0 <= now - self._periods[-1].end <= 3 * TICK_INTERVAL:
             self._periods[-1].end = now
         else:
             self._periods.append(_Period(now, now))
             del self._periods[:-MAX_PERIODS]
 
     def _save(self) -> None:
-        self._memory.put(MONITORED, msgspec.msgpack.encode(self._periods))
+        self._memory.put(MONITORED_PERIODS_KEY, msgspec.msgpack.encode(self._periods))

@@ -12,7 +12,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
-from plasmatui.engine.interfaces import ProblemError, known_nodes
+from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.nodesets import fold
@@ -26,73 +26,73 @@ from plasmatui.model.words import Role
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
-LOCK = "lock:"
-NOTES = "notes:"
-UNSHARED = "unshared-lock:"
+LOCK_KEY_PREFIX = "lock:"
+NOTES_KEY_PREFIX = "notes:"
+UNSHARED_LOCK_KEY_PREFIX = "unshared-lock:"
 """Journal key prefixes, before a node's name. The last marks a lock that other engines may not know yet."""
 
-LONGEST = 500
+MAX_TEXT_CHARS = 500
 """Most characters of a note, and of the reason of a lock."""
 
-MOST_NOTES = 20
+MAX_NOTES_PER_NODE = 20
 
-_lock = msgspec.msgpack.Decoder(NodeLock | None)
-_notes = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...])
-_note = msgspec.msgpack.Decoder(NodeNote)
+_LOCK_DECODER = msgspec.msgpack.Decoder(NodeLock | None)
+_NOTES_DECODER = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...])
+_NOTE_DECODER = msgspec.msgpack.Decoder(NodeNote)
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class MarkRequests:
+class NotesAndLocks:
     """Notes and locks of all nodes, and the requests about them.
 
     Attributes:
         coordinator: shares notes and locks with other engines.
-        refuse_older: makes a node refuse commands with a lower token.
-        operations: see `Runner.having`.
+        fence_node: makes a node refuse commands with a lower token.
+        operations_on_nodes: see `Runner.operations_on`.
     """
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self.coordinator: Coordinator = Alone()
-        self.refuse_older: Callable[[str, int], Awaitable[None]] | None = None
-        self.operations: Callable[[tuple[str, ...]], dict[tuple[int, str, bool], list[str]]] = lambda _: {}
+        self.fence_node: Callable[[str, int], Awaitable[None]] | None = None
+        self.operations_on_nodes: Callable[[tuple[str, ...]], dict[tuple[int, str, bool], list[str]]] = lambda _: {}
         self._store = store
         self._memory = memory
-        self._timer: asyncio.TimerHandle | None = None
+        self._expiry_timer: asyncio.TimerHandle | None = None
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
-            wire.PutNote: self._note,
-            wire.LockNodes: self._lock,
-            wire.UnlockNodes: self._unlock,
+            wire.PutNote: self._put_note,
+            wire.LockNodes: self._lock_nodes,
+            wire.UnlockNodes: self._unlock_nodes,
         }
 
-    def recall(self) -> None:
+    def restore(self) -> None:
         """Restore notes and locks from the journal, also for nodes that were added since."""
         strange = NodeLock("another version", -1, "this version of plasmatui cannot read the lock", time.time())
-        for node, lock in self._memory.read(LOCK, _lock, strange).items():
+        for node, lock in self._memory.read(LOCK_KEY_PREFIX, _LOCK_DECODER, strange).items():
             if node in self._store.states and lock is not None:
-                self._store.tell(node, "journal", LockChanged(lock))
+                self._store.apply_event(node, "journal", LockChanged(lock))
         odd = NodeNote("another version", 0.0, "this version of plasmatui cannot read the note")
-        for node, notes in self._memory.read(NOTES, _notes, (msgspec.Raw(),)).items():
+        for node, notes in self._memory.read(NOTES_KEY_PREFIX, _NOTES_DECODER, (msgspec.Raw(),)).items():
             if node in self._store.states:
-                told = tuple(decoded(bytes(note), _note.decode, odd) for note in notes)
-                self._store.tell(node, "journal", NotesChanged(told))
-        self._expire()
+                restored = tuple(decoded(bytes(note), _NOTE_DECODER.decode, odd) for note in notes)
+                self._store.apply_event(node, "journal", NotesChanged(restored))
+        self._expire_locks()
 
-    def share_again(self) -> None:
+    def resend_unshared_locks(self) -> None:
         """Pass on the locks that the previous engine could not. Call it before other engines' locks are read."""
-        for node, changed in self._memory.under(UNSHARED).items():
+        for node, changed in self._memory.under(UNSHARED_LOCK_KEY_PREFIX).items():
             if changed:
                 self.coordinator.facts.tell(f"lock/{node}", changed)
 
-    def forget_shared(self) -> None:
+    def clear_unshared_markers(self) -> None:
         """Note in the journal which locks have reached the shared store since."""
-        for node in self._memory.under(UNSHARED):
-            if not self._is_unshared(node):
-                self._memory.put(UNSHARED + node, b"")
+        for node in self._memory.under(UNSHARED_LOCK_KEY_PREFIX):
+            if not self._is_lock_unshared(node):
+                self._memory.put(UNSHARED_LOCK_KEY_PREFIX + node, b"")
 
     def close(self) -> None:
         """Stop the timers that end locks."""
-        if self._timer is not None:
-            self._timer.cancel()
+        if self._expiry_timer is not None:
+            self._expiry_timer.cancel()
 
     # --- for operations ----------------------------------------------------------------------------------------------
 
@@ -102,34 +102,34 @@ class MarkRequests:
         lock = state.lock if state is not None else None
         return lock if lock is not None and (not lock.until or lock.until > time.time()) else None
 
-    def against(self, nodes: Iterable[str], origin: Origin) -> str:
+    def describe_foreign_locks(self, nodes: Iterable[str], origin: Origin) -> str:
         """Return which of `nodes` other people than `origin` have locked, who and why, "" if none."""
-        return self._listed(nodes, lambda lock: not is_own(lock, origin))
+        return self._describe_locks(nodes, lambda lock: not is_own_lock(lock, origin))
 
-    def with_locks(self, plan: Plan, session: Session, *, to_start: bool) -> Plan:
+    def add_locks_to_plan(self, plan: Plan, session: Session, *, to_start: bool) -> Plan:
         """Return the plan with all locks on its nodes. See `PlanOrder` for `to_start`."""
         nodes, origin = tuple(node.node for node in plan.nodes), session.id.origin
-        locked = self.against(nodes, origin)
+        locked = self.describe_foreign_locks(nodes, origin)
         if locked and to_start:
             self._audit_refusal(session, nodes, plan.cli, locked)
-        own = self._listed(nodes, lambda lock: is_own(lock, origin))
+        own = self._describe_locks(nodes, lambda lock: is_own_lock(lock, origin))
         return msgspec.structs.replace(plan, locked=locked, own_locks=own)
 
-    def _listed(self, nodes: Iterable[str], wanted: Callable[[NodeLock], bool]) -> str:
-        found = [locked_words(node, lock) for node in nodes if (lock := self.lock_of(node)) and wanted(lock)]
+    def _describe_locks(self, nodes: Iterable[str], wanted: Callable[[NodeLock], bool]) -> str:
+        found = [describe_locked_node(node, lock) for node in nodes if (lock := self.lock_of(node)) and wanted(lock)]
         return first_few(found, separator="; ")
 
     def _audit_refusal(self, session: Session, nodes: tuple[str, ...], text: str, locked: str) -> None:
         for node in nodes:
             self._store.audit(session.id.user, node, text, f"refused: {locked}", origin=session.id.origin)
 
-    def refuse(self, session: Session, nodes: tuple[str, ...], *, break_lock: bool = False) -> None:
+    def refuse_if_locked(self, session: Session, nodes: tuple[str, ...], *, break_lock: bool = False) -> None:
         """Check whether a user may act on `nodes`.
 
         Raises:
             ProblemError: "locked": another user has locked one of them, and no admin breaks the lock.
         """
-        locked = self.against(nodes, session.id.origin)
+        locked = self.describe_foreign_locks(nodes, session.id.origin)
         if locked and not break_lock:
             self._audit_refusal(session, nodes, "an action on it", locked)
             may = (
@@ -139,13 +139,13 @@ class MarkRequests:
             )
             raise ProblemError("locked", f"{locked}. Whoever locked it can run `plasmatui unlock`. {may}")
 
-    async def refresh(self) -> None:
+    async def refresh_from_other_engines(self) -> None:
         """Read the current locks of other hosts. If they cannot be reached, the known ones apply."""
         if not self.coordinator.problem:
             with contextlib.suppress(CoordinationError):
                 await self.coordinator.refresh()
 
-    async def _share(self, kind: str, node: str, payload: LockChanged | NotesChanged) -> bool:
+    async def _share_change(self, kind: str, node: str, payload: LockChanged | NotesChanged) -> bool:
         """Share a change with the other engines first. Return whether none of them changed the same entry at the
         same time.
 
@@ -159,77 +159,89 @@ class MarkRequests:
 
     # --- requests -------------------------------------------------------------------------------------------------
 
-    async def _note(self, session: Session, _: int, body: wire.PutNote) -> wire.ReplyBody:
-        (node,) = known_nodes((body.node,), self._store.nodes)
-        await self.refresh()
+    async def _put_note(self, session: Session, _: int, body: wire.PutNote) -> wire.ReplyBody:
+        (node,) = require_known_nodes((body.node,), self._store.nodes)
+        await self.refresh_from_other_engines()
         before = self._store.states[node].notes
         text = clean_line(body.text).strip()
         if body.clear:
             after: tuple[NodeNote, ...] = ()
-        elif not text or len(text) > LONGEST:
-            raise ProblemError("refused", f"a note must have 1 to {LONGEST} characters, and this one has {len(text)}")
-        elif len(before) >= MOST_NOTES:
+        elif not text or len(text) > MAX_TEXT_CHARS:
             raise ProblemError(
-                "refused", f"{node} has {MOST_NOTES} notes already. Remove them with `plasmatui note {node} --clear`."
+                "refused", f"a note must have 1 to {MAX_TEXT_CHARS} characters, and this one has {len(text)}"
+            )
+        elif len(before) >= MAX_NOTES_PER_NODE:
+            raise ProblemError(
+                "refused",
+                f"{node} has {MAX_NOTES_PER_NODE} notes already. Remove them with `plasmatui note {node} --clear`.",
             )
         else:
             after = (*before, NodeNote(clean_line(session.id.user), time.time(), text))
         changed = NotesChanged(after, session.id.user)
-        if not await self._share("notes", node, changed):
-            return await self._note(session, _, body)
-        self._memory.put(NOTES + node, _encode(after))
-        self._store.tell(node, "operator", changed)
-        self._audit(session, node, "clear the notes" if body.clear else "add a note", _joined(before), _joined(after))
+        if not await self._share_change("notes", node, changed):
+            return await self._put_note(session, _, body)
+        self._memory.put(NOTES_KEY_PREFIX + node, _encode(after))
+        self._store.apply_event(node, "operator", changed)
+        self._audit(
+            session,
+            node,
+            "clear the notes" if body.clear else "add a note",
+            _format_notes(before),
+            _format_notes(after),
+        )
         return wire.Done()
 
-    async def _lock(self, session: Session, _: int, body: wire.LockNodes) -> wire.ReplyBody:
-        nodes = known_nodes(body.nodes, self._store.nodes)
+    async def _lock_nodes(self, session: Session, _: int, body: wire.LockNodes) -> wire.ReplyBody:
+        nodes = require_known_nodes(body.nodes, self._store.nodes)
         reason = clean_line(body.reason).strip()
-        if not reason or len(reason) > LONGEST:
-            raise ProblemError("refused", f"give a reason of 1 to {LONGEST} characters with --reason TEXT")
+        if not reason or len(reason) > MAX_TEXT_CHARS:
+            raise ProblemError("refused", f"give a reason of 1 to {MAX_TEXT_CHARS} characters with --reason TEXT")
         if body.until and body.until <= time.time():
             raise ProblemError("refused", "the end of the lock must be in the future")
-        await self.refresh()
-        self.refuse(session, nodes)
+        await self.refresh_from_other_engines()
+        self.refuse_if_locked(session, nodes)
         origin = session.id.origin
         lock = NodeLock(clean_line(session.id.user), origin.uid, reason, time.time(), body.until, origin.login)
         for node in nodes:
             before = self.lock_of(node)
-            await self._put_shared(node, lock, session.id.user)
-            self._audit(session, node, "lock", lock_words(before), lock_words(lock))
-        self._expire()
-        notes = [_going_on(*operation, fold(names)) for operation, names in self.operations(nodes).items()]
-        if unshared := [node for node in nodes if self._is_unshared(node)]:
+            await self._set_and_share_lock(node, lock, session.id.user)
+            self._audit(session, node, "lock", describe_lock(before), describe_lock(lock))
+        self._expire_locks()
+        notes = [
+            _describe_running_operation(*operation, fold(names))
+            for operation, names in self.operations_on_nodes(nodes).items()
+        ]
+        if unshared := [node for node in nodes if self._is_lock_unshared(node)]:
             why = self.coordinator.problem or "the shared store did not answer"
             notes.append(
                 f"{fold(unshared)}: the lock applies only on this host until the shared store can be reached: {why}"
             )
         return wire.Done(tuple(notes))
 
-    async def _unlock(self, session: Session, _: int, body: wire.UnlockNodes) -> wire.ReplyBody:
-        nodes = known_nodes(body.nodes, self._store.nodes)
-        await self.refresh()
-        self.refuse(session, nodes, break_lock=body.break_lock)
+    async def _unlock_nodes(self, session: Session, _: int, body: wire.UnlockNodes) -> wire.ReplyBody:
+        nodes = require_known_nodes(body.nodes, self._store.nodes)
+        await self.refresh_from_other_engines()
+        self.refuse_if_locked(session, nodes, break_lock=body.break_lock)
         for node in nodes:
             if body.break_lock:
-                await self._take_from_dead(session, node)
+                await self._release_from_dead_engine(session, node)
             before = self.lock_of(node)
             if before is not None:
-                await self._put_shared(node, None, session.id.user)
-                told = "unlock" if is_own(before, session.id.origin) else "break the lock"
-                self._audit(session, node, told, lock_words(before), lock_words(None))
+                await self._set_and_share_lock(node, None, session.id.user)
+                action = "unlock" if is_own_lock(before, session.id.origin) else "break the lock"
+                self._audit(session, node, action, describe_lock(before), describe_lock(None))
         return wire.Done()
 
     # --- inside ---------------------------------------------------------------------------------------------------
 
-    async def _take_from_dead(self, session: Session, node: str) -> None:
+    async def _release_from_dead_engine(self, session: Session, node: str) -> None:
         """Release a node that a dead engine held. Raises `ProblemError` "refused" if that engine is alive."""
         notes: list[str] = []
 
         async def refuse_older(token: int) -> None:
             try:
-                if self.refuse_older is not None:
-                    await self.refuse_older(node, token)
+                if self.fence_node is not None:
+                    await self.fence_node(node, token)
             except CommandError as error:
                 notes.append(f"; {node} could not be notified: {error.message}")
 
@@ -240,39 +252,39 @@ class MarkRequests:
         if taken:
             self._audit(session, node, f"take the node from {taken}{''.join(notes)}", "held", "free")
 
-    async def _put_shared(self, node: str, lock: NodeLock | None, by: str) -> None:
+    async def _set_and_share_lock(self, node: str, lock: NodeLock | None, by: str) -> None:
         """Set or remove a lock, here and for the other engines. A lock must not depend on the shared store: it is
         passed on later. Ending one that others know does."""
         changed = LockChanged(lock, by)
-        later = self._is_unshared(node) or (lock is not None and bool(self.coordinator.problem))
+        later = self._is_lock_unshared(node) or (lock is not None and bool(self.coordinator.problem))
         try:
-            first = later or await self._share("lock", node, changed)
+            first = later or await self._share_change("lock", node, changed)
         except ProblemError:
             if lock is None:
                 raise
             first = later = True
         if not first:
-            await self.refresh()
+            await self.refresh_from_other_engines()
             raise ProblemError(
                 "locked",
                 f"{node} was locked or unlocked on another host at this moment. Check its state, and try again.",
             )
         if later:
             self.coordinator.facts.tell(f"lock/{node}", _encode(changed))
-            self._memory.put(UNSHARED + node, _encode(changed))
-        self._put(node, lock, by)
+            self._memory.put(UNSHARED_LOCK_KEY_PREFIX + node, _encode(changed))
+        self._set_lock_locally(node, lock, by)
 
-    def _is_unshared(self, node: str) -> bool:
+    def _is_lock_unshared(self, node: str) -> bool:
         return self.coordinator.facts.is_queued(f"lock/{node}")
 
-    def _put(self, node: str, lock: NodeLock | None, by: str) -> None:
-        self._memory.put(LOCK + node, _encode(lock))
-        self._store.tell(node, "operator" if by else "engine", LockChanged(lock, by))
+    def _set_lock_locally(self, node: str, lock: NodeLock | None, by: str) -> None:
+        self._memory.put(LOCK_KEY_PREFIX + node, _encode(lock))
+        self._store.apply_event(node, "operator" if by else "engine", LockChanged(lock, by))
 
     def _audit(self, session: Session, node: str, text: str, before: str, after: str) -> None:
         self._store.audit(session.id.user, node, text, "done", origin=session.id.origin, before=before, after=after)
 
-    def _expire(self) -> None:
+    def _expire_locks(self) -> None:
         """Remove expired locks, and schedule the next expiry."""
         self.close()
         now, ends = time.time(), []
@@ -280,17 +292,19 @@ class MarkRequests:
             if state.lock is None or not state.lock.until:
                 continue
             if state.lock.until <= now:
-                self._store.audit("", node, "the lock ended", "done", before=lock_words(state.lock), after="unlocked")
-                self._put(node, None, "")
+                self._store.audit(
+                    "", node, "the lock ended", "done", before=describe_lock(state.lock), after="unlocked"
+                )
+                self._set_lock_locally(node, None, "")
             else:
                 ends.append(state.lock.until)
         if ends:
             # Checked at least once a day, because the clock may be set meanwhile.
             delay = min(max(0.05, min(ends) - now), 86400.0)
-            self._timer = asyncio.get_running_loop().call_later(delay, self._expire)
+            self._expiry_timer = asyncio.get_running_loop().call_later(delay, self._expire_locks)
 
 
-def _going_on(number: int, order: str, finishes: bool, nodes: str) -> str:
+def _describe_running_operation(number: int, order: str, finishes: bool, nodes: str) -> str:
     if finishes:
         return (
             f"operation {number} ({order}) has already started on {nodes}, and will continue. To cancel it, run "
@@ -299,21 +313,21 @@ def _going_on(number: int, order: str, finishes: bool, nodes: str) -> str:
     return f"operation {number} ({order}) has not touched {nodes} yet, and will not while the lock is held"
 
 
-def is_own(lock: NodeLock, origin: Origin) -> bool:
+def is_own_lock(lock: NodeLock, origin: Origin) -> bool:
     """Whether the same person set a lock: the same account, and the same login behind sudo as far as both are known."""
     return lock.uid == origin.uid and (lock.login == origin.login or None in (lock.login, origin.login))
 
 
-def lock_words(lock: NodeLock | None) -> str:
+def describe_lock(lock: NodeLock | None) -> str:
     """Describe a lock: "locked by anna: new disk"."""
     return "unlocked" if lock is None else f"locked by {lock.who}: {lock.reason}"
 
 
-def locked_words(node: str, lock: NodeLock) -> str:
+def describe_locked_node(node: str, lock: NodeLock) -> str:
     clock = units.dated(lock.since, seconds=False)
     until = f" until {units.dated(lock.until, seconds=False)}" if lock.until else ""
     return f"{node} is locked by {lock.who} since {clock}{until}: {lock.reason}"
 
 
-def _joined(notes: tuple[NodeNote, ...]) -> str:
+def _format_notes(notes: tuple[NodeNote, ...]) -> str:
     return " / ".join(f"{note.by}: {note.text}" for note in notes) or "no notes"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from plasmatui.engine.state.event_text import describe
+from plasmatui.engine.state.event_text import describe_event
 from plasmatui.model.event import (
     OF_FINDINGS,
     AttemptsChanged,
@@ -37,34 +37,38 @@ from plasmatui.model.health import NodeServices
 from plasmatui.model.node import WITH_SYSTEM, Finding, NodeState, PowerState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Lifecycle, Power
 
-ROUTINE = ("BMC answers", "console open", "power is on", "power is off", "health is ok")
+ROUTINE_EVENT_TEXTS = ("BMC answers", "console open", "power is on", "power is off", "health is ok")
 """Events that every engine reports for every node at start. They do not replace a node's last relevant event."""
 
-LOCKED = "locked"
+LOCKED_FLAG = "locked"
 """Flag of a locked node, stored beside the flags of its lifecycle."""
 
-SET_BACK = 5.0
+MIN_CLOCK_SETBACK = 5.0
 """Seconds by which a new reading must seem older than the last before the clock counts as set back."""
 
-_PASSING = ("bmc", "console", "health")
+_TRANSIENT_EVENT_KINDS = ("bmc", "console", "health")
 """Kinds of events that a routine one outdates."""
 
-_SILENT = (BmcStatus.NONE, BmcStatus.WAITING, BmcStatus.REFUSED)
+_UNREACHABLE_BMC_STATUSES = (BmcStatus.NONE, BmcStatus.WAITING, BmcStatus.REFUSED)
 
 
 def reduce(state: NodeState, event: Event) -> NodeState:
     """Return the state after `event`. Return the same object if nothing changed."""
-    after = _apply(state, event)
+    after = _apply_payload(state, event)
     if after is state:
         return state
-    text = describe(state, event)
-    lasts = state.last_event and state.last_event not in ROUTINE and state.last_event_kind not in _PASSING
-    if not text or event.kind in OF_FINDINGS or (text in ROUTINE and lasts):
+    text = describe_event(state, event)
+    lasts = (
+        state.last_event
+        and state.last_event not in ROUTINE_EVENT_TEXTS
+        and state.last_event_kind not in _TRANSIENT_EVENT_KINDS
+    )
+    if not text or event.kind in OF_FINDINGS or (text in ROUTINE_EVENT_TEXTS and lasts):
         return after
     return msgspec.structs.replace(after, last_event=text, last_event_at=event.wall, last_event_kind=event.kind)
 
 
-def lasting(state: NodeState) -> tuple[object, ...]:
+def persistent_node_state(state: NodeState) -> tuple[object, ...]:
     """Return the part of a state that the journal stores. It omits counts, percentages, retry times and running tries,
     which change all the time. Equal states stay equal under the same event."""
     bmc, console, stage = state.bmc, state.console, state.stage
@@ -101,84 +105,84 @@ def _without_times(facts: NodeFacts) -> tuple[object, ...]:
     return tuple(msgspec.structs.replace(each, at=0.0) for each in readings if each is not None)
 
 
-def standing(services: NodeServices) -> tuple[object, ...]:
+def persistent_service_state(services: NodeServices) -> tuple[object, ...]:
     """Return the part of a node's service state that the journal stores: all but latencies and clock difference."""
     return tuple((each.service, each.status, each.finding, each.message, each.ends) for each in services.services)
 
 
-def _apply(state: NodeState, event: Event) -> NodeState:
+def _apply_payload(state: NodeState, event: Event) -> NodeState:
     payload = event.payload
     match payload:
         case PowerSeen():
-            return _power(state, payload, event)
+            return _apply_power(state, payload, event)
         case BmcChanged():
-            return _bmc(state, payload, event)
+            return _apply_bmc_state(state, payload, event)
         case ConsoleChanged():
-            return _console(state, payload, event)
+            return _apply_console_state(state, payload, event)
         case BootDeviceSeen():
-            return _boot(state, payload)
+            return _apply_boot_override(state, payload)
         case IdentifySeen():
-            return _different(state, identify=payload.on)
+            return _replace_if_changed(state, identify=payload.on)
         case FindingRaised():
-            return _different(state, findings=_with(state.findings, payload.finding))
+            return _replace_if_changed(state, findings=_with_finding(state.findings, payload.finding))
         case FindingCleared():
-            return _different(state, findings=_without(state.findings, payload.id))
+            return _replace_if_changed(state, findings=_without_finding(state.findings, payload.id))
         case OperationTouched():
-            return _operation(state, payload)
+            return _apply_operation(state, payload)
         case LifecycleChanged():
-            return _lifecycle(state, payload)
+            return _apply_lifecycle(state, payload)
         case SystemHeld():
-            return _different(state, holds_system=payload.holds or state.lifecycle in WITH_SYSTEM)
+            return _replace_if_changed(state, holds_system=payload.holds or state.lifecycle in WITH_SYSTEM)
         case RaftRemovalSeen():
-            return _different(state, removed_from_raft=payload.removed)
+            return _replace_if_changed(state, removed_from_raft=payload.removed)
         case AttemptsChanged():
-            return _different(state, attempts=payload.attempts)
+            return _replace_if_changed(state, attempts=payload.attempts)
         case ExpectedChanged():
-            return _different(state, **msgspec.structs.asdict(payload))
+            return _replace_if_changed(state, **msgspec.structs.asdict(payload))
         case LifeSignsSeen():
-            return _different(state, signs=payload.signs)
+            return _replace_if_changed(state, signs=payload.signs)
         case WhyOffSeen() if state.power.value is Power.OFF:
-            return _different(state, why_off=payload.why_off)
+            return _replace_if_changed(state, why_off=payload.why_off)
         case UnitsSeen():
-            return _different(state, units_down=payload.down)
+            return _replace_if_changed(state, units_down=payload.down)
         case PlansChecked():
-            return _different(state, plan_checks=payload.checks)
+            return _replace_if_changed(state, plan_checks=payload.checks)
         case LockChanged():
-            others = tuple(flag for flag in state.flags if flag != LOCKED)
-            flags = (*others, LOCKED) if payload.lock is not None else others
-            return _different(state, lock=payload.lock, flags=flags)
+            others = tuple(flag for flag in state.flags if flag != LOCKED_FLAG)
+            flags = (*others, LOCKED_FLAG) if payload.lock is not None else others
+            return _replace_if_changed(state, lock=payload.lock, flags=flags)
         case NotesChanged():
-            return _different(state, notes=payload.notes)
+            return _replace_if_changed(state, notes=payload.notes)
         case StageSeen():
-            return _different(state, stage=payload.stage)
+            return _replace_if_changed(state, stage=payload.stage)
         case HealthSeen():
-            return _different(state, health=payload.health)
+            return _replace_if_changed(state, health=payload.health)
         case FactsSeen():
-            return _different(state, facts=_facts(state.facts, payload))
+            return _replace_if_changed(state, facts=_merge_facts(state.facts, payload))
         case _:
-            return state if not describe(state, event) else msgspec.structs.replace(state)
+            return state if not describe_event(state, event) else msgspec.structs.replace(state)
 
 
-def _different(state: NodeState, **fields: object) -> NodeState:
+def _replace_if_changed(state: NodeState, **fields: object) -> NodeState:
     """Return a copy with `fields`, or `state` itself if they are equal."""
     if all(getattr(state, name) == value for name, value in fields.items()):
         return state
     return msgspec.structs.replace(state, **fields)
 
 
-def _lifecycle(state: NodeState, payload: LifecycleChanged) -> NodeState:
+def _apply_lifecycle(state: NodeState, payload: LifecycleChanged) -> NodeState:
     """Update the lifecycle and its flags. A machine that holds a system becomes `deploying` only when its wipe
     begins."""
-    flags = (*payload.flags, *((LOCKED,) if state.lock is not None else ()))
+    flags = (*payload.flags, *((LOCKED_FLAG,) if state.lock is not None else ()))
     keeps_system = state.holds_system and payload.lifecycle is not Lifecycle.DEPLOYING
     holds_system = keeps_system or payload.lifecycle in WITH_SYSTEM
-    return _different(state, lifecycle=payload.lifecycle, flags=flags, holds_system=holds_system)
+    return _replace_if_changed(state, lifecycle=payload.lifecycle, flags=flags, holds_system=holds_system)
 
 
-def _facts(facts: NodeFacts, payload: FactsSeen) -> NodeFacts:
+def _merge_facts(facts: NodeFacts, payload: FactsSeen) -> NodeFacts:
     identities = {each.source: each for each in (*facts.identities, payload.identity) if each is not None}
     login, system = identities.get("installer"), payload.system
-    if login is not None and system is not None and login.at > system.at + SET_BACK:
+    if login is not None and system is not None and login.at > system.at + MIN_CLOCK_SETBACK:
         identities["installer"] = msgspec.structs.replace(login, at=system.at)  # it has come before this reading
     return msgspec.structs.replace(
         facts,
@@ -189,65 +193,69 @@ def _facts(facts: NodeFacts, payload: FactsSeen) -> NodeFacts:
     )
 
 
-def _power(state: NodeState, payload: PowerSeen, event: Event) -> NodeState:
+def _apply_power(state: NodeState, payload: PowerSeen, event: Event) -> NodeState:
     if payload.value == state.power.value:
         return state
-    return _different(state, power=PowerState(payload.value, event.wall, event.source, payload.by), why_off=None)
+    return _replace_if_changed(
+        state, power=PowerState(payload.value, event.wall, event.source, payload.by), why_off=None
+    )
 
 
-def _bmc(state: NodeState, payload: BmcChanged, event: Event) -> NodeState:
+def _apply_bmc_state(state: NodeState, payload: BmcChanged, event: Event) -> NodeState:
     """Update the BMC state. If the BMC does not answer, the power is unknown, and not "off"."""
     bmc = payload.state
     power = state.power
-    if bmc.status in _SILENT and power.value is not Power.UNKNOWN:
+    if bmc.status in _UNREACHABLE_BMC_STATUSES and power.value is not Power.UNKNOWN:
         power = PowerState(Power.UNKNOWN, event.wall, event.source)
-    findings = _explained(state.findings, state.bmc.finding, bmc.finding, bmc.message, event.wall)
+    findings = _swap_status_finding(state.findings, state.bmc.finding, bmc.finding, bmc.message, event.wall)
     why_off = state.why_off if power.value is Power.OFF else None
-    return _different(state, bmc=bmc, power=power, findings=findings, why_off=why_off)
+    return _replace_if_changed(state, bmc=bmc, power=power, findings=findings, why_off=why_off)
 
 
-def _console(state: NodeState, payload: ConsoleChanged, event: Event) -> NodeState:
+def _apply_console_state(state: NodeState, payload: ConsoleChanged, event: Event) -> NodeState:
     console = payload.state
-    findings = _explained(state.findings, state.console.finding, console.finding, console.message, event.wall)
-    return _different(state, console=console, findings=findings)
+    findings = _swap_status_finding(state.findings, state.console.finding, console.finding, console.message, event.wall)
+    return _replace_if_changed(state, console=console, findings=findings)
 
 
-def _explained(findings: tuple[Finding, ...], old: str, new: str, message: str, wall: float) -> tuple[Finding, ...]:
+def _swap_status_finding(
+    findings: tuple[Finding, ...], old: str, new: str, message: str, timestamp: float
+) -> tuple[Finding, ...]:
     """Update the findings that explain the state of the BMC or console."""
     if old and old != new:
-        findings = _without(findings, old)
+        findings = _without_finding(findings, old)
     kind = FINDINGS.get(new)
     if kind is None:
         return findings
     evidence = (message,) if message else ()
-    return _with(findings, Finding(kind.id, kind.severity, kind.cause, kind.remedy, wall, evidence))
+    return _with_finding(findings, Finding(kind.id, kind.severity, kind.cause, kind.remedy, timestamp, evidence))
 
 
-def _with(findings: tuple[Finding, ...], finding: Finding) -> tuple[Finding, ...]:
+def _with_finding(findings: tuple[Finding, ...], finding: Finding) -> tuple[Finding, ...]:
     """Replace an earlier finding of the same id and keep its start time. Sorted by id, so that the order on the
     screen is stable."""
     for earlier in findings:
         if earlier.id == finding.id:
             finding = msgspec.structs.replace(finding, since=earlier.since)
-    return tuple(sorted((*_without(findings, finding.id), finding), key=lambda each: each.id))
+    return tuple(sorted((*_without_finding(findings, finding.id), finding), key=lambda each: each.id))
 
 
-def _without(findings: tuple[Finding, ...], id_: str) -> tuple[Finding, ...]:
+def _without_finding(findings: tuple[Finding, ...], id_: str) -> tuple[Finding, ...]:
     return tuple(each for each in findings if each.id != id_)
 
 
-def _boot(state: NodeState, payload: BootDeviceSeen) -> NodeState:
+def _apply_boot_override(state: NodeState, payload: BootDeviceSeen) -> NodeState:
     """Update the boot override. A plain reading (not verified) of a known override does not change whether it was
     verified."""
     if payload.verified is None and payload.boot == state.boot:
         return state
-    return _different(state, boot=payload.boot, boot_verified=payload.verified)
+    return _replace_if_changed(state, boot=payload.boot, boot_verified=payload.verified)
 
 
-def _operation(state: NodeState, payload: OperationTouched) -> NodeState:
+def _apply_operation(state: NodeState, payload: OperationTouched) -> NodeState:
     if not payload.record.state.ended:
-        return _different(state, operation=payload.number)
+        return _replace_if_changed(state, operation=payload.number)
     if state.operation == payload.number:
-        return _different(state, operation=0)
+        return _replace_if_changed(state, operation=0)
     # It ended without having held the node (busy, no BMC): worth a line, but another operation keeps the node.
     return msgspec.structs.replace(state)

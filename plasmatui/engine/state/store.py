@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from plasmatui.engine.state.change_batch import KEPT_EVENTS, Batch
-from plasmatui.engine.state.event_text import describe
-from plasmatui.engine.state.reducer import ROUTINE, lasting, reduce, standing
+from plasmatui.engine.state.change_batch import MAX_KEPT_EVENTS, ChangeBatch
+from plasmatui.engine.state.event_text import describe_event
+from plasmatui.engine.state.reducer import ROUTINE_EVENT_TEXTS, persistent_node_state, persistent_service_state, reduce
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
@@ -41,13 +41,13 @@ from plasmatui.model.rows import Rows, settled, since, summarized, tally_of
 from plasmatui.model.words import Health, Lifecycle
 from plasmatui.text import clean_line
 
-INTERVAL = 0.1
+CHANGE_SET_INTERVAL = 0.1
 """Seconds between two change sets."""
 
-AUDIT_TEXT = 8192
+MAX_AUDIT_CHARS = 8192
 """Characters of the commands that one step has sent."""
 
-STATES_EVERY = 10_000
+EVENTS_BETWEEN_SNAPSHOTS = 10_000
 """Journal events between two full copies of all states. This limits the events to replay for a moment in the past,
 and keeps the states when older events are deleted."""
 
@@ -60,9 +60,9 @@ class Store:
     """Current state, and subscribers to its changes.
 
     Args:
-        on_line: called with each event that has a line or changes stored state, for the journal.
+        on_event_line: called with each event that has a line or changes stored state, for the journal.
         on_audit: called with each audit line, for the journal.
-        on_heard: called with each audit line of another engine, for the journal.
+        on_foreign_audit: called with each audit line of another engine, for the journal.
         on_lifecycle: called with each change of a node's lifecycle, to store it.
         on_stage: called with each change of a node's boot stage.
         first_event, first_audit: numbers to continue from.
@@ -72,9 +72,9 @@ class Store:
         self,
         nodes: Iterable[Node],
         *,
-        on_line: Callable[[EventLine, Event], None],
+        on_event_line: Callable[[EventLine, Event], None],
         on_audit: Callable[[AuditLine], None],
-        on_heard: Callable[[AuditLine], None] = lambda _: None,
+        on_foreign_audit: Callable[[AuditLine], None] = lambda _: None,
         on_lifecycle: Callable[[str, LifecycleChanged], None] = lambda _, __: None,
         on_stage: Callable[[str, StageSeen], None] = lambda _, __: None,
         first_event: int = 1,
@@ -83,73 +83,73 @@ class Store:
         self.nodes: dict[str, Node] = {node.name: node for node in nodes}
         self.states: dict[str, NodeState] = {name: NodeState(name) for name in self.nodes}
         self.operations = Rows()
-        self.events: deque[EventLine] = deque(maxlen=KEPT_EVENTS)
+        self.events: deque[EventLine] = deque(maxlen=MAX_KEPT_EVENTS)
         self.notices: dict[str, str] = {}
-        self.sources: dict[str, SourceState] = {}
-        self.unknown: tuple[UnknownClient, ...] = ()
+        self.log_sources: dict[str, SourceState] = {}
+        self.unknown_machines: tuple[UnknownClient, ...] = ()
         self.services: dict[str, NodeServices] = {}
-        self.groups: tuple[GroupState, ...] = ()
-        self.look = HealthLook()
+        self.raft_group_states: tuple[GroupState, ...] = ()
+        self.health_check_state = HealthLook()
         self.clients: tuple[wire.ClientInfo, ...] = ()
         self.systems: dict[str, NodeSystem] = {}
-        self.failed: tuple[FailedOperation, ...] = ()
-        self.pending: tuple[wire.PendingPlan, ...] = ()
-        self.seq = 0
+        self.failed_operations: tuple[FailedOperation, ...] = ()
+        self.pending_plans: tuple[wire.PendingPlan, ...] = ()
+        self.change_set_number = 0
         # Called with each event of a node and its previous state, and with the header and each changed
         # row of an operation.
         self.on_event: Callable[[NodeState, Event], None] = lambda _, __: None
         self.on_identity: Callable[[str], None] = lambda _: None
         self.on_system_answer: Callable[[str], None] = lambda _: None  # by SSH, or by one of its services
         self.on_system_login: Callable[[str, SystemFacts], None] = lambda _, __: None
-        self.on_system_held: Callable[[str, SystemHeld], None] = lambda _, __: None
-        self.on_header: Callable[[OperationRecord], None] = lambda _: None
+        self.on_holds_system_changed: Callable[[str, SystemHeld], None] = lambda _, __: None
+        self.on_operation_header: Callable[[OperationRecord], None] = lambda _: None
         self.on_row: list[Callable[[OperationRecord, NodeRecord], None]] = []
         self.on_change: Callable[[], None] = lambda: None  # before each change set
-        self._on_line = on_line
+        self._on_event_line = on_event_line
         self._on_audit = on_audit
-        self._on_heard = on_heard
+        self._on_foreign_audit = on_foreign_audit
         self._on_lifecycle = on_lifecycle
         self._on_stage = on_stage
-        self._next_event = first_event
-        self._next_audit = first_audit
-        self._kept_since = 0  # events since all states were kept
-        self._batch = Batch()
+        self._next_event_number = first_event
+        self._next_audit_number = first_audit
+        self._events_since_snapshot = 0  # events since all states were kept
+        self._unsent_changes = ChangeBatch()
         self._subscribers: list[Subscriber] = []
-        self._timer: asyncio.TimerHandle | None = None
-        self._flushed = 0.0
+        self._flush_timer: asyncio.TimerHandle | None = None
+        self._flushed_at = 0.0
 
-    def recall(self, events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> None:
+    def restore_history(self, events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> None:
         """Restore events from before this engine process, oldest first."""
         for line in events:
             self.events.append(line)
             state = self.states.get(line.node)
-            if state is not None and line.text not in ROUTINE and line.kind not in OF_FINDINGS:
+            if state is not None and line.text not in ROUTINE_EVENT_TEXTS and line.kind not in OF_FINDINGS:
                 self.states[line.node] = replace(
                     state, last_event=line.text, last_event_at=line.wall, last_event_kind=line.kind
                 )
         for record in operations:
             self.operations.put(record)
 
-    def recall_boot(self, node: str, stage: StageState | None, findings: Iterable[Finding]) -> None:
+    def restore_boot(self, node: str, stage: StageState | None, findings: Iterable[Finding]) -> None:
         """Restore a node's boot without announcing it again."""
         state = self.states[node]
         every = {each.id: each for each in (*state.findings, *findings)}
         known = tuple(every[key] for key in sorted(every))
-        self.states[node] = self._batch.states[node] = replace(state, stage=stage, findings=known)
-        told: list[Payload] = [StageSeen(stage), *map(FindingRaised, known)]
-        for payload in told:
-            self._silently(node, payload)
-        self._schedule()
+        self.states[node] = self._unsent_changes.states[node] = replace(state, stage=stage, findings=known)
+        payloads: list[Payload] = [StageSeen(stage), *map(FindingRaised, known)]
+        for payload in payloads:
+            self._journal_only(node, payload)
+        self._schedule_flush()
 
     # --- in -------------------------------------------------------------------------------------------------------
 
-    def tell(self, node: str, source: str, payload: Payload) -> None:
+    def apply_event(self, node: str, source: str, payload: Payload) -> None:
         """Apply an event that is observed now."""
         self.apply(Event(node, source, payload, time.time(), time.monotonic()))
 
-    def note(self, text: str, node: str = "") -> None:
+    def publish_note(self, text: str, node: str = "") -> None:
         """Publish a line for users that changes no state."""
-        self.tell(node, "engine", Note(text))
+        self.apply_event(node, "engine", Note(text))
 
     def apply(self, event: Event) -> None:
         """Apply an event. For nodes that are not in the inventory, only publish it."""
@@ -157,7 +157,7 @@ class Store:
         if before is not None:
             self.on_event(before, event)
         if before is None:
-            text = describe(NodeState(event.node), event)
+            text = describe_event(NodeState(event.node), event)
         else:
             after = reduce(before, event)
             if after is before:
@@ -167,85 +167,85 @@ class Store:
                 self._on_lifecycle(event.node, event.payload)
             elif isinstance(event.payload, StageSeen):
                 self._on_stage(event.node, event.payload)
-            self._batch.states[event.node] = after
-            text = describe(before, event)
+            self._unsent_changes.states[event.node] = after
+            text = describe_event(before, event)
         if text:
-            line = self._keep(event, text)
+            line = self._write_to_journal(event, text)
             self.events.append(line)
-            self._batch.events.append(line)
-        elif before is not None and lasting(before) != lasting(after):
-            self._keep(event, "")
-        self._schedule()
+            self._unsent_changes.events.append(line)
+        elif before is not None and persistent_node_state(before) != persistent_node_state(after):
+            self._write_to_journal(event, "")
+        self._schedule_flush()
         if before is None:
             return
         if after.holds_system != before.holds_system:
-            self.on_system_held(event.node, SystemHeld(after.holds_system))
-            self._note_raft_removal(event.node)
+            self.on_holds_system_changed(event.node, SystemHeld(after.holds_system))
+            self._update_removed_from_raft(event.node)
         if isinstance(event.payload, FactsSeen):
-            self._facts_seen(event.node, event.payload)
+            self._on_facts_seen(event.node, event.payload)
 
-    def _facts_seen(self, node: str, facts: FactsSeen) -> None:
+    def _on_facts_seen(self, node: str, facts: FactsSeen) -> None:
         if facts.identity is not None:
             self.on_identity(node)
         if facts.system is not None and facts.system.kind is not SystemKind.INSTALLER:
             self.on_system_answer(node)
             self.on_system_login(node, facts.system)
 
-    def _note_raft_removal(self, node: str) -> None:
+    def _update_removed_from_raft(self, node: str) -> None:
         state = self.states[node]
         services = {each.service for each in self.services.get(node, NodeServices(node)).services}
-        own_groups = [group for group in self.groups if group.name in services and self.nodes[node].voter]
+        own_groups = [group for group in self.raft_group_states if group.name in services and self.nodes[node].voter]
         is_missing = any(
             is_no_member(node, group.leader, (each.node for each in group.members)) for group in own_groups
         )
         has_yet_to_join = not state.holds_system or state.lifecycle in (Lifecycle.JOINING, Lifecycle.INSTALLED)
         removed = is_missing and not has_yet_to_join
         if removed != state.removed_from_raft:
-            self.tell(node, "health", RaftRemovalSeen(removed))
+            self.apply_event(node, "health", RaftRemovalSeen(removed))
 
-    def began(self, version: str) -> None:
+    def record_engine_start(self, version: str) -> None:
         """Mark the start of an engine process in the journal. The following events contain its full state."""
-        self._silently("", NodesKnown(version=version), "engine")
+        self._journal_only("", NodesKnown(version=version), "engine")
 
-    def _silently(self, node: str, payload: Payload, source: str = "journal") -> None:
+    def _journal_only(self, node: str, payload: Payload, source: str = "journal") -> None:
         """Write an event to the journal only."""
-        self._keep(Event(node, source, payload, time.time(), time.monotonic()), "")
+        self._write_to_journal(Event(node, source, payload, time.time(), time.monotonic()), "")
 
-    def _keep(self, event: Event, text: str) -> EventLine:
+    def _write_to_journal(self, event: Event, text: str) -> EventLine:
         """Write an event to the journal. Clients only get events that have text."""
-        line = EventLine(self._next_event, event.wall, event.node, event.source, event.kind, text, event.failed)
-        self._next_event += 1
-        self._on_line(line, event)
-        self._kept_since += 1
-        if self._kept_since >= STATES_EVERY:
-            self._kept_since = 0
-            services, groups = tuple(self.services.values()), self.groups
+        line = EventLine(self._next_event_number, event.wall, event.node, event.source, event.kind, text, event.failed)
+        self._next_event_number += 1
+        self._on_event_line(line, event)
+        self._events_since_snapshot += 1
+        if self._events_since_snapshot >= EVENTS_BETWEEN_SNAPSHOTS:
+            self._events_since_snapshot = 0
+            services, groups = tuple(self.services.values()), self.raft_group_states
             known = NodesKnown(tuple(self.states.values()), services=services, groups=groups)
-            self._silently("", known)
+            self._journal_only("", known)
         return line
 
-    def operation(self, record: OperationRecord) -> OperationRecord:
+    def update_operation(self, record: OperationRecord) -> OperationRecord:
         """Add an operation, or update its header and the rows that `record` has. Return the header, which gets its
         tally at the end."""
         number = record.number
         record = replace(record, size=record.size or len(record.nodes))
         self.operations.put(header := replace(record, nodes=()))
         for row in record.nodes:
-            self.row(number, row)
+            self.update_row(number, row)
         if record.state.ended:
             rows = self.operations[number].nodes
             self.operations.put(header := replace(header, tally=tally_of(rows, fold([row.node for row in rows]))))
             self.operations.settle(whole=number)  # those who followed it ask for it next
-        self._batch.operations[number] = header
-        self.on_header(header)
-        self._schedule()
+        self._unsent_changes.operations[number] = header
+        self.on_operation_header(header)
+        self._schedule_flush()
         return header
 
-    def row(self, number: int, row: NodeRecord) -> None:
+    def update_row(self, number: int, row: NodeRecord) -> None:
         """Update one node of an operation."""
-        self._batch.add_row(number, since(self.operations.row(number, row.node), row))
+        self._unsent_changes.add_row(number, since(self.operations.row(number, row.node), row))
         self.operations.put_row(number, row)
-        self._schedule()
+        self._schedule_flush()
         for callback in self.on_row:
             callback(self.operations.header(number), row)
 
@@ -263,11 +263,11 @@ class Store:
     ) -> None:
         """Write to the audit log: who requested what from where, each command sent, and each change."""
         line = AuditLine(
-            self._next_audit,
+            self._next_audit_number,
             time.time(),
             clean_line(by),
             node,
-            clean_line(text, AUDIT_TEXT, own=True),
+            clean_line(text, MAX_AUDIT_CHARS, own=True),
             clean_line(result, own=True),
             origin.uid,
             clean_line(origin.client),
@@ -275,109 +275,109 @@ class Store:
             clean_line(before, own=True),
             clean_line(after, own=True),
         )
-        self._next_audit += 1
-        self._batch.audit.append(line)
+        self._next_audit_number += 1
+        self._unsent_changes.audit.append(line)
         self._on_audit(line)
-        self._schedule()
+        self._schedule_flush()
 
-    def heard(self, line: AuditLine) -> None:
+    def add_foreign_audit_line(self, line: AuditLine) -> None:
         """Add an audit line of another engine, with a number of this one."""
-        line = replace(line, number=self._next_audit)
-        self._next_audit += 1
-        self._batch.audit.append(line)
-        self._on_heard(line)
-        self._schedule()
+        line = replace(line, number=self._next_audit_number)
+        self._next_audit_number += 1
+        self._unsent_changes.audit.append(line)
+        self._on_foreign_audit(line)
+        self._schedule_flush()
 
-    def notice(self, key: str, text: str) -> None:
+    def set_notice(self, key: str, text: str) -> None:
         """Set the notice `key` ("journal", "inventory 3"), or remove it with ""."""
         text = clean_line(text, own=True)
         if self.notices.get(key, "") == text:
             return
         if text:
             self.notices[key] = text
-            self._batch.notices[text] = None
+            self._unsent_changes.new_notices[text] = None
         else:
             del self.notices[key]
-        self._batch.standing = tuple(self.notices.values())
-        self._schedule()
+        self._unsent_changes.current_notices = tuple(self.notices.values())
+        self._schedule_flush()
 
-    def source(self, state: SourceState) -> None:
+    def update_source(self, state: SourceState) -> None:
         """Update the state of a log source."""
-        if self.sources.get(state.name) != state:
-            self.sources[state.name] = self._batch.sources[state.name] = state
-            self._schedule()
+        if self.log_sources.get(state.name) != state:
+            self.log_sources[state.name] = self._unsent_changes.log_sources[state.name] = state
+            self._schedule_flush()
 
-    def forget_sources(self, names: Iterable[str]) -> None:
+    def forget_log_sources(self, names: Iterable[str]) -> None:
         """Remove sources that are no longer in the inventory. Clients learn this from the snapshot after a reload."""
         for name in names:
-            self.sources.pop(name, None)
-            self._batch.sources.pop(name, None)
+            self.log_sources.pop(name, None)
+            self._unsent_changes.log_sources.pop(name, None)
 
-    def unknown_clients(self, clients: tuple[UnknownClient, ...]) -> None:
+    def set_unknown_clients(self, clients: tuple[UnknownClient, ...]) -> None:
         """Update the unknown machines that try to boot."""
-        if clients != self.unknown:
-            self.unknown = self._batch.unknown = clients
-            self._schedule()
+        if clients != self.unknown_machines:
+            self.unknown_machines = self._unsent_changes.unknown_machines = clients
+            self._schedule_flush()
 
-    def timeline(self, timeline: BootTimeline) -> None:
+    def update_timeline(self, timeline: BootTimeline) -> None:
         """Update a boot."""
-        self._batch.timelines[timeline.node, timeline.number] = timeline
-        self._schedule()
+        self._unsent_changes.timelines[timeline.node, timeline.number] = timeline
+        self._schedule_flush()
 
-    def node_services(self, services: NodeServices) -> None:
+    def update_services(self, services: NodeServices) -> None:
         """Update the services of a node."""
         before = self.services.get(services.node, NodeServices(services.node))
         if before != services:
-            self.services[services.node] = self._batch.services[services.node] = services
-            if standing(before) != standing(services):
-                self._silently(services.node, ServicesSeen(services))
+            self.services[services.node] = self._unsent_changes.services[services.node] = services
+            if persistent_service_state(before) != persistent_service_state(services):
+                self._journal_only(services.node, ServicesSeen(services))
             if any(each.status is not Health.UNKNOWN for each in services.services):
                 self.on_system_answer(services.node)
-            self._schedule()
+            self._schedule_flush()
 
-    def raft_groups(self, groups: tuple[GroupState, ...]) -> None:
+    def set_raft_groups(self, groups: tuple[GroupState, ...]) -> None:
         """Update the raft groups."""
-        if groups != self.groups:
-            self.groups = self._batch.groups = groups
-            self._silently("", GroupsSeen(groups))
+        if groups != self.raft_group_states:
+            self.raft_group_states = self._unsent_changes.raft_groups = groups
+            self._journal_only("", GroupsSeen(groups))
             for node in self.nodes:
-                self._note_raft_removal(node)
-            self._schedule()
+                self._update_removed_from_raft(node)
+            self._schedule_flush()
 
-    def node_system(self, system: NodeSystem) -> None:
+    def update_system(self, system: NodeSystem) -> None:
         """Update the system state of a node."""
         if self.systems.get(system.node) != system:
-            self.systems[system.node] = self._batch.systems[system.node] = system
-            self._schedule()
+            self.systems[system.node] = self._unsent_changes.systems[system.node] = system
+            self._schedule_flush()
 
-    def health_look(self, look: HealthLook) -> None:
+    def set_health_check_state(self, look: HealthLook) -> None:
         """Update how and when services were checked."""
-        self._set_look(replace(look, unread=self.look.unread))
+        self._set_check_state(replace(look, unread=self.health_check_state.unread))
 
-    def unread_systems(self, nodes: tuple[str, ...]) -> None:
+    def set_unread_systems(self, nodes: tuple[str, ...]) -> None:
         """Update which nodes await their first reading."""
-        self._set_look(replace(self.look, unread=nodes))
+        self._set_check_state(replace(self.health_check_state, unread=nodes))
 
-    def _set_look(self, look: HealthLook) -> None:
-        if look != self.look:
-            self.look = self._batch.look = look
-            self._schedule()
+    def _set_check_state(self, look: HealthLook) -> None:
+        if look != self.health_check_state:
+            self.health_check_state = self._unsent_changes.health_check_state = look
+            self._schedule_flush()
 
     def set_failed(self, failed: tuple[FailedOperation, ...]) -> None:
-        if failed != self.failed:
-            self.failed = self._batch.failed = failed
-            self._schedule()
+        if failed != self.failed_operations:
+            self.failed_operations = self._unsent_changes.failed_operations = failed
+            self._schedule_flush()
 
     def set_pending(self, pending: tuple[wire.PendingPlan, ...]) -> None:
-        if pending != self.pending:
-            self.pending = self._batch.pending = pending
-            self._schedule()
+        if pending != self.pending_plans:
+            self.pending_plans = self._unsent_changes.pending_plans = pending
+            self._schedule_flush()
 
-    def attached(self, clients: tuple[wire.ClientInfo, ...]) -> None:
+    def set_clients(self, clients: tuple[wire.ClientInfo, ...]) -> None:
         """Update the connected clients."""
         if clients != self.clients:
-            self.clients = self._batch.clients = clients
-            self._schedule()
+            self.clients = self._unsent_changes.clients = clients
+            self._schedule_flush()
 
     def replace_nodes(self, nodes: Iterable[Node]) -> None:
         """Switch to the nodes of a new inventory. Nodes that remain keep their state."""
@@ -385,15 +385,15 @@ class Store:
         self.states = {name: self.states.get(name) or NodeState(name) for name in self.nodes}
         self.services = {name: each for name, each in self.services.items() if name in self.nodes}
         self.systems = {name: each for name, each in self.systems.items() if name in self.nodes}
-        self._batch.nodes = tuple(self.nodes.values())
-        self._batch.states = dict(self.states)
-        self._schedule()
+        self._unsent_changes.nodes = tuple(self.nodes.values())
+        self._unsent_changes.states = dict(self.states)
+        self._schedule_flush()
 
-    def cordoned(self) -> frozenset[str]:
+    def cordoned_nodes(self) -> frozenset[str]:
         """Return the nodes that are out of service or being drained. They get no VMs."""
         return frozenset(name for name, state in self.states.items() if "cordoned" in state.flags)
 
-    def drained(self) -> frozenset[str]:
+    def drained_nodes(self) -> frozenset[str]:
         """Return the nodes whose services a drain has stopped."""
         return frozenset(name for name, state in self.states.items() if state.lifecycle is Lifecycle.DRAINED)
 
@@ -410,21 +410,21 @@ class Store:
             for number, record in settled(self.operations.values()).items()
         )
         return wire.Snapshot(
-            self.seq,
+            self.change_set_number,
             tuple(self.nodes.values()),
             tuple(self.states.values()),
             tuple(sorted(records, key=lambda record: -record.number)),
             tuple(self.events),
             tuple(self.notices.values()),
-            tuple(self.sources.values()),
-            self.unknown,
+            tuple(self.log_sources.values()),
+            self.unknown_machines,
             tuple(self.services.values()),
-            self.groups,
-            self.look,
+            self.raft_group_states,
+            self.health_check_state,
             self.clients,
             tuple(self.systems.values()),
-            failed=self.failed,
-            pending=self.pending,
+            failed=self.failed_operations,
+            pending=self.pending_plans,
         )
 
     def subscribe(self, subscriber: Subscriber) -> Callable[[], None]:
@@ -440,23 +440,23 @@ class Store:
 
     def flush(self) -> None:
         """Send collected changes now."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-        self._flushed = time.monotonic()
-        if not self._batch:
+        if self._flush_timer is not None:
+            self._flush_timer.cancel()
+            self._flush_timer = None
+        self._flushed_at = time.monotonic()
+        if not self._unsent_changes:
             return
-        batch, self._batch = self._batch, Batch()
-        self.seq += 1
+        batch, self._unsent_changes = self._unsent_changes, ChangeBatch()
+        self.change_set_number += 1
         self.on_change()
         if not self._subscribers:
             return
-        changes = batch.changes(self.seq)
+        changes = batch.to_changes(self.change_set_number)
         frame = wire.encode(changes)
         for subscriber in tuple(self._subscribers):
             subscriber(changes, frame)
 
-    def _schedule(self) -> None:
-        if self._timer is None:
-            delay = max(0.0, self._flushed + INTERVAL - time.monotonic())
-            self._timer = asyncio.get_running_loop().call_later(delay, self.flush)
+    def _schedule_flush(self) -> None:
+        if self._flush_timer is None:
+            delay = max(0.0, self._flushed_at + CHANGE_SET_INTERVAL - time.monotonic())
+            self._flush_timer = asyncio.get_running_loop().call_later(delay, self.flush)

@@ -14,7 +14,7 @@ from plasmatui.engine.interfaces import ClientId
 from plasmatui.engine.state.store import Store
 from plasmatui.model.words import ConsoleStatus
 
-AGAIN = 15.0
+RETRY_DELAY = 15.0
 """Seconds until the next try to take a console that another engine still holds."""
 
 
@@ -22,7 +22,7 @@ class TeamConsoles:
     """Takes consoles that other engines hold but do not need.
 
     Args:
-        working: nodes that operations of this engine work on.
+        busy_nodes: nodes that operations of this engine work on.
         spawn: runs a task of the engine.
     """
 
@@ -31,36 +31,36 @@ class TeamConsoles:
         store: Store,
         consoles: ConsoleHub,
         coordinator: Coordinator,
-        working: Callable[[], Iterable[str]],
+        busy_nodes: Callable[[], Iterable[str]],
         spawn: Callable[[Coroutine[Any, Any, None], str], None],
     ) -> None:
         self._store = store
         self._consoles = consoles
         self._coordinator = coordinator
-        self._working = working
+        self._busy_nodes = busy_nodes
         self._spawn = spawn
-        self._tried: dict[str, float] = {}
+        self._last_tried_at: dict[str, float] = {}
 
-    def look(self) -> None:
+    def take_needed_consoles(self) -> None:
         """Take the consoles needed here. Called about once a second."""
         others = self._coordinator.engines
         if not others or self._coordinator.problem:
             return
         read_there = {node for engine in others for node in engine.consoles}
-        needed = set(self._working())
-        needed |= {node for node in self._consoles.read_nodes - read_there if not self._coordinator.held(node)}
+        needed = set(self._busy_nodes())
+        needed |= {node for node in self._consoles.nodes_with_readers - read_there if not self._coordinator.held(node)}
         now = time.monotonic()
         for node in needed:
             state = self._store.states.get(node)
             if state is None or state.console.status is not ConsoleStatus.HELD:
                 continue
-            if now - self._tried.get(node, -AGAIN) >= AGAIN:
-                self._tried[node] = now
-                self._spawn(self._take(node), f"take the console of {node}")
+            if now - self._last_tried_at.get(node, -RETRY_DELAY) >= RETRY_DELAY:
+                self._last_tried_at[node] = now
+                self._spawn(self._take_over_console(node), f"take the console of {node}")
 
-    async def _take(self, node: str) -> None:
-        self._store.note("its console is taken from an engine on another host, which does not need it", node)
+    async def _take_over_console(self, node: str) -> None:
+        self._store.publish_note("its console is taken from an engine on another host, which does not need it", node)
         try:
             await self._consoles.reopen(node, ClientId(0, "engine", "engine"), takeover=True)
         except BmcError as error:
-            self._store.note(f"the console could not be taken: {error.message}", node)
+            self._store.publish_note(f"the console could not be taken: {error.message}", node)

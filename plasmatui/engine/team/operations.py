@@ -10,12 +10,12 @@ import msgspec
 from plasmatui.model.operation import OperationRecord, OperationSummary
 from plasmatui.text import clean_line
 
-MOST: Final = 20
-LONGEST: Final = 300
+MAX_SHARED_OPERATIONS: Final = 20
+MAX_COMMAND_CHARS: Final = 300
 """Characters of a command: a long node set would be written to the shared store again and again."""
 
 
-def summaries(records: Iterable[OperationRecord]) -> tuple[OperationSummary, ...]:
+def summarize_newest_operations(records: Iterable[OperationRecord]) -> tuple[OperationSummary, ...]:
     """Return the newest operations, the newest first."""
-    newest = sorted(records, key=lambda record: record.number, reverse=True)[:MOST]
-    return tuple(msgspec.structs.replace(each.summary, cli=clean_line(each.cli, LONGEST)) for each in newest)
+    newest = sorted(records, key=lambda record: record.number, reverse=True)[:MAX_SHARED_OPERATIONS]
+    return tuple(msgspec.structs.replace(each.summary, cli=clean_line(each.cli, MAX_COMMAND_CHARS)) for each in newest)

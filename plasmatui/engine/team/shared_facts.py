@@ -6,16 +6,16 @@ import msgspec
 
 from plasmatui.coordination.coordinator import Facts
 from plasmatui.coordination.facts import Listener
-from plasmatui.engine.identity.rename_tracker import Belongings
+from plasmatui.engine.identity.rename_tracker import RenameTracker
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import AuditLine, LifecycleChanged, LockChanged, NotesChanged, StageSeen, SystemHeld
 from plasmatui.model.words import ConsoleStatus
 
-HEARD = "audit-heard:"
+LAST_AUDIT_LINE_KEY_PREFIX = "audit-heard:"
 """Journal key prefix, before an engine's id: number of the last line received from it."""
 
-KINDS: dict[str, type[LockChanged | NotesChanged | LifecycleChanged | StageSeen | SystemHeld]] = {
+PAYLOAD_TYPE_BY_KIND: dict[str, type[LockChanged | NotesChanged | LifecycleChanged | StageSeen | SystemHeld]] = {
     "lock": LockChanged,
     "notes": NotesChanged,
     "lifecycle": LifecycleChanged,
@@ -25,31 +25,31 @@ KINDS: dict[str, type[LockChanged | NotesChanged | LifecycleChanged | StageSeen 
 """Names of shared facts between engines. The journal stores them as `NAME:NODE`."""
 
 
-class TeamFacts(Listener):
+class SharedFacts(Listener):
     """Applies the facts that other engines share, and shares this engine's.
 
     Attributes:
-        hearing: a fact from another engine is being applied and must not be sent back.
+        is_applying_remote_fact: a fact from another engine is being applied and must not be sent back.
     """
 
-    def __init__(self, store: Store, memory: Memory, belongings: Belongings) -> None:
-        self.hearing = False
+    def __init__(self, store: Store, memory: Memory, rename_tracker: RenameTracker) -> None:
+        self.is_applying_remote_fact = False
         self._store = store
-        self._stages: dict[str, tuple[str, ...]] = {}
+        self._last_shared_stages: dict[str, tuple[str, ...]] = {}
         self._memory = memory
-        self._belongings = belongings
+        self._rename_tracker = rename_tracker
 
     def marks_of(self, node: str) -> frozenset[str]:
-        return self._belongings.marks_of(node)
+        return self._rename_tracker.hardware_ids_of(node)
 
     def name_here(self, node: str, marks: frozenset[str]) -> str:
-        return self._belongings.name_here(node, marks)
+        return self._rename_tracker.local_name_of(node, marks)
 
     def fact(self, kind: str, node: str, host: str, value: bytes) -> None:
-        if kind not in KINDS or node not in self._store.states:
+        if kind not in PAYLOAD_TYPE_BY_KIND or node not in self._store.states:
             return
         try:
-            payload = msgspec.msgpack.decode(value, type=KINDS[kind])
+            payload = msgspec.msgpack.decode(value, type=PAYLOAD_TYPE_BY_KIND[kind])
         except (msgspec.DecodeError, ValueError):  # another version wrote it
             return
         if isinstance(payload, LockChanged):
@@ -59,27 +59,31 @@ class TeamFacts(Listener):
             self._memory.put(f"lock:{node}", msgspec.msgpack.encode(payload.lock))
         elif isinstance(payload, NotesChanged):
             self._memory.put(f"notes:{node}", msgspec.msgpack.encode(payload.notes))
-        elif isinstance(payload, StageSeen) and self._sees(node):
+        elif isinstance(payload, StageSeen) and self._has_console(node):
             return
-        self.hearing = True
+        self.is_applying_remote_fact = True
         try:
-            self._store.tell(node, f"engine on {host}", payload)
+            self._store.apply_event(node, f"engine on {host}", payload)
         finally:
-            self.hearing = False
+            self.is_applying_remote_fact = False
 
-    def stage(self, node: str, payload: StageSeen, facts: Facts) -> None:
+    def share_stage(self, node: str, payload: StageSeen, facts: Facts) -> None:
         """Share a boot stage. The engine with the console sees most stages."""
         stage = payload.stage
         known = () if stage is None else (stage.stage, stage.state, stage.outcome)
-        if not self.hearing and self._sees(node) and self._stages.get(node, ()) != known:
-            self._stages[node] = known
+        if (
+            not self.is_applying_remote_fact
+            and self._has_console(node)
+            and self._last_shared_stages.get(node, ()) != known
+        ):
+            self._last_shared_stages[node] = known
             facts.tell(f"stage/{node}", msgspec.msgpack.encode(payload))
 
-    def _sees(self, node: str) -> bool:
+    def _has_console(self, node: str) -> bool:
         """Return whether this engine has the node's console."""
         return self._store.states[node].console.status is ConsoleStatus.OPEN
 
-    def offer(self, facts: Facts) -> None:
+    def share_unknown_facts(self, facts: Facts) -> None:
         """Share facts that no other engine knows yet, after this one ran alone."""
         for node, state in self._store.states.items():
             known: dict[str, LockChanged | NotesChanged] = {"lock": LockChanged(state.lock)} if state.lock else {}
@@ -96,8 +100,8 @@ class TeamFacts(Listener):
 
     def line(self, host: str, line: AuditLine) -> None:
         engine, _, name = host.partition(" ")
-        self._memory.put(HEARD + engine, str(line.number).encode())
-        self._store.heard(msgspec.structs.replace(line, client=f"{line.client or 'engine'} on {name}"))
+        self._memory.put(LAST_AUDIT_LINE_KEY_PREFIX + engine, str(line.number).encode())
+        self._store.add_foreign_audit_line(msgspec.structs.replace(line, client=f"{line.client or 'engine'} on {name}"))
 
     def heard(self, engine: str) -> int:
-        return int(self._memory.get(HEARD + engine) or b"0")
+        return int(self._memory.get(LAST_AUDIT_LINE_KEY_PREFIX + engine) or b"0")

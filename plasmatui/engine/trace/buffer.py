@@ -8,30 +8,30 @@ from typing import Final
 
 from plasmatui.trace.recording import Record
 
-ANSWERS: Final = 3
+MAX_ANSWERS_PER_REQUEST: Final = 3
 """Different answers that are kept for one request."""
 
-PER_NODE: Final = 1_000_000
-_OVERHEAD: Final = 600
+MAX_BYTES_PER_NODE: Final = 1_000_000
+_RECORD_OVERHEAD_BYTES: Final = 600
 """Bytes of Python objects for a record with its key."""
-_HEADER_OVERHEAD: Final = 150
+_HEADER_OVERHEAD_BYTES: Final = 150
 
-_Request = tuple[str, str, bytes, int, str]
+_RequestKey = tuple[str, str, bytes, int, str]
 
 
-class Buffer:
+class ExchangeBuffer:
     """Holds at most `capacity` bytes. A repetition with the same answer is only counted."""
 
     def __init__(self, capacity: int) -> None:
-        self.size = 0
+        self.total_bytes = 0
         self._capacity = capacity
-        self._nodes: defaultdict[str, dict[_Request, list[Record]]] = defaultdict(dict)
-        self._sizes: defaultdict[str, int] = defaultdict(int)
+        self._records_by_node: defaultdict[str, dict[_RequestKey, list[Record]]] = defaultdict(dict)
+        self._bytes_by_node: defaultdict[str, int] = defaultdict(int)
 
     def add(self, record: Record) -> None:
         cause = record.cause
         owner = cause.node or record.node  # a step also asks other nodes
-        requests = self._nodes[owner]
+        requests = self._records_by_node[owner]
         key = (record.node, record.request, record.body, cause.operation, cause.step)
         requests[key] = answers = requests.pop(key, None) or []  # the least recently used stays first
         if answers and _is_same_answer(last := answers[-1], record):
@@ -39,46 +39,46 @@ class Buffer:
             last.end = record.end
             return
         answers.append(record)
-        self._account(owner, size_of(record))
-        if len(answers) > ANSWERS:
-            self._account(owner, -size_of(answers.pop(0)))
-        if self._sizes[owner] > PER_NODE:
-            self._trim(owner, PER_NODE)
-        if self.size > self._capacity:
+        self._adjust_size(owner, estimate_bytes(record))
+        if len(answers) > MAX_ANSWERS_PER_REQUEST:
+            self._adjust_size(owner, -estimate_bytes(answers.pop(0)))
+        if self._bytes_by_node[owner] > MAX_BYTES_PER_NODE:
+            self._trim(owner, MAX_BYTES_PER_NODE)
+        if self.total_bytes > self._capacity:
             self._make_room()
 
     def records(self, nodes: Iterable[str] | None = None) -> list[Record]:
         """Return the records of these nodes, or of all."""
-        chosen = (self._nodes.get(node, {}) for node in (self._nodes if nodes is None else nodes))
+        chosen = (self._records_by_node.get(node, {}) for node in (self._records_by_node if nodes is None else nodes))
         return [record for requests in chosen for answers in requests.values() for record in answers]
 
     def _make_room(self) -> None:
         """Trim the largest nodes to one size. A tenth is freed at once, so that this rarely runs."""
         room = self._capacity * 9 // 10
-        nodes = sorted(self._sizes, key=self._sizes.__getitem__)
+        nodes = sorted(self._bytes_by_node, key=self._bytes_by_node.__getitem__)
         for index, node in enumerate(nodes):
             self._trim(node, room // (len(nodes) - index))
-            room -= self._sizes[node]
+            room -= self._bytes_by_node[node]
 
     def _trim(self, node: str, size: int) -> None:
-        requests = self._nodes[node]
-        while self._sizes[node] > size:
+        requests = self._records_by_node[node]
+        while self._bytes_by_node[node] > size:
             key, answers = next(iter(requests.items()))
-            self._account(node, -size_of(answers.pop(0)))
+            self._adjust_size(node, -estimate_bytes(answers.pop(0)))
             if not answers:
                 del requests[key]
 
-    def _account(self, node: str, size: int) -> None:
-        self._sizes[node] += size
-        self.size += size
+    def _adjust_size(self, node: str, size: int) -> None:
+        self._bytes_by_node[node] += size
+        self.total_bytes += size
 
 
-def size_of(record: Record) -> int:
+def estimate_bytes(record: Record) -> int:
     texts = len(record.request) + len(record.body) + len(record.problem)
     texts += sum(map(len, record.stages))
     for name, value in (*record.headers, *record.request_headers):
-        texts += _HEADER_OVERHEAD + len(name) + len(value)
-    return _OVERHEAD + texts + len(record.output) + len(record.errors)
+        texts += _HEADER_OVERHEAD_BYTES + len(name) + len(value)
+    return _RECORD_OVERHEAD_BYTES + texts + len(record.output) + len(record.errors)
 
 
 def _is_same_answer(one: Record, other: Record) -> bool:

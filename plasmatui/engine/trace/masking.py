@@ -15,16 +15,16 @@ from plasmatui.text import decode
 from plasmatui.trace.private import SECRET_NAME, withhold
 from plasmatui.trace.recording import MAX_ERRORS, MAX_OUTPUT, Record
 
-_MARGIN: Final = 512
+_CUT_MARGIN_CHARS: Final = 512
 """Characters that are dropped beside a cut, where half of a secret would not be recognised."""
 
-_JSON_PROPERTY: Final = re.compile(r'("([^"\\]{1,80})"\s*:\s*\[?\s*")((?:[^"\\]|\\.)+)')
+_JSON_PROPERTY_RE: Final = re.compile(r'("([^"\\]{1,80})"\s*:\s*\[?\s*")((?:[^"\\]|\\.)+)')
 """The name and the text of a property, in JSON that is damaged or cut off."""
 
-_BY_APPEARANCE: Final = Redactor(None)
+_PATTERN_ONLY_REDACTOR: Final = Redactor(None)
 
 
-def exchange_of(record: Record) -> Exchange:
+def to_masked_exchange(record: Record) -> Exchange:
     exchange = Exchange(
         begin=record.begin,
         end=record.end,
@@ -47,31 +47,33 @@ def exchange_of(record: Record) -> Exchange:
         is_cancelled=record.is_cancelled,
     )
     if record.is_cut:
-        exchange = replace(exchange, output=_without_begun_secret(exchange.output))
-    exchange = masked(exchange, _BY_APPEARANCE)
+        exchange = replace(exchange, output=_mask_truncated_secret(exchange.output))
+    exchange = mask_exchange(exchange, _PATTERN_ONLY_REDACTOR)
     if len(record.output) == MAX_OUTPUT:
-        exchange = replace(exchange, output=exchange.output[:-_MARGIN], omitted=exchange.omitted + _MARGIN)
+        exchange = replace(
+            exchange, output=exchange.output[:-_CUT_MARGIN_CHARS], omitted=exchange.omitted + _CUT_MARGIN_CHARS
+        )
     if len(record.errors) == MAX_ERRORS:
-        exchange = replace(exchange, errors=exchange.errors[_MARGIN:])
+        exchange = replace(exchange, errors=exchange.errors[_CUT_MARGIN_CHARS:])
     return exchange
 
 
-def masked(exchange: Exchange, redactor: Redactor) -> Exchange:
-    mask_output = _hexadecimal if exchange.protocol == "ipmi" else _document
+def mask_exchange(exchange: Exchange, redactor: Redactor) -> Exchange:
+    mask_output = _mask_hex_dump if exchange.protocol == "ipmi" else _mask_json_or_text
     return replace(
         exchange,
-        request=_text(exchange.request, redactor),
-        body=_document(exchange.body, redactor),
+        request=_mask_text(exchange.request, redactor),
+        body=_mask_json_or_text(exchange.body, redactor),
         output=mask_output(exchange.output, redactor),
-        errors=_text(exchange.errors, redactor),
-        headers={name: _text(value, redactor) for name, value in exchange.headers.items()},
-        problem=_text(exchange.problem, redactor),
-        request_headers={name: _text(value, redactor) for name, value in exchange.request_headers.items()},
-        stages=tuple(_text(stage, redactor) for stage in exchange.stages),
+        errors=_mask_text(exchange.errors, redactor),
+        headers={name: _mask_text(value, redactor) for name, value in exchange.headers.items()},
+        problem=_mask_text(exchange.problem, redactor),
+        request_headers={name: _mask_text(value, redactor) for name, value in exchange.request_headers.items()},
+        stages=tuple(_mask_text(stage, redactor) for stage in exchange.stages),
     )
 
 
-def _without_begun_secret(text: str) -> str:
+def _mask_truncated_secret(text: str) -> str:
     """Mask the end of an answer that was cut off inside a known secret."""
     forms = masking.forms()
     begun = (size for form in forms for size in range(masking.SHORTEST, len(form)) if text.endswith(form[:size]))
@@ -79,38 +81,40 @@ def _without_begun_secret(text: str) -> str:
     return text[:-size] + masking.STARS if size else text
 
 
-def _text(text: str, redactor: Redactor) -> str:
+def _mask_text(text: str, redactor: Redactor) -> str:
     valid = text.encode(errors="replace").decode()  # JSON and file names can hold lone surrogates
-    return text and redactor.text(masking.mask(withhold(valid)))
+    return text and redactor.redact_text(masking.mask(withhold(valid)))
 
 
-def _hexadecimal(text: str, redactor: Redactor) -> str:
+def _mask_hex_dump(text: str, redactor: Redactor) -> str:
     known = masking.mask(bytes.fromhex(text).decode(errors="surrogateescape"))
-    return redactor.clean(known.encode(errors="surrogateescape")).hex(" ")
+    return redactor.redact_bytes(known.encode(errors="surrogateescape")).hex(" ")
 
 
-def _document(text: str, redactor: Redactor) -> str:
+def _mask_json_or_text(text: str, redactor: Redactor) -> str:
     if not text.lstrip().startswith(("{", "[")):
-        return _text(text, redactor)
+        return _mask_text(text, redactor)
     try:
         value = json.loads(text, strict=False)
-        return masking.mask(json.dumps(_value(value, redactor, is_secret=False), ensure_ascii=False))
+        return masking.mask(json.dumps(_mask_json_value(value, redactor, is_secret=False), ensure_ascii=False))
     except (ValueError, RecursionError):
-        return _text(_JSON_PROPERTY.sub(_masked_property, text), redactor)
+        return _mask_text(_JSON_PROPERTY_RE.sub(_mask_property_match, text), redactor)
 
 
-def _masked_property(found: re.Match[str]) -> str:
+def _mask_property_match(found: re.Match[str]) -> str:
     return found[1] + masking.STARS if SECRET_NAME.search(found[2]) else found[0]
 
 
-def _value(value: object, redactor: Redactor, *, is_secret: bool) -> object:
+def _mask_json_value(value: object, redactor: Redactor, *, is_secret: bool) -> object:
     if isinstance(value, str):
-        return masking.STARS if is_secret and value else _text(value, redactor)
+        return masking.STARS if is_secret and value else _mask_text(value, redactor)
     if isinstance(value, list):
-        return [_value(each, redactor, is_secret=is_secret) for each in value]
+        return [_mask_json_value(each, redactor, is_secret=is_secret) for each in value]
     if isinstance(value, dict):
         return {
-            _text(name, redactor): _value(each, redactor, is_secret=is_secret or bool(SECRET_NAME.search(name)))
+            _mask_text(name, redactor): _mask_json_value(
+                each, redactor, is_secret=is_secret or bool(SECRET_NAME.search(name))
+            )
             for name, each in value.items()
         }
     return value

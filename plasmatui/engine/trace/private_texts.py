@@ -16,15 +16,15 @@ from plasmatui.trace.private import Quotation
 QUOTATIONS_FILE: Final = "withheld.json"
 
 
-class _Stored(msgspec.Struct, frozen=True):
+class _StoredQuotations(msgspec.Struct, frozen=True):
     since: float
     quotations: tuple[Quotation, ...]
 
 
-_DECODER: Final = msgspec.json.Decoder(_Stored)
+_DECODER: Final = msgspec.json.Decoder(_StoredQuotations)
 
 
-def load(state: Path) -> float:
+def load_quotations(state: Path) -> float:
     """Remember the stored quotations. Return the time since which they are complete: now, if there are none."""
     try:
         stored = _DECODER.decode((state / QUOTATIONS_FILE).read_bytes())
@@ -34,17 +34,19 @@ def load(state: Path) -> float:
     return stored.since
 
 
-def save(state: Path, since: float) -> None:
+def save_quotations(state: Path, since: float) -> None:
     """Write the quotations to their file. Raises OSError. It then removes the file, since a stale one would claim to be
     complete."""
     path = state / QUOTATIONS_FILE
-    stored = tuple(Quotation(_storable(each.before), _storable(each.text)) for each in private.quotations())
+    stored = tuple(
+        Quotation(_masked_for_storage(each.before), _masked_for_storage(each.text)) for each in private.quotations()
+    )
     try:
-        write_atomic(path, msgspec.json.encode(_Stored(since, stored)), durable=False)
+        write_atomic(path, msgspec.json.encode(_StoredQuotations(since, stored)), durable=False)
     except OSError:
         path.unlink(missing_ok=True)
         raise
 
 
-def _storable(text: str) -> str:
+def _masked_for_storage(text: str) -> str:
     return mask(text).encode(errors="replace").decode()  # arguments can hold lone surrogates

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.engine.trace import private_texts
-from plasmatui.engine.trace.buffer import Buffer, size_of
-from plasmatui.engine.trace.masking import exchange_of
+from plasmatui.engine.trace.buffer import ExchangeBuffer, estimate_bytes
+from plasmatui.engine.trace.masking import to_masked_exchange
 from plasmatui.model.exchange import Exchange
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import OperationState, StepResult
@@ -22,68 +22,74 @@ from plasmatui.trace.recording import MONITORING, Record
 
 log = logging.getLogger(__name__)
 
-POLLS, COMMANDS, PROBLEMS = 5_000_000, 5_000_000, 2_000_000
+POLL_BUFFER_BYTES, COMMAND_BUFFER_BYTES, PROBLEM_BUFFER_BYTES = 5_000_000, 5_000_000, 2_000_000
 """Bytes for what monitoring asks, for what people and operations ask, and for what was not answered or understood."""
 
-REFUSALS: Final = 1_000_000
+REJECTED_POLL_BUFFER_BYTES: Final = 1_000_000
 """Bytes for polls that were answered with an error status. Many of those are routine too."""
 
-SAVED: Final = 1_000_000
+MAX_BYTES_SAVED_AT_STOP: Final = 1_000_000
 """Bytes that are masked and written at a stop, which must not take long."""
 
-ATTEMPT_SECONDS, ATTEMPT_RECORDS = 30.0, 6
+MAX_ATTEMPT_SECONDS, MAX_ATTEMPT_RECORDS = 30.0, 6
 """How much of what preceded a failure belongs to it: a login takes up to four requests, and its limit is 30 s."""
 
 
-class TraceKeeper:
+class RecentExchanges:
     """Buffers the exchanges with nodes, BMCs and programs, and saves those of failed steps.
 
     Args:
         log_line: adds a line to a node's log in an operation.
 
     Attributes:
-        known_since: Unix seconds. Of older records, it is unknown which commands were the user's.
+        user_commands_known_since: Unix seconds. Of older records, it is unknown which commands were the user's.
     """
 
     def __init__(self, paths: EnginePaths, log_line: Callable[[int, str, str], None]) -> None:
         self.paths = paths
         self._log_line = log_line
-        self._polls, self._refusals = Buffer(POLLS), Buffer(REFUSALS)
-        self._commands, self._problems = Buffer(COMMANDS), Buffer(PROBLEMS)
+        self._poll_buffer, self._rejected_poll_buffer = (
+            ExchangeBuffer(POLL_BUFFER_BYTES),
+            ExchangeBuffer(REJECTED_POLL_BUFFER_BYTES),
+        )
+        self._command_buffer, self._problem_buffer = (
+            ExchangeBuffer(COMMAND_BUFFER_BYTES),
+            ExchangeBuffer(PROBLEM_BUFFER_BYTES),
+        )
         self._stored_until: dict[tuple[int, str], float] = {}
-        self._warnings: dict[tuple[int, str], set[str]] = {}
-        self._writing = asyncio.Lock()
-        self._writes: set[asyncio.Task[None]] = set()
-        self._is_saving = False
-        self.known_since = time.time()
+        self._warned_requests: dict[tuple[int, str], set[str]] = {}
+        self._write_lock = asyncio.Lock()
+        self._write_tasks: set[asyncio.Task[None]] = set()
+        self._is_save_scheduled = False
+        self.user_commands_known_since = time.time()
 
     def start(self) -> None:
         self._loop = asyncio.get_running_loop()
-        self.known_since = private_texts.load(self.paths.state)
-        recording.subscribe(self._add)
-        private.subscribe(self._quoted)
+        self.user_commands_known_since = private_texts.load_quotations(self.paths.state)
+        recording.subscribe(self._on_record)
+        private.subscribe(self._on_quotations_changed)
         self._save_quotations()
 
     async def close(self) -> None:
         """Store all but the routine polls: an idle engine stops by itself, often before anybody makes a bundle."""
-        recording.unsubscribe(self._add)
-        private.unsubscribe(self._quoted)
-        await asyncio.sleep(0)  # lets a save begin that `_quoted` has asked for
-        kept, room = [], SAVED
-        for buffer in (self._problems, self._commands, self._refusals):
-            for record in reversed(_by_time(buffer.records())):
-                if size_of(record) <= room:
+        recording.unsubscribe(self._on_record)
+        private.unsubscribe(self._on_quotations_changed)
+        await asyncio.sleep(0)  # lets a save begin that `_on_quotations_changed` has asked for
+        kept, room = [], MAX_BYTES_SAVED_AT_STOP
+        for buffer in (self._problem_buffer, self._command_buffer, self._rejected_poll_buffer):
+            for record in reversed(_sorted_by_time(buffer.records())):
+                if estimate_bytes(record) <= room:
                     kept.append(record)
-                    room -= size_of(record)
-        self._store(self.paths.state / files.TRACE_FILE, _by_time(kept))
+                    room -= estimate_bytes(record)
+        self._save_records(self.paths.state / files.TRACE_FILE, _sorted_by_time(kept))
         await self.flush()
 
     def records(self, nodes: Collection[str]) -> list[Record]:
         """Return what is in memory about these nodes, the oldest first."""
-        buffers = (self._polls, self._refusals, self._commands, self._problems)
+        buffers = (self._poll_buffer, self._rejected_poll_buffer, self._command_buffer, self._problem_buffer)
         # An answer that was not understood is also there without that remark.
         unique = {(each.node, each.request, each.begin): each for one in buffers for each in one.records(nodes)}
-        return _by_time(unique.values())
+        return _sorted_by_time(unique.values())
 
     def last_attempt(self, node: str, protocols: Collection[str]) -> list[Record]:
         """Return the newest exchange with a node over these protocols, and those that led up to it."""
@@ -91,9 +97,9 @@ class TraceKeeper:
             (each for each in self.records((node,)) if each.node == node and each.protocol in protocols),
             key=lambda each: each.end,
         )
-        return [each for each in found[-ATTEMPT_RECORDS:] if each.end >= found[-1].end - ATTEMPT_SECONDS]
+        return [each for each in found[-MAX_ATTEMPT_RECORDS:] if each.end >= found[-1].end - MAX_ATTEMPT_SECONDS]
 
-    def row_changed(self, number: int, row: NodeRecord) -> None:
+    def on_row(self, number: int, row: NodeRecord) -> None:
         """Store the exchanges of a step that has just failed. They include the polls, since many steps wait for one."""
         key = (number, row.node)
         step = row.steps[-1] if row.steps else None
@@ -104,69 +110,69 @@ class TraceKeeper:
             causes = (number, 0) if step else (number,)
             found = [each for each in self.records((row.node,)) if each.end > since and each.cause.operation in causes]
             self._stored_until[key] = max((each.end for each in found), default=stored_until)
-            self._store(files.step_file(self.paths.operations, number, row.node), found)
+            self._save_records(files.step_file(self.paths.operations, number, row.node), found)
         if row.state.ended:
             self._stored_until.pop(key, None)
-            self._warnings.pop(key, None)
+            self._warned_requests.pop(key, None)
 
-    async def of_failed_steps(self, number: int) -> tuple[Exchange, ...]:
+    async def read_failed_step_exchanges(self, number: int) -> tuple[Exchange, ...]:
         await self.flush()
         return await asyncio.to_thread(files.read_operation, self.paths.operations, number)
 
     async def flush(self) -> None:
-        if self._writes:
-            await asyncio.wait(self._writes)
+        if self._write_tasks:
+            await asyncio.wait(self._write_tasks)
 
-    def _add(self, record: Record) -> None:
+    def _on_record(self, record: Record) -> None:
         if record.problem:
-            self._problems.add(record)
+            self._problem_buffer.add(record)
         elif record.cause is not MONITORING:
-            self._commands.add(record)
+            self._command_buffer.add(record)
         elif record.status in (0, 200, None) and not record.is_cancelled:
-            self._polls.add(record)
+            self._poll_buffer.add(record)
         else:
-            self._refusals.add(record)
+            self._rejected_poll_buffer.add(record)
         if record.is_warning and record.cause.operation:
             self._warn_once(record)
 
     def _warn_once(self, record: Record) -> None:
         key = (record.cause.operation, record.cause.node)
-        warned = self._warnings.setdefault(key, set())
+        warned = self._warned_requests.setdefault(key, set())
         if record.request not in warned:
             warned.add(record.request)
             self._log_line(*key, clean_line(record.problem, own=True))
 
-    def _quoted(self, has_forgotten: bool) -> None:
+    def _on_quotations_changed(self, has_forgotten: bool) -> None:
         if has_forgotten:
-            self.known_since = time.time()
+            self.user_commands_known_since = time.time()
         if not self._loop.is_closed():
             self._loop.call_soon_threadsafe(self._save_quotations)
 
     def _save_quotations(self) -> None:
         def save() -> None:
-            self._is_saving = False
-            private_texts.save(self.paths.state, self.known_since)
+            self._is_save_scheduled = False
+            private_texts.save_quotations(self.paths.state, self.user_commands_known_since)
 
-        if not self._is_saving:
-            self._is_saving = True
+        if not self._is_save_scheduled:
+            self._is_save_scheduled = True
             self._write_soon(self.paths.state / private_texts.QUOTATIONS_FILE, save)
 
-    def _store(self, path: Path, records: list[Record]) -> None:
+    def _save_records(self, path: Path, records: list[Record]) -> None:
         if records:
-            self._write_soon(path, lambda: files.append(path, map(exchange_of, records)))
+            self._write_soon(path, lambda: files.append(path, map(to_masked_exchange, records)))
 
     def _write_soon(self, path: Path, write: Callable[[], None]) -> None:
         task = asyncio.create_task(self._write(path, write), name=f"write {path.name}")
-        self._writes.add(task)
-        task.add_done_callback(self._writes.discard)
+        self._write_tasks.add(task)
+        task.add_done_callback(self._write_tasks.discard)
 
     async def _write(self, path: Path, write: Callable[[], None]) -> None:
-        async with self._writing:
+        async with self._write_lock:
             try:
                 await asyncio.to_thread(write)
             except OSError as error:
                 log.warning("%s is not written: %s", path, error.strerror)
 
 
-def _by_time(records: Iterable[Record]) -> list[Record]:
+def _sorted_by_time(records: Iterable[Record]) -> list[Record]:
     return sorted(records, key=lambda record: record.begin)

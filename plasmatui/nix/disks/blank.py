@@ -11,12 +11,12 @@ from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
 from typing import Final
 
-from plasmatui.nix.disks.disks import Device
+from plasmatui.nix.disks.disks import BlockDevice
 
-EDGE: Final = 32 << 20
+EDGE_BYTES: Final = 32 << 20
 """Bytes that are read at each end. The data of LUKS2 begins after 16 MiB (cryptsetup-luksFormat(8))."""
 
-Succeeds = Callable[[Sequence[str]], Awaitable[bool]]
+CommandRunner = Callable[[Sequence[str]], Awaitable[bool]]
 """Runs a program as root on the machine, and returns whether it exited with status 0."""
 
 
@@ -26,25 +26,27 @@ class Occupancy(Enum):
     UNKNOWN = auto()
 
 
-async def occupancy_of(device: Device, succeeds: Succeeds) -> Occupancy:
+async def occupancy_of(device: BlockDevice, succeeds: CommandRunner) -> Occupancy:
     """Return whether a device is blank. One that cannot be read is `UNKNOWN`, like one with unrecognised data."""
     if device.is_recognised:
         return Occupancy.IN_USE
     if device.size == 0:
         return Occupancy.UNKNOWN
-    for offset, length in _edges(device):
+    for offset, length in _edge_ranges(device):
         if not await succeeds(("cmp", "-s", "-n", str(length), "-i", f"{offset}:0", device.path, "/dev/zero")):
             return Occupancy.UNKNOWN
     return Occupancy.BLANK
 
 
-def blanking_command(device: Device, name: str) -> str:
+def blanking_command(device: BlockDevice, name: str) -> str:
     """Return the shell command with which a person makes a device blank on purpose. `name`: a path of the device."""
-    commands = (("blkdiscard", "-fz", "-o", str(offset), "-l", str(length), name) for offset, length in _edges(device))
+    commands = (
+        ("blkdiscard", "-fz", "-o", str(offset), "-l", str(length), name) for offset, length in _edge_ranges(device)
+    )
     return " && ".join(map(shlex.join, commands))
 
 
-def _edges(device: Device) -> list[tuple[int, int]]:
-    if device.size <= 2 * EDGE:
+def _edge_ranges(device: BlockDevice) -> list[tuple[int, int]]:
+    if device.size <= 2 * EDGE_BYTES:
         return [(0, device.size)]
-    return [(0, EDGE), (device.size - EDGE, EDGE)]
+    return [(0, EDGE_BYTES), (device.size - EDGE_BYTES, EDGE_BYTES)]

@@ -12,54 +12,60 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from plasmatui.nix.disks.disks import Disk, find_disk
-from plasmatui.nix.disks.layout import Layout, Part
-from plasmatui.nix.disks.layout_fit import by_priority
+from plasmatui.nix.disks.layout import Layout, LayoutPart
+from plasmatui.nix.disks.layout_fit import sorted_by_priority
 
-MARGIN: Final = 16 << 20
+EDGE_MARGIN_BYTES: Final = 16 << 20
 """Bytes around each edge of a partition. libblkid reads up to 4 MiB from one (LUKS2); the rest is for alignment."""
-MD_OFFSET: Final = 256 << 20
+MAX_MD_DATA_OFFSET_BYTES: Final = 256 << 20
 """An array's data begins within these bytes of each member: mdadm leaves up to 128 MiB and a bitmap before it."""
 
 
-def clear_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterator[str]:
+def clear_script_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterator[str]:
     """Yield the script's arguments for those of the confirmed disks that the layout wipes."""
     for part in layout.disk.values():
         for disk in find_disk(part.device, confirmed) if part.destroy else ():
-            edges = sorted(set(_edges(layout, part, 0, disk.size)))
-            spans = ((max(first - MARGIN, 0), min(last + MARGIN, disk.size)) for first, last in edges)
+            edges = sorted(set(_edge_ranges(layout, part, 0, disk.size)))
+            spans = (
+                (max(first - EDGE_MARGIN_BYTES, 0), min(last + EDGE_MARGIN_BYTES, disk.size)) for first, last in edges
+            )
             ranges = ",".join(f"{start}+{end - start}" for start, end in spans if start < end)
             yield from (disk.path, disk.serial, str(disk.size), ranges)
 
 
-def _edges(layout: Layout, part: Part, start: int, end: int) -> Iterator[tuple[int, int]]:
+def _edge_ranges(layout: Layout, part: LayoutPart, start: int, end: int) -> Iterator[tuple[int, int]]:
     """Yield the first and the last possible place of each edge. lvcreate wipes its new volumes itself."""
     yield from ((start, start), (end, end))
-    content = part.content or Part()
+    content = part.content or LayoutPart()
     if content.type == "mdraid":
-        inside = _edges(layout, layout.mdadm.get(content.name, Part()), start, end)
-        yield from ((first, min(last + MD_OFFSET, end)) for first, last in inside)
-    for partition, first, last in _partitions(content, end - start):
-        yield from _edges(layout, partition, start + first, start + last)
+        inside = _edge_ranges(layout, layout.mdadm.get(content.name, LayoutPart()), start, end)
+        yield from ((first, min(last + MAX_MD_DATA_OFFSET_BYTES, end)) for first, last in inside)
+    for partition, first, last in _partition_ranges(content, end - start):
+        yield from _edge_ranges(layout, partition, start + first, start + last)
 
 
-def _partitions(table: Part, size: int) -> Iterator[tuple[Part, int, int]]:
+def _partition_ranges(table: LayoutPart, size: int) -> Iterator[tuple[LayoutPart, int, int]]:
     """Yield the partitions with their first and last byte, by the rules of parted(8) or sgdisk(8)."""
     if not isinstance(table.partitions, dict):
         for part in table.partitions:
-            yield part, _position(part.start, 0, size, parted=True), _position(part.end, 0, size, parted=True)
+            yield (
+                part,
+                _parse_position(part.start, 0, size, parted=True),
+                _parse_position(part.end, 0, size, parted=True),
+            )
         return
     free = [(0, size)]
-    for _, part in by_priority(table.partitions):
+    for _, part in sorted_by_priority(table.partitions):
         low, high = max(free, key=lambda block: block[1] - block[0])
-        start = _position(part.start, low, high) or low
+        start = _parse_position(part.start, low, high) or low
         low, high = next((block for block in free if block[0] <= start < block[1]), (low, high))
-        end = _position(part.end, start, high) or high
+        end = _parse_position(part.end, start, high) or high
         free.remove((low, high))
         free += [(low, start), (end, high)]
         yield part, start, end
 
 
-def _position(text: str | int, low: int, high: int, *, parted: bool = False) -> int:
+def _parse_position(text: str | int, low: int, high: int, *, parted: bool = False) -> int:
     found = re.fullmatch(r"([+-]?)(\d+(?:\.\d+)?) ?([KMGTPBS%]?)(I?)B?", str(text).upper())
     if found is None:
         return 0

@@ -11,29 +11,29 @@ from typing import Final
 
 from plasmatui.text import clean_line
 
-_PATH: Final = r"""["']?(/[\w./+-]+)"""
-_KEY: Final = re.compile(
-    rf"""--(?:unlock-)?key-file[ =](?:<\([^\n]*?\$\((?:cat[ ]+|<[ ]*))?{_PATH}"""
-    rf"""|keylocation=["']?file://{_PATH}"""
-    rf"""|luksAddKey[ ]+\S+[ ]+{_PATH}"""
-    rf"""|(?:--encrypted|bcachefs[ ]unlock[^\n]*?)[ ]<[ ]*{_PATH}"""
+_PATH_PATTERN: Final = r"""["']?(/[\w./+-]+)"""
+_KEY_FILE_RE: Final = re.compile(
+    rf"""--(?:unlock-)?key-file[ =](?:<\([^\n]*?\$\((?:cat[ ]+|<[ ]*))?{_PATH_PATTERN}"""
+    rf"""|keylocation=["']?file://{_PATH_PATTERN}"""
+    rf"""|luksAddKey[ ]+\S+[ ]+{_PATH_PATTERN}"""
+    rf"""|(?:--encrypted|bcachefs[ ]unlock[^\n]*?)[ ]<[ ]*{_PATH_PATTERN}"""
 )
-_ASKS: Final = re.compile(r"-[oO][ ]+keylocation=[\"']?prompt|promptSecret|\bread[ ]+(?:-r[ ]+-s|-p)\b")
-_ON_THE_MACHINE: Final = ("/dev/", "/nix/store/")
+_PROMPT_RE: Final = re.compile(r"-[oO][ ]+keylocation=[\"']?prompt|promptSecret|\bread[ ]+(?:-r[ ]+-s|-p)\b")
+_LOCAL_KEY_PREFIXES: Final = ("/dev/", "/nix/store/")
 """Key locations that need no copy: a USB stick, or the script's own dependencies (which everybody can read)."""
 
 
-def keys_in(script: str) -> tuple[str, ...]:
+def key_files_in(script: str) -> tuple[str, ...]:
     """Return the key files that must be copied to the installer. Files that the script writes itself are omitted."""
-    found = dict.fromkeys(key for match in _KEY.finditer(script) for key in match.groups() if key)
+    found = dict.fromkeys(key for match in _KEY_FILE_RE.finditer(script) for key in match.groups() if key)
     return tuple(
         clean_line(key, 300)
         for key in found
-        if not key.startswith(_ON_THE_MACHINE)
+        if not key.startswith(_LOCAL_KEY_PREFIXES)
         and not re.search(rf"""(?:>|\bof=|\btee\b|-out\b)[ ]*["']?{re.escape(key)}(?![\w./+-])""", script)
     )
 
 
-def asks(script: str) -> bool:
+def asks_for_input(script: str) -> bool:
     """Whether the script waits for keyboard input."""
-    return _ASKS.search(script) is not None
+    return _PROMPT_RE.search(script) is not None

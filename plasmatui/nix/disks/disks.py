@@ -1,6 +1,6 @@
 """Find a node's disks, and check which of them an installation would wipe.
 
-Run `LSBLK_ARGV` and `LINKS_ARGV` in the installer. lsblk(8) of util-linux 2.37 and later.
+Run `LSBLK_ARGV` and `DISK_LINKS_ARGV` in the installer. lsblk(8) of util-linux 2.37 and later.
 """
 
 from __future__ import annotations
@@ -22,26 +22,37 @@ LSBLK_ARGV: Final = (
 )
 PVS_ARGV: Final = ("pvs", "--readonly", "--reportformat", "json", "--options", "pv_name,vg_name,vg_uuid")
 """List the volume groups, including inactive ones. Without `--readonly`, LVM may repair their metadata."""
-LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-path", "-type", "l", "-printf", r"%p\t%l\n")
+DISK_LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-path", "-type", "l", "-printf", r"%p\t%l\n")
 """List persistent disk names. It fails if one of the directories is missing; its output is still valid."""
 
-LASTING: Final = "/dev/disk/by-id/"
+BY_ID_PREFIX: Final = "/dev/disk/by-id/"
 
-_BUSES: Final = ("ata-", "nvme-", "virtio-", "wwn-", "usb-", "mmc-", "memstick-", "ieee1394-", "cciss-", "pmem-")
+_STANDARD_ID_PREFIXES: Final = (
+    "ata-",
+    "nvme-",
+    "virtio-",
+    "wwn-",
+    "usb-",
+    "mmc-",
+    "memstick-",
+    "ieee1394-",
+    "cciss-",
+    "pmem-",
+)
 """Prefixes of the names that systemd's 60-persistent-storage.rules makes. Others, such as google-, need more rules."""
-_SCSI_IDS: Final = ("scsi-3", "scsi-2", "scsi-1", "scsi-0", "scsi-")
+_SCSI_ID_PREFIXES: Final = ("scsi-3", "scsi-2", "scsi-1", "scsi-0", "scsi-")
 """systemd makes only the first of these that a disk offers (scsi_id). The rules of sg3_utils make all of them."""
 
-SMALLEST: Final = 4_000_000_000
+MIN_DISK_BYTES: Final = 4_000_000_000
 """Smallest disk in bytes on which NixOS fits."""
 
-INSTALLED_AT: Final = "/mnt"
+INSTALL_MOUNT_POINT: Final = "/mnt"
 """Mount point at which disko mounts the new system. A disk that is mounted only there is from an earlier attempt."""
 
-_VIRTUAL: Final = ("virtual", "idrac", "aten", "lenovo xclarity", "ilo ")
+_VIRTUAL_MEDIA_WORDS: Final = ("virtual", "idrac", "aten", "lenovo xclarity", "ilo ")
 """Words in the models of a BMC's media. They count only on USB: RAID volumes and disks of VMs have them, too."""
 
-_SHARED: Final = {
+_SHARED_FILE_SYSTEMS: Final = {
     **dict.fromkeys(("gfs", "gfs2"), "GFS2"),
     **dict.fromkeys(("vmfs", "vmfs_volume_member", "aa31e02a-400f-11db-9590-000c2911d1b8"), "VMFS"),
     "ocfs2": "OCFS2",
@@ -50,7 +61,7 @@ _SHARED: Final = {
 """File systems that several machines mount at once, by libblkid's signature or by the type of their GPT partition."""
 
 
-class GroupKind(StrEnum):
+class StorageGroupKind(StrEnum):
     LVM = "volume group"
     MD = "md array"
     ZFS = "ZFS pool"
@@ -58,19 +69,19 @@ class GroupKind(StrEnum):
     OTHER = "volume"
 
 
-_GROUPS: Final = {
-    "linux_raid_member": GroupKind.MD,
-    "zfs_member": GroupKind.ZFS,
-    "btrfs": GroupKind.BTRFS,
-    "bcachefs": GroupKind.OTHER,
+_GROUP_KIND_BY_FSTYPE: Final = {
+    "linux_raid_member": StorageGroupKind.MD,
+    "zfs_member": StorageGroupKind.ZFS,
+    "btrfs": StorageGroupKind.BTRFS,
+    "bcachefs": StorageGroupKind.OTHER,
 }
 
 
-class Group(msgspec.Struct, frozen=True):
+class StorageGroup(msgspec.Struct, frozen=True):
     """Storage that may span disks. `id` is the same on all of them, or "" if it is not known. `member` is the path of
     the partition, or of the whole disk, through which a disk belongs to it."""
 
-    kind: GroupKind
+    kind: StorageGroupKind
     name: str
     id: str
     member: str
@@ -83,7 +94,7 @@ class FileSystem(msgspec.Struct, frozen=True):
     kind: str
 
 
-class Device(msgspec.Struct, frozen=True):
+class BlockDevice(msgspec.Struct, frozen=True):
     """A whole disk or a partition. `is_recognised`: it has a signature, a partition table, a holder or a mount."""
 
     path: str
@@ -125,14 +136,14 @@ class Disk(msgspec.Struct, frozen=True):
     transport: str = ""
     shared: str = ""
     wwn: str = ""
-    groups: tuple[Group, ...] = ()
+    groups: tuple[StorageGroup, ...] = ()
     file_systems: tuple[FileSystem, ...] = ()
-    partitions: tuple[Device, ...] = ()
+    partitions: tuple[BlockDevice, ...] = ()
     uuids: tuple[str, ...] = ()
 
     @property
-    def whole(self) -> Device:
-        return Device(self.path, self.size, bool(self.signature or self.table or self.parts or self.mounted))
+    def as_block_device(self) -> BlockDevice:
+        return BlockDevice(self.path, self.size, bool(self.signature or self.table or self.parts or self.mounted))
 
     @property
     def title(self) -> str:
@@ -141,7 +152,7 @@ class Disk(msgspec.Struct, frozen=True):
         return f"{self.model or 'unknown model'}{serial} {units.size(self.size)}"
 
 
-class _Block(msgspec.Struct):
+class _LsblkDevice(msgspec.Struct):
     name: str = ""
     path: str | None = None
     type: str | None = None
@@ -159,22 +170,22 @@ class _Block(msgspec.Struct):
     wwn: str | None = None
     label: str | None = None
     uuid: str | None = None
-    children: list[_Block] = []
+    children: list[_LsblkDevice] = []
 
 
-class _Listing(msgspec.Struct):
-    blockdevices: list[_Block]
+class _LsblkOutput(msgspec.Struct):
+    blockdevices: list[_LsblkDevice]
 
 
 def parse_disks(lsblk: bytes, links: str = "", pvs: bytes = b"") -> tuple[Disk, ...]:
     """Return the disks, without loop devices, CD-ROMs and RAM disks. Raises OutputError."""
     try:
-        listing = msgspec.json.decode(lsblk, type=_Listing)
+        listing = msgspec.json.decode(lsblk, type=_LsblkOutput)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise OutputError("lsblk's JSON", lsblk) from error
-    names, volumes = parse_links(links), _parse_pvs(pvs)
+    names, volumes = parse_disk_links(links), _parse_pvs(pvs)
     return tuple(
-        _disk(block, names, volumes)
+        _to_disk(block, names, volumes)
         for block in listing.blockdevices
         if block.type == "disk" and not block.name.startswith(("zram", "ram", "nbd", "fd"))
     )
@@ -189,22 +200,24 @@ def _parse_pvs(output: bytes) -> dict[str, tuple[str, str]]:
         return {}
 
 
-def _groups(block: _Block, member: str, volumes: dict[str, tuple[str, str]]) -> Iterator[Group]:
+def _storage_groups_of(block: _LsblkDevice, member: str, volumes: dict[str, tuple[str, str]]) -> Iterator[StorageGroup]:
     if block.fstype == "LVM2_member":
         name, uuid = volumes.get(block.path or "", ("", ""))
         if name or block.path not in volumes:
-            yield Group(GroupKind.LVM, clean_line(name, 130), uuid or name, member)
-    elif kind := _GROUPS.get(block.fstype or ""):
+            yield StorageGroup(StorageGroupKind.LVM, clean_line(name, 130), uuid or name, member)
+    elif kind := _GROUP_KIND_BY_FSTYPE.get(block.fstype or ""):
         label = clean_line(block.label or "", 130)  # that of an array is HOST:NAME
-        yield Group(kind, label.rpartition(":")[2] if kind is GroupKind.MD else label, block.uuid or label, member)
+        yield StorageGroup(
+            kind, label.rpartition(":")[2] if kind is StorageGroupKind.MD else label, block.uuid or label, member
+        )
     for child in block.children:
         path = clean_line(child.path or "", 120)
         if child.type not in ("part", "mpath"):  # such as a RAID of the firmware; lsblk lists it below each disk
-            yield Group(GroupKind.OTHER, path, path, member)
-        yield from _groups(child, path if (block.type, child.type) == ("disk", "part") else member, volumes)
+            yield StorageGroup(StorageGroupKind.OTHER, path, path, member)
+        yield from _storage_groups_of(child, path if (block.type, child.type) == ("disk", "part") else member, volumes)
 
 
-def parse_links(output: str) -> dict[str, tuple[str, ...]]:
+def parse_disk_links(output: str) -> dict[str, tuple[str, ...]]:
     """Return persistent names by kernel name: {"sda": ("/dev/disk/by-id/ata-...", ...)}. Partitions, arrays and volumes
     are omitted."""
     found: dict[str, list[str]] = {}
@@ -216,28 +229,30 @@ def parse_links(output: str) -> dict[str, tuple[str, ...]]:
     return {name: tuple(sorted(links)) for name, links in found.items()}
 
 
-def lasting_name(disk: Disk) -> str:
+def stable_name(disk: Disk) -> str:
     """Return the disk's name by serial number, or else by another unique id. It is one that NixOS has, too."""
-    names = [link.removeprefix(LASTING) for link in disk.links if link.startswith(LASTING)]
-    standard = [name for name in names if name.startswith(_BUSES)]
-    standard += next(filter(None, ([name for name in names if name.startswith(kind)] for kind in _SCSI_IDS)), [])
-    best = min(standard, key=lambda name: (_is_number(name), name), default="")
-    return LASTING + best if best else ""
+    names = [link.removeprefix(BY_ID_PREFIX) for link in disk.links if link.startswith(BY_ID_PREFIX)]
+    standard = [name for name in names if name.startswith(_STANDARD_ID_PREFIXES)]
+    standard += next(
+        filter(None, ([name for name in names if name.startswith(kind)] for kind in _SCSI_ID_PREFIXES)), []
+    )
+    best = min(standard, key=lambda name: (_is_numeric_id(name), name), default="")
+    return BY_ID_PREFIX + best if best else ""
 
 
-def is_lasting(name: str) -> bool:
+def is_stable_name(name: str) -> bool:
     """Whether a name means the same disk in every boot. One that is no path is a serial number."""
-    return name.startswith(LASTING) or not name.startswith("/")
+    return name.startswith(BY_ID_PREFIX) or not name.startswith("/")
 
 
-def _is_number(name: str) -> bool:
+def _is_numeric_id(name: str) -> bool:
     return name.startswith(("wwn-", "nvme-eui.", "nvme-nvme.", "scsi-"))
 
 
-def _disk(block: _Block, names: dict[str, tuple[str, ...]], volumes: dict[str, tuple[str, str]]) -> Disk:
+def _to_disk(block: _LsblkDevice, names: dict[str, tuple[str, ...]], volumes: dict[str, tuple[str, str]]) -> Disk:
     path = clean_line(block.path or f"/dev/{block.name}", 120)
     model = clean_line((block.model or "").strip(), 80)
-    parts = list(_below(block))
+    parts = list(_descendants(block))
     partitions = [child for child in block.children if child.type == "part"]
     marks = ((mark or "").lower() for part in (block, *parts) for mark in (part.fstype, part.parttype))
     return Disk(
@@ -246,44 +261,44 @@ def _disk(block: _Block, names: dict[str, tuple[str, ...]], volumes: dict[str, t
         links=names.get(block.name, ()),
         model=model,
         serial=clean_line((block.serial or "").strip(), 80),
-        size=_number(block.size),
-        removable=_flag(block.removable),
-        read_only=_flag(block.read_only),
+        size=_to_int(block.size),
+        removable=_to_bool(block.removable),
+        read_only=_to_bool(block.read_only),
         mounted=tuple(clean_line(at, 200) for part in (block, *parts) for at in part.mountpoints if at),
-        contents=_contents(block),
-        virtual=block.tran == "usb" and any(word in f"{model.lower()} " for word in _VIRTUAL),
+        contents=_describe_contents(block),
+        virtual=block.tran == "usb" and any(word in f"{model.lower()} " for word in _VIRTUAL_MEDIA_WORDS),
         signature=clean_line(block.fstype or "", 80),
         table=clean_line(block.table or "", 80),
         parts=tuple(
             (clean_line(part.partlabel or "", 80), clean_line(part.fstype or "", 80)) for part in block.children
         ),
         transport=clean_line(block.tran or "", 20),
-        shared=next((_SHARED[mark] for mark in marks if mark in _SHARED), ""),
+        shared=next((_SHARED_FILE_SYSTEMS[mark] for mark in marks if mark in _SHARED_FILE_SYSTEMS), ""),
         wwn=clean_line(block.wwn or "", 80),
-        groups=tuple(_groups(block, path, volumes)),
+        groups=tuple(_storage_groups_of(block, path, volumes)),
         file_systems=tuple(
             FileSystem(clean_line(part.path, 120), clean_line(part.fstype, 80))
             for part in parts
             if part.path and part.fstype
         ),
-        partitions=tuple(map(_partition, partitions)),
+        partitions=tuple(map(_to_partition, partitions)),
         uuids=tuple(sorted({clean_line(each.uuid, 80) for each in (block, *partitions) if each.uuid})),
     )
 
 
-def _partition(block: _Block) -> Device:
+def _to_partition(block: _LsblkDevice) -> BlockDevice:
     path = clean_line(block.path or f"/dev/{block.name}", 120)
     is_recognised = bool(block.fstype or block.children or any(block.mountpoints))
-    return Device(path, _number(block.size), is_recognised, clean_line(block.partlabel or "", 80))
+    return BlockDevice(path, _to_int(block.size), is_recognised, clean_line(block.partlabel or "", 80))
 
 
-def _below(block: _Block) -> Iterator[_Block]:
+def _descendants(block: _LsblkDevice) -> Iterator[_LsblkDevice]:
     for child in block.children:
         yield child
-        yield from _below(child)
+        yield from _descendants(child)
 
 
-def _contents(block: _Block) -> str:
+def _describe_contents(block: _LsblkDevice) -> str:
     table = block.table or block.fstype or ""
     if not block.children:
         if table:
@@ -296,11 +311,11 @@ def _contents(block: _Block) -> str:
     return clean_line(shown, 120)
 
 
-def _number(value: int | str | None) -> int:
+def _to_int(value: int | str | None) -> int:
     return int(value) if isinstance(value, int) or (isinstance(value, str) and value.isdigit()) else 0
 
 
-def _flag(value: bool | str | None) -> bool:
+def _to_bool(value: bool | str | None) -> bool:
     return value in (True, "1")
 
 
@@ -313,7 +328,7 @@ class DiskProblem(msgspec.Struct, frozen=True):
     message: str
 
 
-class Match(msgspec.Struct, frozen=True):
+class DiskMatch(msgspec.Struct, frozen=True):
     """The disks that a node's inventory names, as found on the machine, and all reasons not to wipe them."""
 
     disks: tuple[Disk, ...]
@@ -325,7 +340,7 @@ def find_disk(name: str, disks: Sequence[Disk]) -> tuple[Disk, ...]:
     return tuple(disk for disk in disks if name in (disk.path, disk.serial, *disk.links))
 
 
-def match(wanted: Sequence[str], disks: Sequence[Disk], layout: Sequence[DiskoDevice] = ()) -> Match:
+def match_disks(wanted: Sequence[str], disks: Sequence[Disk], layout: Sequence[DiskoDevice] = ()) -> DiskMatch:
     """Find the disks that the inventory names, and compare them with disko's layout.
 
     Args:
@@ -338,44 +353,46 @@ def match(wanted: Sequence[str], disks: Sequence[Disk], layout: Sequence[DiskoDe
     for name in wanted:
         candidates = find_disk(name, disks)
         if not candidates:
-            problems.append(DiskProblem("disko-device-missing", "missing", name, _missing(name, disks)))
+            problems.append(DiskProblem("disko-device-missing", "missing", name, _describe_missing(name, disks)))
         elif len(candidates) > 1:
             paths = " and ".join(disk.path for disk in candidates)
-            problems.append(_problem("ambiguous", name, f"{name} means {paths}; name one by its by-id name"))
+            problems.append(_make_problem("ambiguous", name, f"{name} means {paths}; name one by its by-id name"))
         elif candidates[0].path in found:
-            problems.append(_problem("ambiguous", name, f"{name} is {candidates[0].path}, which is named twice"))
+            problems.append(_make_problem("ambiguous", name, f"{name} is {candidates[0].path}, which is named twice"))
         else:
             found[candidates[0].path] = candidates[0]
-            problems.extend(_objections(name, candidates[0]))
-    problems.extend(_differences(layout, found, disks))
-    return Match(tuple(found.values()), tuple(problems))
+            problems.extend(_problems_with_wiping(name, candidates[0]))
+    problems.extend(_layout_differences(layout, found, disks))
+    return DiskMatch(tuple(found.values()), tuple(problems))
 
 
-def _problem(reason: str, disk: str, message: str, finding: str = "disk-order-differs") -> DiskProblem:
+def _make_problem(reason: str, disk: str, message: str, finding: str = "disk-order-differs") -> DiskProblem:
     return DiskProblem(finding, reason, disk, message)
 
 
-def _missing(name: str, disks: Sequence[Disk]) -> str:
+def _describe_missing(name: str, disks: Sequence[Disk]) -> str:
     there = ", ".join(f"{disk.links[0] if disk.links else disk.path} ({disk.title})" for disk in disks[:8])
     return f"{name} is not on the node, which has: {there or 'no disk at all'}"
 
 
-def _objections(name: str, disk: Disk) -> Iterator[DiskProblem]:
-    foreign = [at for at in disk.mounted if at != INSTALLED_AT and not at.startswith(f"{INSTALLED_AT}/")]
+def _problems_with_wiping(name: str, disk: Disk) -> Iterator[DiskProblem]:
+    foreign = [at for at in disk.mounted if at != INSTALL_MOUNT_POINT and not at.startswith(f"{INSTALL_MOUNT_POINT}/")]
     if foreign:
         message = f"{name} ({disk.title}) is in use at {', '.join(foreign[:4])}"
-        yield _problem("mounted", name, message, "disko-device-busy")
-    if disk.virtual and not is_lasting(name):
+        yield _make_problem("mounted", name, message, "disko-device-busy")
+    if disk.virtual and not is_stable_name(name):
         message = f"{name} ({disk.title}) looks like a medium of the BMC. If it is a disk, name it by /dev/disk/by-id"
-        yield _problem("virtual", name, message)
+        yield _make_problem("virtual", name, message)
     if disk.read_only:
-        yield _problem("read-only", name, f"{name} ({disk.title}) is read-only", "disko-device-busy")
-    if disk.size < SMALLEST:
-        message = f"{name} ({disk.title}) is smaller than {units.size(SMALLEST)}, too small for a system"
-        yield _problem("smaller", name, message, "install-no-space")
+        yield _make_problem("read-only", name, f"{name} ({disk.title}) is read-only", "disko-device-busy")
+    if disk.size < MIN_DISK_BYTES:
+        message = f"{name} ({disk.title}) is smaller than {units.size(MIN_DISK_BYTES)}, too small for a system"
+        yield _make_problem("smaller", name, message, "install-no-space")
 
 
-def _differences(layout: Sequence[DiskoDevice], found: dict[str, Disk], disks: Sequence[Disk]) -> Iterator[DiskProblem]:
+def _layout_differences(
+    layout: Sequence[DiskoDevice], found: dict[str, Disk], disks: Sequence[Disk]
+) -> Iterator[DiskProblem]:
     """Report disks that the flake would wipe but the inventory does not name, and the reverse."""
     if not layout:
         return
@@ -383,7 +400,7 @@ def _differences(layout: Sequence[DiskoDevice], found: dict[str, Disk], disks: S
     for device in layout:
         candidates = find_disk(device.device, disks)
         if not candidates:
-            message = f"disko's disk {device.name} is {_missing(device.device, disks)}"
+            message = f"disko's disk {device.name} is {_describe_missing(device.device, disks)}"
             yield DiskProblem("disko-device-missing", "missing", device.device, message)
             continue
         wiped.update(disk.path for disk in candidates)
@@ -392,7 +409,7 @@ def _differences(layout: Sequence[DiskoDevice], found: dict[str, Disk], disks: S
                 message = (
                     f"disko would wipe {device.device} ({disk.title}), which `disks` of the inventory does not name"
                 )
-                yield _problem("differs", device.device, message)
+                yield _make_problem("differs", device.device, message)
     for path, disk in found.items():
         if path not in wiped:
-            yield _problem("differs", path, f"{path} ({disk.title}) is in the inventory but not in disko's layout")
+            yield _make_problem("differs", path, f"{path} ({disk.title}) is in the inventory but not in disko's layout")

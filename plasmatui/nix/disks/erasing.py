@@ -11,20 +11,20 @@ from typing import Final
 import msgspec
 
 from plasmatui.model import system
-from plasmatui.nix.disks.disks import Disk, find_disk, is_lasting
+from plasmatui.nix.disks.disks import Disk, find_disk, is_stable_name
 from plasmatui.text import clean_line
 
-SCRIPT: Final = "/run/plasmatui-erase/erase.sh"
+ERASE_SCRIPT_PATH: Final = "/run/plasmatui-erase/erase.sh"
 """Where the script is stored in the installer. It keeps its jobs beside it."""
 
-SAMPLES: Final = 64
+SAMPLE_BLOCK_COUNT: Final = 64
 """Blocks that the script marks before an erase, and reads back after it."""
 
-_NETWORK: Final = ("fc", "fcoe", "iscsi", "srp")
+_NETWORK_TRANSPORTS: Final = ("fc", "fcoe", "iscsi", "srp")
 """Transports of lsblk(8) whose disks are not in the machine."""
 
 
-class Method(StrEnum):
+class EraseMethod(StrEnum):
     """What the script can try on a disk, by its name there."""
 
     NVME_BLOCK = "nvme-block"
@@ -38,20 +38,20 @@ class Method(StrEnum):
     OVERWRITE = "overwrite"
 
 
-WORDS: Final[dict[str, str]] = {
-    Method.NVME_BLOCK: "NVMe sanitize (block erase)",
-    Method.NVME_CRYPTO: "NVMe sanitize (crypto erase)",
-    Method.NVME_FORMAT: "NVMe format (user data erase)",
-    Method.ATA_UNLOCK: "ATA security unlock",
-    Method.ATA_BLOCK: "ATA sanitize (block erase)",
-    Method.ATA_CRYPTO: "ATA sanitize (crypto scramble)",
-    Method.ATA_ENHANCED: "ATA enhanced security erase",
-    Method.ATA_SECURITY: "ATA security erase",
-    Method.OVERWRITE: "overwriting with zeros",
+DESCRIPTION_BY_METHOD: Final[dict[str, str]] = {
+    EraseMethod.NVME_BLOCK: "NVMe sanitize (block erase)",
+    EraseMethod.NVME_CRYPTO: "NVMe sanitize (crypto erase)",
+    EraseMethod.NVME_FORMAT: "NVMe format (user data erase)",
+    EraseMethod.ATA_UNLOCK: "ATA security unlock",
+    EraseMethod.ATA_BLOCK: "ATA sanitize (block erase)",
+    EraseMethod.ATA_CRYPTO: "ATA sanitize (crypto scramble)",
+    EraseMethod.ATA_ENHANCED: "ATA enhanced security erase",
+    EraseMethod.ATA_SECURITY: "ATA security erase",
+    EraseMethod.OVERWRITE: "overwriting with zeros",
 }
 
 
-class Choice(msgspec.Struct, frozen=True):
+class EraseSelection(msgspec.Struct, frozen=True):
     """The disks of a machine, sorted for an erase.
 
     Attributes:
@@ -70,37 +70,40 @@ class Choice(msgspec.Struct, frozen=True):
     missing: tuple[Disk, ...] = ()
 
 
-def choose(
-    names: Sequence[str], confirmed: Iterable[system.Disk], there: Sequence[Disk], earlier: Iterable[system.Disk] = ()
-) -> Choice:
+def select_disks(
+    names: Sequence[str],
+    confirmed: Iterable[system.Disk],
+    present_disks: Sequence[Disk],
+    earlier: Iterable[system.Disk] = (),
+) -> EraseSelection:
     """Find the disks that the inventory names. One that the plan showed is found by its serial number, whatever the
     kernel calls it now. `earlier`: all disks that the plan saw."""
-    there, missing = _compared(there, earlier)
+    present_disks, missing = _compare_with_plan(present_disks, earlier)
     shown = {disk.name: disk for disk in confirmed if disk.serial}
     named: list[Disk] = []
     unsure, problems = [], []
     for name in names:
-        found = find_disk(name, there)
-        lasting = is_lasting(name)
+        found = find_disk(name, present_disks)
+        lasting = is_stable_name(name)
         if (seen := shown.get(name)) is not None:
-            same = [each for each in there if (each.serial, each.size) == (seen.serial, seen.size)]
+            same = [each for each in present_disks if (each.serial, each.size) == (seen.serial, seen.size)]
             found = tuple(each for each in same if not lasting or each in found)
         if len(found) != 1:
             what = f"{name} ({seen.model}, serial {seen.serial})" if seen else name
             problems.append(f"{what} {'means several disks' if found else 'is not in the machine'}")
-        elif objection := _objection(found[0], sure=lasting or seen is not None):
+        elif objection := _why_not_erasable(found[0], sure=lasting or seen is not None):
             problems.append(f"{name} is {found[0].title}, which {objection}")
         elif found[0] not in named:
             named.append(found[0])
             if not lasting and seen is None:
                 unsure.append(found[0])
-    rest = [(disk, _objection(disk, sure=False)) for disk in there if disk not in named]
+    rest = [(disk, _why_not_erasable(disk, sure=False)) for disk in present_disks if disk not in named]
     others = tuple(disk for disk, objection in rest if not objection)
     outside = tuple(each for each in rest if each[1])
-    return Choice(tuple(named), tuple(unsure), others, outside, tuple(problems), missing)
+    return EraseSelection(tuple(named), tuple(unsure), others, outside, tuple(problems), missing)
 
 
-def _compared(there: Sequence[Disk], earlier: Iterable[system.Disk]) -> tuple[list[Disk], tuple[Disk, ...]]:
+def _compare_with_plan(there: Sequence[Disk], earlier: Iterable[system.Disk]) -> tuple[list[Disk], tuple[Disk, ...]]:
     """Return the disks that are there, and those that are gone. The running system may have seen a shared file system
     inside a volume that the installer has not opened."""
     unmet = [Disk(disk.name, disk.path, (), disk.model, disk.serial, disk.size, shared=disk.shared) for disk in earlier]
@@ -117,15 +120,15 @@ def _identity(disk: Disk) -> object:
     return disk.serial or (disk.model, disk.size)
 
 
-def is_disk(device: Disk) -> bool:
+def can_hold_data(device: Disk) -> bool:
     """Whether a device can hold the site's data, unlike a virtual medium of the BMC or an empty card reader."""
     return not device.virtual and bool(device.size or not device.removable)
 
 
-def _objection(disk: Disk, *, sure: bool) -> str:
+def _why_not_erasable(disk: Disk, *, sure: bool) -> str:
     """Return why a device must not be erased. `sure` says that a person has identified it by more than its device
     path."""
-    if disk.transport in _NETWORK:
+    if disk.transport in _NETWORK_TRANSPORTS:
         return f"is reached over the network ({disk.transport}), where other machines may use it"
     if disk.virtual:
         return "is a virtual medium of the BMC"
@@ -143,7 +146,7 @@ def _objection(disk: Disk, *, sure: bool) -> str:
     return ""
 
 
-class _Controller(msgspec.Struct):
+class _NvmeController(msgspec.Struct):
     """Fields of Identify Controller (NVMe Base Specification)."""
 
     oacs: int = 0
@@ -152,31 +155,31 @@ class _Controller(msgspec.Struct):
     nn: int = 0
 
 
-class _Namespaces(msgspec.Struct):
+class _NvmeNamespaces(msgspec.Struct):
     nsid_list: list[object]
 
 
-def nvme_methods(controller: bytes, attached: bytes, allocated: bytes) -> tuple[tuple[Method, ...], str]:
+def nvme_erase_methods(controller: bytes, attached: bytes, allocated: bytes) -> tuple[tuple[EraseMethod, ...], str]:
     """Return the drive's own commands that reach only this namespace, the best first, or why there is none.
 
     Args:
         controller, attached, allocated: the JSON of `nvme id-ctrl`, `nvme list-ns` and `nvme list-ns --all`.
     """
     try:
-        drive = msgspec.json.decode(controller, type=_Controller)
+        drive = msgspec.json.decode(controller, type=_NvmeController)
     except (ValueError, RecursionError, msgspec.MsgspecError):
         return (), "nvme id-ctrl gave no answer"
     try:
         # Only a drive that manages namespaces can have some that are not attached, and only it lists them.
-        listed = msgspec.json.decode(allocated if drive.oacs & 8 else attached, type=_Namespaces)
+        listed = msgspec.json.decode(allocated if drive.oacs & 8 else attached, type=_NvmeNamespaces)
         alone = len(listed.nsid_list) == 1
     except (ValueError, RecursionError, msgspec.MsgspecError):
         alone = drive.nn == 1
     # A sanitize always takes the whole drive, and a format does if bit 0 or 1 of FNA is set.
     offered = (
-        (Method.NVME_BLOCK, drive.sanicap & 2, True),
-        (Method.NVME_CRYPTO, drive.sanicap & 1, True),
-        (Method.NVME_FORMAT, drive.oacs & 2, drive.fna & 3),
+        (EraseMethod.NVME_BLOCK, drive.sanicap & 2, True),
+        (EraseMethod.NVME_CRYPTO, drive.sanicap & 1, True),
+        (EraseMethod.NVME_FORMAT, drive.oacs & 2, drive.fna & 3),
     )
     methods = tuple(method for method, has, whole in offered if has and (alone or not whole))
     if not methods and any(has for _, has, _ in offered):
@@ -184,51 +187,53 @@ def nvme_methods(controller: bytes, attached: bytes, allocated: bytes) -> tuple[
     return methods, "" if methods else "the drive has no command to erase itself"
 
 
-def ata_methods(identity: bytes) -> tuple[tuple[Method, ...], str]:
+def ata_erase_methods(identity: bytes) -> tuple[tuple[EraseMethod, ...], str]:
     """Return an ATA drive's own erase commands, the best first, or why there is none, from the output of `hdparm
     -I`."""
     text = identity.decode(errors="replace")
     section = re.search(r"^Security:.*\n((?:[ \t].*\n)*)", text, re.MULTILINE)
     security = {" ".join(line.split()) for line in (section[1] if section else "").splitlines()}
-    methods = [Method.ATA_UNLOCK] if "locked" in security else []
+    methods = [EraseMethod.ATA_UNLOCK] if "locked" in security else []
     # Frozen security does not stop a sanitize.
-    methods += [Method.ATA_BLOCK] if "BLOCK_ERASE_EXT command" in text else []
-    methods += [Method.ATA_CRYPTO] if "CRYPTO_SCRAMBLE_EXT command" in text else []
+    methods += [EraseMethod.ATA_BLOCK] if "BLOCK_ERASE_EXT command" in text else []
+    methods += [EraseMethod.ATA_CRYPTO] if "CRYPTO_SCRAMBLE_EXT command" in text else []
     if {"supported", "not frozen"} <= security:
-        methods.append(Method.ATA_ENHANCED if "supported: enhanced erase" in security else Method.ATA_SECURITY)
+        methods.append(
+            EraseMethod.ATA_ENHANCED if "supported: enhanced erase" in security else EraseMethod.ATA_SECURITY
+        )
     if methods:
         return tuple(methods), ""
     frozen = "frozen" in security
     return (), "the firmware has frozen its ATA security" if frozen else "the drive has no command to erase itself"
 
 
-class Task(msgspec.Struct, frozen=True):
+class EraseTask(msgspec.Struct, frozen=True):
     """A disk with the drive's own commands to try before it is overwritten. `why`: the reason that there is none."""
 
     disk: Disk
-    methods: tuple[Method, ...] = ()
+    methods: tuple[EraseMethod, ...] = ()
     why: str = ""
 
 
-def script() -> bytes:
+def read_erase_script() -> bytes:
     return files(__package__).joinpath("erase.sh").read_bytes()
 
 
-def start_arguments(tasks: Iterable[Task]) -> tuple[str, ...]:
+def start_arguments(tasks: Iterable[EraseTask]) -> tuple[str, ...]:
     """Return the script's arguments that erase these disks."""
     words = ["start"]
     for task in tasks:
         disk = task.disk
-        title = f"{describe(disk)}{task.why and f' ({task.why})'}"
-        words += [disk.path, disk.serial, str(disk.size), ",".join((*task.methods, Method.OVERWRITE)), title]
+        title = f"{describe_disk(disk)}{task.why and f' ({task.why})'}"
+        words += [disk.path, disk.serial, str(disk.size), ",".join((*task.methods, EraseMethod.OVERWRITE)), title]
     return tuple(words)
 
 
-def describe(disk: Disk) -> str:
+def describe_disk(disk: Disk) -> str:
     return f"{disk.path} {disk.title}{'' if disk.serial else ' without a serial number'}"
 
 
-class Job(msgspec.Struct, frozen=True):
+class EraseJob(msgspec.Struct, frozen=True):
     """The erase of one disk.
 
     Attributes:
@@ -244,13 +249,13 @@ class Job(msgspec.Struct, frozen=True):
     remarks: str
 
 
-def parse_status(output: bytes) -> tuple[Job, ...]:
+def parse_erase_status(output: bytes) -> tuple[EraseJob, ...]:
     """Return the jobs from the output of the script's `status`."""
     rows = (line.split("\t", 4) for line in output.decode(errors="replace").split("\n"))
     return tuple(
-        Job(
+        EraseJob(
             clean_line(row[0], 20),
-            WORDS.get(row[1], ""),
+            DESCRIPTION_BY_METHOD.get(row[1], ""),
             int(row[2]) if re.fullmatch("[0-9]{1,3}", row[2]) else None,
             clean_line(row[3], 400),
             clean_line(row[4], 1000).strip(" ."),

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from plasmatui.nix.disks.disks import Device, Disk
-from plasmatui.nix.disks.layout import Part
+from plasmatui.nix.disks.disks import BlockDevice, Disk
+from plasmatui.nix.disks.layout import LayoutPart
 
-_SIGNATURES: Final = {
+_SIGNATURE_BY_DISKO_TYPE: Final = {
     "luks": "crypto_LUKS",
     "lvm_pv": "LVM2_member",
     "mdraid": "linux_raid_member",
@@ -22,8 +22,8 @@ _SIGNATURES: Final = {
 """Names in lsblk by type in disko."""
 
 
-def objection(name: str, layout: Part, disk: Disk) -> str:
-    """Return why the disk's data may not survive, or "" if it will. For what has no signature, see `to_format`.
+def why_data_at_risk(name: str, layout: LayoutPart, disk: Disk) -> str:
+    """Return why the disk's data may not survive, or "" if it will. For what has no signature, see `devices_to_format`.
 
     Args:
         name: the name of the disk in the layout.
@@ -32,8 +32,8 @@ def objection(name: str, layout: Part, disk: Disk) -> str:
     if content is None or not (disk.signature or disk.table or disk.parts):
         return ""
     if isinstance(content.partitions, dict) and content.partitions:
-        return _partitioned(name, content.partitions, disk)
-    wanted = _signature(content)
+        return _why_partitions_differ(name, content.partitions, disk)
+    wanted = _expected_signature(content)
     if not wanted:
         return f"its layout cannot be compared with the disk's present contents ({disk.contents})"
     if disk.table or disk.parts or disk.signature != wanted:
@@ -41,7 +41,7 @@ def objection(name: str, layout: Part, disk: Disk) -> str:
     return ""
 
 
-def to_format(name: str, layout: Part, disk: Disk) -> list[Device]:
+def devices_to_format(name: str, layout: LayoutPart, disk: Disk) -> list[BlockDevice]:
     """Return the disk, or those of its partitions, that disko would format because it finds no signature there.
 
     A device that is open or mounted counts too: the installer will not have opened it.
@@ -50,32 +50,34 @@ def to_format(name: str, layout: Part, disk: Disk) -> list[Device]:
     if content is None:
         return []
     if not (disk.signature or disk.table):
-        return [disk.whole]
+        return [disk.as_block_device]
     partitions = content.partitions if isinstance(content.partitions, dict) else {}
-    filled = {_label(name, key, partition) for key, partition in partitions.items() if partition.content is not None}
+    filled = {
+        _partition_label(name, key, partition) for key, partition in partitions.items() if partition.content is not None
+    }
     unsigned = {label for label, signature in disk.parts if not signature}
     return [partition for partition in disk.partitions if partition.label in filled & unsigned]
 
 
-def _label(disk: str, key: str, partition: Part) -> str:
+def _partition_label(disk: str, key: str, partition: LayoutPart) -> str:
     return partition.label or f"disk-{disk}-{key}"
 
 
-def _partitioned(name: str, partitions: dict[str, Part], disk: Disk) -> str:
+def _why_partitions_differ(name: str, partitions: dict[str, LayoutPart], disk: Disk) -> str:
     if disk.table != "gpt":
         return f"it holds {disk.contents}, where the layout has partitions"
     there = dict(disk.parts)
     for key, partition in partitions.items():
-        label = _label(name, key, partition)
+        label = _partition_label(name, key, partition)
         if label not in there:
             return f"it has no partition {label}, but: {', '.join(filter(None, there)) or 'some without a name'}"
-        wanted = _signature(partition.content)
+        wanted = _expected_signature(partition.content)
         if wanted and there[label] and there[label] != wanted:
             return f"its partition {label} holds {there[label]}, where the layout has {wanted}"
     return ""
 
 
-def _signature(content: Part | None) -> str:
+def _expected_signature(content: LayoutPart | None) -> str:
     if content is None:
         return ""
-    return content.format or "" if content.type == "filesystem" else _SIGNATURES.get(content.type, "")
+    return content.format or "" if content.type == "filesystem" else _SIGNATURE_BY_DISKO_TYPE.get(content.type, "")

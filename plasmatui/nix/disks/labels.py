@@ -12,29 +12,29 @@ from typing import Final
 from plasmatui.nix.disks.disks import Disk, find_disk
 from plasmatui.nix.disks.layout import Layout
 
-_BY_LABEL: Final = "/dev/disk/by-partlabel/"
+_BY_PARTLABEL_PREFIX: Final = "/dev/disk/by-partlabel/"
 
 
-def other_disks(layout: Layout, there: Sequence[Disk]) -> list[Disk]:
+def disks_outside_layout(layout: Layout, present_disks: Sequence[Disk]) -> list[Disk]:
     """Return the disks that are not part of the layout. A second path to one of its disks has the same serial number
     and WWN. The serial number alone would not do, since some RAID controllers and USB cases give it to all their
     disks."""
-    own = [disk for device in layout.devices for disk in find_disk(device.device, there)]
+    own = [disk for device in layout.devices for disk in find_disk(device.device, present_disks)]
     same = {(disk.serial, disk.wwn, disk.size) for disk in own if disk.serial and disk.transport != "usb"}
-    return [disk for disk in there if disk not in own and (disk.serial, disk.wwn, disk.size) not in same]
+    return [disk for disk in present_disks if disk not in own and (disk.serial, disk.wwn, disk.size) not in same]
 
 
-def label_clashes(layout: Layout, there: Sequence[Disk]) -> Iterator[tuple[Disk, list[str]]]:
+def label_clashes(layout: Layout, present_disks: Sequence[Disk]) -> Iterator[tuple[Disk, list[str]]]:
     """Yield each other disk that has labels of the layout, with these labels."""
-    used = set(_labels(layout))
-    for disk in other_disks(layout, there):
+    used = set(_layout_labels(layout))
+    for disk in disks_outside_layout(layout, present_disks):
         if same := [label for label, _ in disk.parts if label in used]:
             yield disk, same
 
 
-def _labels(layout: Layout) -> Iterator[str]:
+def _layout_labels(layout: Layout) -> Iterator[str]:
     for name, disk in layout.disk.items():
         partitions = disk.content.partitions if disk.content is not None else ()
         for key, partition in partitions.items() if isinstance(partitions, dict) else ():
-            if not partition.device or partition.device.startswith(_BY_LABEL):
+            if not partition.device or partition.device.startswith(_BY_PARTLABEL_PREFIX):
                 yield partition.label or f"disk-{name}-{key}"

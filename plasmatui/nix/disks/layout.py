@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-APPLY: Final = """(devices: let
+LAYOUT_NIX_FUNCTION: Final = """(devices: let
     only = names: v: b.listToAttrs
       (b.filter (x: x.value != null) (map (name: { inherit name; value = v.${name} or null; }) names));
     each = v: if b.isList v then map part v else b.mapAttrs (_: part) v;
@@ -31,7 +31,7 @@ class DiskoDevice(msgspec.Struct, frozen=True):
     destroy: bool = True
 
 
-class Part(msgspec.Struct, frozen=True):
+class LayoutPart(msgspec.Struct, frozen=True):
     """A disk, partition or volume, or its content, with the disko options that are read here."""
 
     type: str = ""
@@ -48,11 +48,11 @@ class Part(msgspec.Struct, frozen=True):
     lvm_type: str = ""
     format: str | None = ""
     label: str | None = ""
-    content: Part | None = None
-    partitions: dict[str, Part] | tuple[Part, ...] = ()
-    lvs: dict[str, Part] = {}
+    content: LayoutPart | None = None
+    partitions: dict[str, LayoutPart] | tuple[LayoutPart, ...] = ()
+    lvs: dict[str, LayoutPart] = {}
 
-    def walk(self) -> Iterator[Part]:
+    def walk(self) -> Iterator[LayoutPart]:
         """Yield this part, and all parts inside it."""
         yield self
         partitions = self.partitions.values() if isinstance(self.partitions, dict) else self.partitions
@@ -63,11 +63,11 @@ class Part(msgspec.Struct, frozen=True):
 class Layout(msgspec.Struct, frozen=True):
     """A node's layout (`disko.devices`)."""
 
-    disk: dict[str, Part] = {}
-    lvm_vg: dict[str, Part] = {}
-    mdadm: dict[str, Part] = {}
+    disk: dict[str, LayoutPart] = {}
+    lvm_vg: dict[str, LayoutPart] = {}
+    mdadm: dict[str, LayoutPart] = {}
 
-    def walk(self) -> Iterator[Part]:
+    def walk(self) -> Iterator[LayoutPart]:
         for part in (*self.disk.values(), *self.lvm_vg.values(), *self.mdadm.values()):
             yield from part.walk()
 

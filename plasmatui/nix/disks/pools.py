@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from plasmatui.nix.disks.disks import LASTING, Disk, find_disk
-from plasmatui.nix.disks.layout import Layout, Part
+from plasmatui.nix.disks.disks import BY_ID_PREFIX, Disk, find_disk
+from plasmatui.nix.disks.layout import Layout, LayoutPart
 
-APPLY: Final = """(config: let
+POOL_FOLDERS_NIX_FUNCTION: Final = """(config: let
     zfs = config.boot.zfs or { };
     is_needed = each: each.fsType or "" == "zfs" && !b.elem "nofail" (each.options or [ ]);
     folder = each: let name = b.head (b.split "/" each.device); in
@@ -21,26 +21,27 @@ APPLY: Final = """(config: let
 """A nix function that returns the folder of each pool that a boot needs. `b` stands for nix's builtins."""
 
 
-def pool_obstacles(folders: Mapping[str, str], layout: Layout, there: Sequence[Disk]) -> Iterator[str]:
-    """Yield why the system would not find a pool on these disks. `folders`: the result of `APPLY`."""
+def pool_obstacles(folders: Mapping[str, str], layout: Layout, present_disks: Sequence[Disk]) -> Iterator[str]:
+    """Yield why the system would not find a pool on these disks. `folders`: the result of
+    `POOL_FOLDERS_NIX_FUNCTION`."""
     for part in layout.disk.values():
-        pools = [pool for pool in _pools_directly_on(part) if f"{folders.get(pool, '').rstrip('/')}/" == LASTING]
-        for disk in find_disk(part.device, there):
-            if pools and not _has_id(disk):
+        pools = [pool for pool in _pools_directly_on(part) if f"{folders.get(pool, '').rstrip('/')}/" == BY_ID_PREFIX]
+        for disk in find_disk(part.device, present_disks):
+            if pools and not _has_by_id_name(disk):
                 yield (
                     f"it looks for the ZFS pool {pools[0]} only in {folders[pools[0]]}, where {disk.path} has no name "
                     'because it has no serial number. Set boot.zfs.devNodes = "/dev/disk/by-partuuid"'
                 )
 
 
-def _pools_directly_on(disk: Part) -> list[str]:
+def _pools_directly_on(disk: LayoutPart) -> list[str]:
     """Return the pools on the disk itself or on its partitions. A device of LUKS, LVM or md has a name by id of its
     own."""
-    table = disk.content or Part()
+    table = disk.content or LayoutPart()
     partitions = table.partitions.values() if isinstance(table.partitions, dict) else table.partitions
     contents = (table, *(partition.content for partition in partitions))
     return [content.pool for content in contents if content is not None and content.type == "zfs"]
 
 
-def _has_id(disk: Disk) -> bool:
-    return bool(disk.serial or disk.wwn) or any(link.startswith(LASTING) for link in disk.links)
+def _has_by_id_name(disk: Disk) -> bool:
+    return bool(disk.serial or disk.wwn) or any(link.startswith(BY_ID_PREFIX) for link in disk.links)

@@ -10,7 +10,7 @@ import msgspec
 from plasmatui.knowledge.words import compiled
 
 
-class Place(StrEnum):
+class FailurePlace(StrEnum):
     """The step at which the output ended."""
 
     HOST = "host"
@@ -32,7 +32,7 @@ class Place(StrEnum):
     REBOOT = "reboot"
 
 
-class Source(StrEnum):
+class LineSource(StrEnum):
     """The program that wrote a line."""
 
     PROGRAM = "program"
@@ -67,8 +67,8 @@ class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename={"tex
     message: str
     example: str
     remedy: str = ""
-    places: frozenset[Place] = frozenset()
-    source: Source = Source.PROGRAM
+    places: frozenset[FailurePlace] = frozenset()
+    source: LineSource = LineSource.PROGRAM
     near: str = ""
     follow: str = ""
     say_next: bool = False

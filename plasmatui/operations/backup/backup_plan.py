@@ -20,20 +20,20 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup import consul
-from plasmatui.operations.backup.node_data import AT_NIXOS, NodeData, look_at, usual_directory
-from plasmatui.operations.drain.service_pause import SERVICE_LIMIT, START_LIMIT, STOP_LIMIT
-from plasmatui.operations.etcd.snapshots import backup_steps, data_of
+from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, default_backup_directory, read_node_data
+from plasmatui.operations.drain.service_pause import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
+from plasmatui.operations.etcd.snapshots import backup_steps, read_database_size
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.rollout import Waves
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-LOOK_LIMIT: Final = 600.0
-STREAM_LIMIT: Final = 86400.0
-TURN_LIMIT: Final = 7 * 86400.0
-FILES_LIMIT: Final = 300.0
+CHECK_TIMEOUT: Final = 600.0
+STREAM_TIMEOUT: Final = 86400.0
+WAIT_TURN_TIMEOUT: Final = 7 * 86400.0
+MANIFEST_TIMEOUT: Final = 300.0
 
 
-def services_of(order: BackupOrder, node: str, site: Site) -> tuple[Service, ...]:
+def services_to_back_up(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Service, ...]:
     """Return the services to back up: those requested, or all with a known data directory."""
     inventory = site.inventory()
     profile = inventory.profiles.get(inventory.nodes[node].profile)
@@ -41,36 +41,42 @@ def services_of(order: BackupOrder, node: str, site: Site) -> tuple[Service, ...
     return tuple(each for each in there if each.data and (not order.services or each.name in order.services))
 
 
-def steps(order: BackupOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: check, wait for the turn, each service, the configuration, the manifest."""
     ssh = f"ssh {node} "
     place = f"{order.directory}/{order.name or 'BACKUP'}/{node}"
-    services = services_of(order, node, site)
+    services = services_to_back_up(order, node, site)
     data = " ".join(service.data for service in services if service.kind != "etcd")
     found = [
         Step(
             "check-node",
             "Read the location and size of its data, and check that it fits here",
-            f"{ssh}realpath, du {data or AT_NIXOS}; free space of {order.directory}",
-            LOOK_LIMIT,
+            f"{ssh}realpath, du {data or NIXOS_CONFIG_DIR}; free space of {order.directory}",
+            CHECK_TIMEOUT,
             phase=Phase.PREPARE,
         ),
-        Step("wait-turn", "Wait for its turn: one node at a time, leaders last", "-", TURN_LIMIT, effect=Effect.QUEUES),
+        Step(
+            "wait-turn",
+            "Wait for its turn: one node at a time, leaders last",
+            "-",
+            WAIT_TURN_TIMEOUT,
+            effect=Effect.QUEUES,
+        ),
     ]
     for service in services:
         if service.kind == "etcd":
-            found += backup_steps(service, place, STREAM_LIMIT)
+            found += backup_steps(service, place, STREAM_TIMEOUT)
         elif service.name in order.snapshots:
-            found += consul.backup_steps(service.name, place, STREAM_LIMIT)
+            found += consul.backup_steps(service.name, place, STREAM_TIMEOUT)
         else:
             found += _service_steps(order, service, site, ssh, place)
-    excluded = "" if order.secrets else f" --exclude={AT_NIXOS.lstrip('/').partition('/')[2]}/secrets"
+    excluded = "" if order.secrets else f" --exclude={NIXOS_CONFIG_DIR.lstrip('/').partition('/')[2]}/secrets"
     found += [
         Step(
             "stream-configuration",
-            f"Copy {AT_NIXOS}" + (" with its secrets" if order.secrets else " without its secrets"),
-            f"{ssh}tar --create{excluded} {AT_NIXOS} > {place}/{CONFIGURATION}.tar",
-            STREAM_LIMIT,
+            f"Copy {NIXOS_CONFIG_DIR}" + (" with its secrets" if order.secrets else " without its secrets"),
+            f"{ssh}tar --create{excluded} {NIXOS_CONFIG_DIR} > {place}/{CONFIGURATION}.tar",
+            STREAM_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
         ),
@@ -78,7 +84,7 @@ def steps(order: BackupOrder, node: str, site: Site) -> tuple[Step, ...]:
             "write-manifest",
             "Write the manifest, which marks the node's backup as complete",
             f"write {place}/manifest.json",
-            FILES_LIMIT,
+            MANIFEST_TIMEOUT,
             precondition="every archive is complete",
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
@@ -88,26 +94,26 @@ def steps(order: BackupOrder, node: str, site: Site) -> tuple[Step, ...]:
     return tuple(found)
 
 
-def _service_steps(order: BackupOrder, service: Service, site: Site, ssh: str, place: str) -> list[Step]:
+def _service_steps(order: BackupOrder, service: Service, site: SiteAccess, ssh: str, place: str) -> list[Step]:
     name, unit = service.name, service.unit_name
     stream = Step(
         f"stream-{name}",
         f"Copy the data of {name}" + (" while it is running (the copy is only crash-consistent)" if order.live else ""),
         f"{ssh}tar --create {service.data} > {place}/{name}.tar",
-        STREAM_LIMIT,
+        STREAM_TIMEOUT,
         proof=f"{place}/{name}.json records the archive's size and SHA-256",
         effect=Effect.HARMLESS,
         phase=Phase.BACKUP,
     )
     if order.live:
-        return [_group_step(name, site), stream]
+        return [_read_raft_group_step(name, site), stream]
     return [
-        _group_step(name, site),
+        _read_raft_group_step(name, site),
         Step(
             f"stop-{name}",
             f"Stop {name}, so that its data does not change",
             f"{ssh}systemctl stop {unit}",
-            STOP_LIMIT,
+            STOP_TIMEOUT,
             precondition="the service is running, and its raft group keeps a majority without this node",
             effect=Effect.STOPS_SERVICE,
             service=name,
@@ -118,40 +124,46 @@ def _service_steps(order: BackupOrder, service: Service, site: Site, ssh: str, p
             f"start-{name}",
             f"Start {name} again",
             f"{ssh}systemctl start {unit}",
-            START_LIMIT,
+            START_TIMEOUT,
             effect=Effect.STARTS_SERVICE,
             service=name,
         ),
-        Step(f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", SERVICE_LIMIT),
+        Step(
+            f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", HEALTHY_TIMEOUT
+        ),
     ]
 
 
-def _group_step(name: str, site: Site) -> Step:
+def _read_raft_group_step(name: str, site: SiteAccess) -> Step:
     key = "; PUT /v1/kv/plasmatui-backup, by which a restore recognises the backup" if name == "chainfire" else ""
     call = members_call(site.inventory(), (name,)) + key
-    return Step(f"read-group-{name}", f"Read the state of {name}'s raft group", call, LOOK_LIMIT)
+    return Step(f"read-group-{name}", f"Read the state of {name}'s raft group", call, CHECK_TIMEOUT)
 
 
-def waves_of(order: BackupOrder, nodes: tuple[str, ...], site: Site) -> Waves:
+def plan_waves(order: BackupOrder, nodes: tuple[str, ...], site: SiteAccess) -> Waves:
     """Return one wave per node. Raft leaders come last, because stopping a leader causes an election."""
     return tuple((node,) for node in sorted(nodes, key=lambda node: node in order.leaders))
 
 
-async def look(order: BackupOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
+async def complete_plans(
+    order: BackupOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
     """Choose the backup's name. Add to each plan what the node's backup contains. Skip nodes that cannot be backed
     up."""
     from plasmatui.cluster.members import read_groups
 
     inventory = site.inventory()
-    order = msgspec.structs.replace(order, directory=order.directory or usual_directory(inventory))
-    problem = _problem(order, site)
+    order = msgspec.structs.replace(order, directory=order.directory or default_backup_directory(inventory))
+    problem = _options_problem(order, site)
     if problem:
         return order, tuple(NodePlan(plan.node, skipped=problem) for plan in plans)
     groups = await read_groups(site.cluster())
     leads = {group.leader_node: group.name for group in groups if group.leader_node}
     name = order.name or f"{inventory.cluster}-{units.stamp()}"
-    consuls = {each.name for plan in plans for each in services_of(order, plan.node, site) if each.kind == "consul"}
-    refusals = {each: await consul.refusal(site, each) for each in sorted(consuls)}
+    consuls = {
+        each.name for plan in plans for each in services_to_back_up(order, plan.node, site) if each.kind == "consul"
+    }
+    refusals = {each: await consul.why_no_snapshot(site, each) for each in sorted(consuls)}
     snapshots = tuple(each for each, why in refusals.items() if not why)
     order = msgspec.structs.replace(order, name=name, leaders=tuple(sorted(leads)), snapshots=snapshots)
     leads = {node: group for node, group in leads.items() if group not in snapshots}
@@ -159,10 +171,10 @@ async def look(order: BackupOrder, plans: tuple[NodePlan, ...], site: Site) -> t
         f"{each} cannot make a snapshot, so its files will be copied: {why}" for each, why in refusals.items() if why
     )
     plans = tuple(msgspec.structs.replace(plan, notes=(*plan.notes, *notes)) for plan in plans)
-    return order, tuple(await asyncio.gather(*(_look(order, plan, site, leads) for plan in plans)))
+    return order, tuple(await asyncio.gather(*(_complete_plan(order, plan, site, leads) for plan in plans)))
 
 
-def _problem(order: BackupOrder, site: Site) -> str:
+def _options_problem(order: BackupOrder, site: SiteAccess) -> str:
     """Return why the backup cannot run on any node, or ""."""
     known = site.inventory().services
     if not Path(order.directory).is_absolute():
@@ -175,21 +187,21 @@ def _problem(order: BackupOrder, site: Site) -> str:
     return ""
 
 
-async def node_data(site: Site, node: str, services: tuple[Service, ...]) -> NodeData:
-    """Return the data to back up on the node. Raises as `look_at`."""
-    found = await look_at(site.hosts().system(node), [each for each in services if each.kind != "etcd"])
-    snapshots = [await data_of(site, node, each) for each in services if each.kind == "etcd"]
+async def read_data_to_back_up(site: SiteAccess, node: str, services: tuple[Service, ...]) -> NodeData:
+    """Return the data to back up on the node. Raises as `read_node_data`."""
+    found = await read_node_data(site.hosts().system(node), [each for each in services if each.kind != "etcd"])
+    snapshots = [await read_database_size(site, node, each) for each in services if each.kind == "etcd"]
     return msgspec.structs.replace(found, data=(*found.data, *snapshots))
 
 
-async def _look(order: BackupOrder, plan: NodePlan, site: Site, leads: dict[str, str]) -> NodePlan:
-    node, services = plan.node, services_of(order, plan.node, site)
+async def _complete_plan(order: BackupOrder, plan: NodePlan, site: SiteAccess, leads: dict[str, str]) -> NodePlan:
+    node, services = plan.node, services_to_back_up(order, plan.node, site)
     if plan.skipped:
         return plan
     if order.services and not services:
         return NodePlan(node, skipped=f"{node} runs none of {', '.join(order.services)}")
     try:
-        found = await node_data(site, node, services)
+        found = await read_data_to_back_up(site, node, services)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(node, skipped=error.message, cause=error.id)
 
@@ -207,4 +219,4 @@ async def _look(order: BackupOrder, plan: NodePlan, site: Site, leads: dict[str,
         notes.append(f"{node}: with --live, the backup is only crash-consistent, and its manifest says so")
     if order.secrets:
         notes.append(f"{node}: the backup will contain the node's secrets, so protect it accordingly")
-    return NodePlan(node, steps(order, node, site), "", (*plan.notes, *notes))
+    return NodePlan(node, plan_steps(order, node, site), "", (*plan.notes, *notes))

@@ -15,49 +15,49 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.backups.manifest import RaftSeen
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.etcd.snapshots import owner_of
+from plasmatui.operations.etcd.snapshots import read_data_owner
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
 
 if TYPE_CHECKING:
     from plasmatui.cluster.errors import ServiceError
 
-PATH: Final = "/v1/snapshot"
-TIMEOUT: Final = 60.0
+SNAPSHOT_API_PATH: Final = "/v1/snapshot"
+COMMAND_TIMEOUT: Final = 60.0
 LOAD_TIMEOUT: Final = 3600.0
 LEADER_TIMEOUT: Final = 300.0
-CHUNK: Final = 256 * 1024
+CHUNK_BYTES: Final = 256 * 1024
 
 
-def backup_steps(name: str, place: str, limit: float) -> tuple[Step, ...]:
+def backup_steps(name: str, directory: str, timeout: float) -> tuple[Step, ...]:
     """Return the backup steps. Nothing is stopped for a snapshot."""
     return (
         Step(
             f"read-group-{name}",
             f"Read the state of {name}'s raft group",
             "GET /v1/operator/raft/configuration",
-            TIMEOUT,
+            COMMAND_TIMEOUT,
         ),
         Step(
             f"stream-{name}",
             f"Take a snapshot of {name}, while it keeps running",
-            f"GET {PATH} > {place}/{name}.snapshot",
-            limit,
+            f"GET {SNAPSHOT_API_PATH} > {directory}/{name}.snapshot",
+            timeout,
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
         ),
     )
 
 
-def load_step(name: str) -> Step:
+def load_snapshot_step(name: str) -> Step:
     text = f"Load the snapshot into {name} once it has a leader (done once, by the first voter)"
-    return Step(f"load-{name}", text, f"PUT {PATH}", LOAD_TIMEOUT, effect=Effect.HARMLESS, repeatable=True)
+    return Step(f"load-{name}", text, f"PUT {SNAPSHOT_API_PATH}", LOAD_TIMEOUT, effect=Effect.HARMLESS, repeatable=True)
 
 
-async def _leader(site: Site, name: str, asked: Iterable[str]) -> str:
+async def _find_leader(site: SiteAccess, name: str, asked: Iterable[str]) -> str:
     """Return the leader's node. Only the leader makes snapshots, and a server that forwards such a request hides why it
     fails. Needs no token. Raises `ServiceError`."""
     from plasmatui.cluster.consul import LEADER
@@ -72,23 +72,25 @@ async def _leader(site: Site, name: str, asked: Iterable[str]) -> str:
     raise ServiceError(REJECTED, "", name, "it has no leader")
 
 
-async def refusal(site: Site, name: str) -> str:
+async def why_no_snapshot(site: SiteAccess, name: str) -> str:
     """Return why Consul gives no snapshot, or "" if it does. Only a management token gets one."""
     from plasmatui.cluster.errors import ServiceError
 
     clients = site.cluster()
     try:
-        async with clients.stream("GET", await _leader(site, name, clients.nodes_of(name)[:3]), name, PATH):
+        async with clients.stream(
+            "GET", await _find_leader(site, name, clients.nodes_of(name)[:3]), name, SNAPSHOT_API_PATH
+        ):
             return ""
     except ServiceError as error:
-        return f"services.{name}.token is not a management token" if _denied(error) else error.cause
+        return f"services.{name}.token is not a management token" if _is_permission_denied(error) else error.cause
 
 
-def _denied(error: ServiceError) -> bool:
+def _is_permission_denied(error: ServiceError) -> bool:
     return error.status == 403 or "Permission denied" in error.cause or "ACL not found" in error.cause
 
 
-async def seen(work: NodeWork, name: str) -> RaftSeen:
+async def read_raft_state(work: NodeWork, name: str) -> RaftSeen:
     """Return the group's state. `member` is the server's node ID, which it needs again after a recovery."""
     from plasmatui.cluster.members import read_group
 
@@ -98,13 +100,13 @@ async def seen(work: NodeWork, name: str) -> RaftSeen:
     return RaftSeen(own.key if own else "", own.role if own else "", group.leader, voters)
 
 
-async def take(work: NodeWork, name: str) -> AsyncIterator[bytes]:
+async def stream_snapshot(work: NodeWork, name: str) -> AsyncIterator[bytes]:
     """Yield a snapshot. Raises `NodeFailedError`."""
     from plasmatui.cluster.errors import ServiceError
 
     try:
         async with work.site.cluster().stream(
-            "GET", await _leader(work.site, name, (work.node,)), name, PATH
+            "GET", await _find_leader(work.site, name, (work.node,)), name, SNAPSHOT_API_PATH
         ) as pieces:
             async for piece in pieces:
                 yield piece
@@ -112,17 +114,19 @@ async def take(work: NodeWork, name: str) -> AsyncIterator[bytes]:
         raise NodeFailedError("backup-failed", f"{work.node}: the snapshot of {name}: {error.cause}") from None
 
 
-async def make_empty(work: NodeWork, into: str, old: str, raft: RaftSeen) -> None:
+async def make_empty_data_directory(work: NodeWork, into: str, old: str, raft: RaftSeen) -> None:
     """Make a data directory that has only the server's node ID: the snapshot reserves its name for that ID."""
-    host = system(work)
-    await host.run(("mkdir", "-m", "700", "--", into), limit=TIMEOUT, check=True)
+    host = system_host(work)
+    await host.run(("mkdir", "-m", "700", "--", into), timeout=COMMAND_TIMEOUT, check=True)
     with contextlib.suppress(ValueError):
         id_ = str(uuid.UUID(raft.member)).encode()
-        await host.run(("sh", "-c", 'cat > "$1"', "sh", f"{into}/node-id"), limit=TIMEOUT, input=id_, check=True)
-    await host.run(("chown", "-R", await owner_of(host, old), "--", into), limit=TIMEOUT, check=True)
+        await host.run(
+            ("sh", "-c", 'cat > "$1"', "sh", f"{into}/node-id"), timeout=COMMAND_TIMEOUT, input=id_, check=True
+        )
+    await host.run(("chown", "-R", await read_data_owner(host, old), "--", into), timeout=COMMAND_TIMEOUT, check=True)
 
 
-async def load(work: NodeWork, name: str, file: Path) -> None:
+async def load_snapshot(work: NodeWork, name: str, file: Path) -> None:
     """Load a snapshot into the new group. Its ACLs are empty, so it knows the inventory's token only if that is in the
     servers' configuration; if it has none at all, its first token is made for this. The snapshot brings the old
     ones back.
@@ -135,22 +139,22 @@ async def load(work: NodeWork, name: str, file: Path) -> None:
 
     async def pieces() -> AsyncIterator[bytes]:
         with file.open("rb") as source:
-            while data := await asyncio.to_thread(source.read, CHUNK):
+            while data := await asyncio.to_thread(source.read, CHUNK_BYTES):
                 yield data
 
     clients, token = work.site.cluster(), None
-    async for _ in Polls(1.0, LEADER_TIMEOUT):
+    async for _ in PollLoop(1.0, LEADER_TIMEOUT):
         try:
-            leader = await _leader(work.site, name, (work.node,))
-            async with clients.stream("PUT", leader, name, PATH, content=pieces(), token=token):
+            leader = await _find_leader(work.site, name, (work.node,))
+            async with clients.stream("PUT", leader, name, SNAPSHOT_API_PATH, content=pieces(), token=token):
                 return
         except ServiceError as error:
             why = error.cause
-            if _denied(error) and token is None:
+            if _is_permission_denied(error) and token is None:
                 with contextlib.suppress(ServiceError):
                     made = await clients.call("PUT", work.node, name, "/v1/acl/bootstrap")
                     token = text(mapping(made.body), "SecretID")
-        work.progress(why)
+        work.show_progress(why)
     remedy = (
         "The Consul servers need bootstrap_expect. To load the snapshot by hand, use a management token: consul "
         f"snapshot restore {file}"

@@ -10,21 +10,21 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.polling import PollLoop
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
     from plasmatui.cluster.raft import RaftGroup
 
 SERVICE: Final = "chainfire"
-KEY: Final = "plasmatui-backup"
-LIMIT: Final = 5.0
+MARKER_KEY: Final = "plasmatui-backup"
+REPLICATION_TIMEOUT: Final = 5.0
 """Seconds for a member to receive the written value."""
 
-PACE: Final = 0.1
+POLL_INTERVAL: Final = 0.1
 
 
-async def leave(clients: ClusterClients, group: RaftGroup, node: str, value: str) -> str:
+async def write_marker(clients: ClusterClients, group: RaftGroup, node: str, value: str) -> str:
     """Write the value at the leader. Return its digest once `node` has it, or "" if that cannot be verified. Raises
     nothing."""
     from plasmatui.cluster.errors import ServiceError
@@ -33,29 +33,29 @@ async def leave(clients: ClusterClients, group: RaftGroup, node: str, value: str
     if not writer:
         return ""
     try:
-        await clients.call("PUT", writer, SERVICE, f"/v1/kv/{KEY}", {"value": value})
+        await clients.call("PUT", writer, SERVICE, f"/v1/kv/{MARKER_KEY}", {"value": value})
     except ServiceError:
         return ""
-    return await see(clients, node, digest_of(value), LIMIT)
+    return await wait_for_marker(clients, node, digest_of(value), REPLICATION_TIMEOUT)
 
 
-async def see(clients: ClusterClients, node: str, wanted: str, limit: float) -> str:
-    """Read the key at a node until its value has the digest `wanted`. Return the digest, or "" after `limit`
+async def wait_for_marker(clients: ClusterClients, node: str, wanted: str, timeout: float) -> str:
+    """Read the key at a node until its value has the digest `wanted`. Return the digest, or "" after `timeout`
     seconds."""
-    async for _ in Polls(PACE, limit):
-        if await read(clients, node) == wanted:
+    async for _ in PollLoop(POLL_INTERVAL, timeout):
+        if await read_marker_digest(clients, node) == wanted:
             return wanted
     return ""
 
 
-async def read(clients: ClusterClients, node: str) -> str:
+async def read_marker_digest(clients: ClusterClients, node: str) -> str:
     """Return the digest of the key's value at a node, or "" if there is none or the node does not answer. Raises
     nothing."""
     from plasmatui.cluster.errors import ServiceError
     from plasmatui.cluster.shapes import mapping, text
 
     try:
-        answer = await clients.ask("GET", node, SERVICE, f"/v1/kv/{KEY}")
+        answer = await clients.ask("GET", node, SERVICE, f"/v1/kv/{MARKER_KEY}")
     except ServiceError:
         return ""
     return digest_of(text(mapping(answer.body), "value")) if answer.status == 200 else ""

@@ -12,18 +12,18 @@ import msgspec
 
 from plasmatui.inventory.catalogue import KINDS
 from plasmatui.inventory.inventory import Inventory, Service
-from plasmatui.nix.generations import PROFILE
+from plasmatui.nix.generations import SYSTEM_PROFILE
 from plasmatui.operations.runner.errors import NodeFailedError
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-AT_NIXOS: Final = "/etc/nixos"
-LIMIT: Final = 60.0
-DU_LIMIT: Final = 300.0
+NIXOS_CONFIG_DIR: Final = "/etc/nixos"
+COMMAND_TIMEOUT: Final = 60.0
+DU_TIMEOUT: Final = 300.0
 
 
-def usual_directory(inventory: Inventory) -> str:
+def default_backup_directory(inventory: Inventory) -> str:
     """Return the default directory for backups."""
     return str(inventory.path.absolute().parent / "backups")
 
@@ -44,29 +44,29 @@ class NodeData(msgspec.Struct, frozen=True):
     codec: str
     generation: str
     data: tuple[ServiceData, ...]
-    nixos: str = AT_NIXOS
+    nixos: str = NIXOS_CONFIG_DIR
 
     @property
     def bytes(self) -> int:
         return sum(each.bytes for each in self.data)
 
 
-async def look_at(host: Host, services: Sequence[Service]) -> NodeData:
+async def read_node_data(host: Host, services: Sequence[Service]) -> NodeData:
     """Read from a node what its backup would contain.
 
     Raises:
         NodeFailedError: "data-missing": a service has no data directory there.
         CommandError: the node cannot be queried.
     """
-    has = await host.run(("sh", "-c", "command -v zstd"), limit=LIMIT)
+    has = await host.run(("sh", "-c", "command -v zstd"), timeout=COMMAND_TIMEOUT)
     codec = "zstd" if has.status == 0 and shutil.which("zstd") else "gzip"
-    link = await host.run(("readlink", PROFILE), limit=LIMIT)
-    found = [await _service(host, service) for service in services]
-    nixos = await real_path(host, AT_NIXOS) or ""
+    link = await host.run(("readlink", SYSTEM_PROFILE), timeout=COMMAND_TIMEOUT)
+    found = [await _read_service_data(host, service) for service in services]
+    nixos = await real_path(host, NIXOS_CONFIG_DIR) or ""
     return NodeData(codec, link.out.decode(errors="replace").strip()[:80], tuple(found), nixos)
 
 
-async def _service(host: Host, service: Service) -> ServiceData:
+async def _read_service_data(host: Host, service: Service) -> ServiceData:
     path = await real_path(host, service.data)
     if path is None and service.data == KINDS["consul"].data:
         path = await real_path(host, "/var/lib/consul")  # where NixOS keeps it
@@ -77,31 +77,31 @@ async def _service(host: Host, service: Service) -> ServiceData:
         )
         raise NodeFailedError("data-missing", text)
     size = await directory_bytes(host, path)
-    return ServiceData(service.name, path, size, await is_active(host, service.unit_name))
+    return ServiceData(service.name, path, size, await is_unit_active(host, service.unit_name))
 
 
 async def real_path(host: Host, path: str) -> str | None:
     """Return a directory's path with links resolved (systemd's DynamicUser creates some), or None if it does not
     exist."""
-    ran = await host.run(("realpath", "-e", "--", path), limit=LIMIT)
+    ran = await host.run(("realpath", "-e", "--", path), timeout=COMMAND_TIMEOUT)
     found = ran.out.decode(errors="replace").strip()
     return found if ran.status == 0 and re.fullmatch(r"(/[^/\0\n]+){2,}", found) else None
 
 
 async def directory_bytes(host: Host, path: str) -> int:
     """Return the size of a directory's content in bytes, or 0 if du does not report it. Raises CommandError."""
-    ran = await host.run(("du", "-s", "-B1", "--apparent-size", "--", path), limit=DU_LIMIT)
+    ran = await host.run(("du", "-s", "-B1", "--apparent-size", "--", path), timeout=DU_TIMEOUT)
     word = ran.out.decode(errors="replace").split(None, 1)[:1]
     return int(word[0]) if word and word[0].isdigit() else 0
 
 
-async def is_active(host: Host, unit: str) -> bool:
+async def is_unit_active(host: Host, unit: str) -> bool:
     """Whether a unit is active or starting. Raises CommandError."""
-    ran = await host.run(("systemctl", "is-active", "--", unit), limit=LIMIT)
+    ran = await host.run(("systemctl", "is-active", "--", unit), timeout=COMMAND_TIMEOUT)
     return ran.out.strip() in (b"active", b"activating", b"reloading")
 
 
-def create_argv(path: str, codec: str, exclude: str = "") -> tuple[str, ...]:
+def tar_create_argv(path: str, codec: str, exclude: str = "") -> tuple[str, ...]:
     """Return the tar command that writes to standard output. tar runs the compressor itself, so that its own exit
     status is visible."""
     parent, name = posixpath.split(path.rstrip("/"))
@@ -110,7 +110,7 @@ def create_argv(path: str, codec: str, exclude: str = "") -> tuple[str, ...]:
     return ("tar", *codecs, f"--directory={parent}", "--", name)
 
 
-def extract_argv(into: str, codec: str) -> tuple[str, ...]:
+def tar_extract_argv(into: str, codec: str) -> tuple[str, ...]:
     """Return the tar command that reads standard input. It unpacks the archive's only directory into `into`, and
     keeps owners and modes."""
     keep = ("--numeric-owner", "--same-owner", "--preserve-permissions", "--strip-components=1")

@@ -22,48 +22,52 @@ from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
 from plasmatui.model.operation import NodePlan, Order, RecoverClusterOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup import restore_plan
-from plasmatui.operations.backup.node_data import usual_directory
-from plasmatui.operations.runner.interfaces import Judgement
+from plasmatui.operations.backup.node_data import default_backup_directory
+from plasmatui.operations.runner.interfaces import GuardJudgement
 from plasmatui.operations.runner.rollout import Waves
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
 
-TOGETHER_LIMIT: Final = 86400.0
-READ_LIMIT: Final = 120.0
+WAIT_FOR_OTHERS_TIMEOUT: Final = 86400.0
+READ_TIMEOUT: Final = 120.0
 
 
-def steps(order: RecoverClusterOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: RecoverClusterOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: unpack beside the old data, stop all services, swap the data, start all services."""
     try:
-        parts = restore_plan.parts_of(restore_plan.manifest_of(order.backup, node, site), (), group=True)
-    except BackupError:  # reported by `look`
+        parts = restore_plan.parts_to_restore(
+            restore_plan.read_node_manifest(order.backup, node, site), (), with_snapshots=True
+        )
+    except BackupError:  # reported by `complete_plans`
         parts = ()
-    return _steps(order, node, parts, site)
+    return _steps_for_parts(order, node, parts, site)
 
 
-def _steps(order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site: Site) -> tuple[Step, ...]:
+def _steps_for_parts(
+    order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site: SiteAccess
+) -> tuple[Step, ...]:
     ssh = f"ssh {node} "
-    units = {part.service: _unit(part, site) for part in parts}
-    loaded = {part.service: restore_plan.is_loaded(part, site) for part in parts}
-    back = tuple(restore_plan.back_step(part, units[part.service], ssh) for part in parts)
+    units = {part.service: _unit_name_of(part, site) for part in parts}
+    loaded = {part.service: restore_plan.is_consul_snapshot(part, site) for part in parts}
+    back = tuple(restore_plan.rollback_step(part, units[part.service], ssh) for part in parts)
     return (
-        *restore_plan.first_steps(order.backup, node),
+        *restore_plan.initial_check_steps(order.backup, node),
         Step(
             "check-cluster",
             "Check that the raft groups are lost: none has a leader",
             f"{members_call(site.inventory())} of each voter",
-            READ_LIMIT,
+            READ_TIMEOUT,
         ),
         *(step for part in parts for step in restore_plan.copy_steps(part, ssh, loaded=loaded[part.service])),
         *(restore_plan.stop_step(part, units[part.service], ssh, guarded=False) for part in reversed(parts)),
-        *(restore_plan.place_step(part, ssh) for part in parts),
+        *(restore_plan.swap_data_step(part, ssh) for part in parts),
         Step(
             "wait-others",
             "Wait until all voters are ready: they start together",
             "-",
-            TOGETHER_LIMIT,
+            WAIT_FOR_OTHERS_TIMEOUT,
             effect=Effect.QUEUES,
         ),
         *(
@@ -75,7 +79,7 @@ def _steps(order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site:
             "read-back",
             "Verify the restore: read the backup's marker key, and compare its SHA-256 with the manifest",
             "GET /v1/kv/plasmatui-backup",
-            READ_LIMIT,
+            READ_TIMEOUT,
             phase=Phase.CHECK,
         ),
         *(
@@ -85,17 +89,17 @@ def _steps(order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site:
     )
 
 
-def _unit(part: Part, site: Site) -> str:
+def _unit_name_of(part: Part, site: SiteAccess) -> str:
     known = site.inventory().services.get(part.service)
     return known.unit_name if known is not None else part.unit
 
 
-def waves_of(order: RecoverClusterOrder, nodes: tuple[str, ...], site: Site) -> Waves:
+def plan_waves(order: RecoverClusterOrder, nodes: tuple[str, ...], site: SiteAccess) -> Waves:
     """Return a single wave with all nodes."""
     return (nodes,)
 
 
-def chosen(order: RecoverClusterOrder, nodes: Collection[str], site: Site) -> Backup:
+def choose_backup(order: RecoverClusterOrder, nodes: Collection[str], site: SiteAccess) -> Backup:
     """Return the backup to use. Raises BackupError if there is none."""
     if not Path(order.backup).is_absolute():
         raise BackupError(f"the directory {order.backup!r} is not absolute")
@@ -104,24 +108,24 @@ def chosen(order: RecoverClusterOrder, nodes: Collection[str], site: Site) -> Ba
     return choose(Path(order.backup), inventory.cluster, nodes, voters)
 
 
-async def look(
-    order: RecoverClusterOrder, plans: tuple[NodePlan, ...], site: Site
+async def complete_plans(
+    order: RecoverClusterOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
     """Choose the backup. Add to each plan what the node gets. Skip nodes that the backup does not contain."""
     names = tuple(plan.node for plan in plans)
-    order = RecoverClusterOrder(order.backup or usual_directory(site.inventory()))
+    order = RecoverClusterOrder(order.backup or default_backup_directory(site.inventory()))
     try:
-        backup = await asyncio.to_thread(chosen, order, names, site)
+        backup = await asyncio.to_thread(choose_backup, order, names, site)
     except BackupError as error:
         return order, tuple(NodePlan(plan.node, skipped=str(error)) for plan in plans)
     order = RecoverClusterOrder(backup.directory)
-    return order, tuple(_look(order, plan, backup, site) for plan in plans)
+    return order, tuple(_complete_plan(order, plan, backup, site) for plan in plans)
 
 
-def _look(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, site: Site) -> NodePlan:
+def _complete_plan(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, site: SiteAccess) -> NodePlan:
     node = plan.node
     manifest = backup.nodes.get(node)
-    parts = restore_plan.parts_of(manifest, (), group=True) if manifest is not None else ()
+    parts = restore_plan.parts_to_restore(manifest, (), with_snapshots=True) if manifest is not None else ()
     if manifest is None or not parts:
         return NodePlan(node, skipped=f"{node}: the backup has no data of its services")
     for part in parts:
@@ -132,29 +136,29 @@ def _look(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, site: Site
     others = sorted({voter for part in parts if part.raft for voter in part.raft.voters} - set(backup.nodes))
     notes = [
         *plan.notes,
-        *restore_plan.notes_of(node, manifest, parts, alone=False),
+        *restore_plan.restore_notes(node, manifest, parts, alone=False),
     ]
     if others:
         notes.append(
             f"not in the backup: {', '.join(others)}. Afterwards, make them new members with `plasmatui replace`"
         )
-    return NodePlan(node, _steps(order, node, parts, site), "", tuple(notes))
+    return NodePlan(node, _steps_for_parts(order, node, parts, site), "", tuple(notes))
 
 
-async def judge(nodes: tuple[str, ...], site: Site) -> Judgement:
+async def guard_against_live_cluster(nodes: tuple[str, ...], site: SiteAccess) -> GuardJudgement:
     """Return why the cluster must not be recovered ("" if it is lost), and the state of each raft group."""
     from plasmatui.cluster.members import read_groups
 
     groups = await read_groups(site.cluster())
     override = "--override-quorum CLUSTER recovers it anyway, and the groups' current data is moved aside"
-    refused, notes = why_alive(groups), tuple(_told(group) for group in groups)
+    refused, notes = why_cluster_is_alive(groups), tuple(_describe_group(group) for group in groups)
     if not refused:
-        return Judgement(notes=notes)
+        return GuardJudgement(notes=notes)
     verdict = GuardVerdict(dict.fromkeys(nodes, GuardRefusal(GuardName.QUORUM, refused)))
-    return Judgement(f"{refused}; {override}", notes, verdict)
+    return GuardJudgement(f"{refused}; {override}", notes, verdict)
 
 
-def why_alive(groups: tuple[RaftGroup, ...]) -> str:
+def why_cluster_is_alive(groups: tuple[RaftGroup, ...]) -> str:
     """Return in words which group has a leader or could elect one, or "" if all are lost. Pure."""
     for group in groups:
         healthy = [member.node for member in group.voters if member.healthy and member.answers]
@@ -169,7 +173,7 @@ def why_alive(groups: tuple[RaftGroup, ...]) -> str:
     return ""
 
 
-def _told(group: RaftGroup) -> str:
+def _describe_group(group: RaftGroup) -> str:
     if not group.readable:
         return f"{group.name}: no member answers"
     healthy = sum(member.healthy for member in group.voters)

@@ -15,25 +15,25 @@ from plasmatui.backups.manifest import SNAPSHOT, BackupError, Part, RaftSeen, re
 from plasmatui.backups.verify import CHUNK, Contents, check_list, verify_part
 from plasmatui.model.operation import RestoreOrder
 from plasmatui.model.words import StepResult
-from plasmatui.operations.backup.node_data import LIMIT, extract_argv, is_active, real_path
+from plasmatui.operations.backup.node_data import COMMAND_TIMEOUT, is_unit_active, real_path, tar_extract_argv
 from plasmatui.operations.backup.restore_plan import (
-    COPY_LIMIT,
-    FILES_LIMIT,
-    look,
-    manifest_of,
-    parts_of,
+    COPY_TIMEOUT,
+    FILE_COMMAND_TIMEOUT,
+    complete_plans,
+    parts_to_restore,
+    plan_steps,
+    plan_waves,
+    read_node_manifest,
     service_of,
-    steps,
-    waves_of,
 )
-from plasmatui.operations.backup.streams import Copying, Stalls
-from plasmatui.operations.backup.transfer_rate import Gauge
+from plasmatui.operations.backup.streams import CancellableCopy, StallWatchdog
+from plasmatui.operations.backup.transfer_rate import TransferMeter
 from plasmatui.operations.drain import service_pause
 from plasmatui.operations.etcd import snapshots
-from plasmatui.operations.kind import does
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.kind import implements
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.isolated_queries import why_failed
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace.surprises import check_skipped
@@ -41,11 +41,11 @@ from plasmatui.trace.surprises import check_skipped
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-MARGIN: Final = 64 * 1024 * 1024
+MIN_FREE_BYTES: Final = 64 * 1024 * 1024
 """Bytes that must stay free on the node's file system."""
 
 
-class Target(msgspec.Struct, frozen=True):
+class RestoreTarget(msgspec.Struct, frozen=True):
     """Where a service's data is restored to. `active`: the service was running before."""
 
     service: str
@@ -54,67 +54,73 @@ class Target(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True)
-class Item:
-    """One archive to restore. `stamp` and `mark` are part of the names of the directories beside the data."""
+class RestoreItem:
+    """One archive to restore. `timestamp` and `operation_mark` are part of the names of the directories beside the
+    data."""
 
     part: Part
     contents: Contents
-    target: Target
-    stamp: str
-    mark: str
-    file: Path
+    target: RestoreTarget
+    timestamp: str
+    operation_mark: str
+    archive_file: Path
 
     @property
-    def beside(self) -> str:
-        return f"{self.target.path}.restoring-{self.mark}"
+    def staging_path(self) -> str:
+        return f"{self.target.path}.restoring-{self.operation_mark}"
 
     @property
-    def old(self) -> str:
-        return f"{self.target.path}.before-restore-{self.stamp}"
+    def old_data_path(self) -> str:
+        return f"{self.target.path}.before-restore-{self.timestamp}"
 
     @property
-    def failed(self) -> str:
-        return f"{self.target.path}.failed-restore-{self.mark}"
+    def failed_data_path(self) -> str:
+        return f"{self.target.path}.failed-restore-{self.operation_mark}"
 
 
-@does(RestoreOrder, steps, bmc=False, look=look, waves=waves_of, verb="restore")
+@implements(RestoreOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves, verb="restore")
 async def restore(work: NodeWork, order: RestoreOrder) -> None:
     """Restore the node's services one at a time. On a failure, a service gets its old data back."""
-    items = await prepare(work, order.backup, order.services)
-    await _turn(work, items)
+    items = await prepare_restore(work, order.backup, order.services)
+    await _wait_for_turn(work, items)
     for item in items:
-        await _one(work, order.backup, item)
-    with work.uncancelled():
-        work.update(message=await told_old(work, items))
+        await _restore_service(work, order.backup, item)
+    with work.defer_cancel():
+        work.update_record(message=await old_data_cleanup_hint(work, items))
 
 
-async def told_old(work: NodeWork, items: tuple[Item, ...]) -> str:
+async def old_data_cleanup_hint(work: NodeWork, items: tuple[RestoreItem, ...]) -> str:
     """Return how to remove the old data that was moved aside, or "" if there is none or the node does not answer."""
     from plasmatui.model.command import CommandError
 
     try:
-        old = [item.old for item in items if await _exists(system(work), item.old)]
+        old = [item.old_data_path for item in items if await _exists(system_host(work), item.old_data_path)]
     except CommandError:
         return ""
     return f"when you no longer need the old data, remove it with: ssh {work.node} rm -r {' '.join(old)}" if old else ""
 
 
-async def prepare(work: NodeWork, backup: str, services: tuple[str, ...], *, group: bool = False) -> tuple[Item, ...]:
+async def prepare_restore(
+    work: NodeWork, backup: str, services: tuple[str, ...], *, group: bool = False
+) -> tuple[RestoreItem, ...]:
     """Run the steps `verify-backup` and `check-node`, which change nothing.
 
     Raises:
         NodeFailedError: "backup-damaged", "no-space", "data-missing".
     """
-    parts, contents = await work.look("verify-backup", lambda: _verify(work, backup, services, group))
-    found = await work.remember("check-node", lambda: _check(work, parts, contents), list[Target])
+    parts, contents = await work.run_read_step("verify-backup", lambda: _verify_backup(work, backup, services, group))
+    found = await work.run_cached_read_step(
+        "check-node", lambda: _check_targets(work, parts, contents), list[RestoreTarget]
+    )
     targets = {target.service: target for target in found}
-    stamp = units.stamp(work.history.begun("check-node"))
+    stamp = units.stamp(work.history.started_at("check-node"))
     return tuple(
-        Item(part, contents[part.service], targets[part.service], stamp, work.mark, file) for file, part in parts
+        RestoreItem(part, contents[part.service], targets[part.service], stamp, work.operation_mark, file)
+        for file, part in parts
     )
 
 
-async def _verify(
+async def _verify_backup(
     work: NodeWork, backup: str, services: tuple[str, ...], group: bool
 ) -> tuple[tuple[tuple[Path, Part], ...], dict[str, Contents]]:
     over = False
@@ -127,15 +133,15 @@ async def _verify(
             raise BackupError("left")
 
     def verify() -> tuple[tuple[tuple[Path, Part], ...], dict[str, Contents]]:
-        named = parts_of(manifest_of(backup, work.node, work.site), services, group=group)
-        parts = tuple(_source(backup, work.node, part) for part in named)
+        named = parts_to_restore(read_node_manifest(backup, work.node, work.site), services, with_snapshots=group)
+        parts = tuple(_source_archive(backup, work.node, part) for part in named)
         found = {part.service: verify_part(file.parent, part, progress) for file, part in parts}
         return parts, found
 
     task = asyncio.create_task(asyncio.to_thread(verify), name=f"verify a backup of {work.node}")
     try:
         while not task.done():
-            work.progress(f"{units.size(read)} read")
+            work.show_progress(f"{units.size(read)} read")
             await asyncio.wait((task,), timeout=0.5)
         return task.result()
     except BackupError as error:
@@ -145,15 +151,17 @@ async def _verify(
         await asyncio.gather(task, return_exceptions=True)
 
 
-def _source(backup: str, node: str, part: Part) -> tuple[Path, Part]:
+def _source_archive(backup: str, node: str, part: Part) -> tuple[Path, Part]:
     """Return the file to restore a part from. All nodes use the same snapshot."""
     snapshot = read_backup(Path(backup)).snapshot(part.service) if part.codec == SNAPSHOT else None
     node, part = snapshot if snapshot is not None else (node, part)
     return Path(backup) / node / part.file, part
 
 
-async def _check(work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents: dict[str, Contents]) -> list[Target]:
-    host = system(work)
+async def _check_targets(
+    work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents: dict[str, Contents]
+) -> list[RestoreTarget]:
+    host = system_host(work)
     targets = []
     for _, part in parts:
         service = service_of(part, work.site)
@@ -163,166 +171,172 @@ async def _check(work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents:
             raise NodeFailedError(
                 "data-missing", f"{work.node}: {path} cannot be created, because {parent} does not exist"
             )
-        if (await host.run(("findmnt", "--mountpoint", path), limit=LIMIT)).status == 0:
+        if (await host.run(("findmnt", "--mountpoint", path), timeout=COMMAND_TIMEOUT)).status == 0:
             text = f"{work.node}: {path} is a mount point, so its data cannot be moved aside; nothing was touched"
             raise NodeFailedError(
                 "restore-failed", f"{text}. Stop {part.service} and unpack {part.file} there yourself"
             )
         needed = sum(each.bytes for each in contents.values())
-        ran = await host.run(("df", "-B1", "--output=avail", "--", parent), limit=LIMIT)
+        ran = await host.run(("df", "-B1", "--output=avail", "--", parent), timeout=COMMAND_TIMEOUT)
         word = ran.out.decode(errors="replace").split()[-1:]
         if not (word and word[0].isdigit()):
             check_skipped(work.node, f"the free space in {parent}", why_failed("df", ran))
-        elif int(word[0]) < needed + MARGIN:
+        elif int(word[0]) < needed + MIN_FREE_BYTES:
             text = (
                 f"{work.node}: the data needs {units.size(needed)}, but {parent} has only {units.size(int(word[0]))} "
                 "free"
             )
             raise NodeFailedError("no-space", f"{text}; nothing was touched")
-        targets.append(Target(part.service, path, await is_active(host, service.unit_name)))
+        targets.append(RestoreTarget(part.service, path, await is_unit_active(host, service.unit_name)))
     return targets
 
 
-async def _turn(work: NodeWork, items: tuple[Item, ...]) -> None:
-    work.turns.ready(work.node)
-    if any(work.history.was_begun(f"copy-{item.part.service}") for item in items):
-        work.done_before("wait-turn")
+async def _wait_for_turn(work: NodeWork, items: tuple[RestoreItem, ...]) -> None:
+    work.turns.mark_ready(work.node)
+    if any(work.history.was_started_earlier(f"copy-{item.part.service}") for item in items):
+        work.record_as_done_earlier("wait-turn")
         return
 
-    stopped = await work.look("wait-turn", lambda: work.turns.turn(work.node, work.progress))
+    stopped = await work.run_read_step("wait-turn", lambda: work.turns.wait_for_turn(work.node, work.show_progress))
     if stopped:
-        work.amend(StepResult.SKIPPED, stopped)
-        raise NodeLeftError(f"{stopped}; nothing was changed on it")
+        work.correct_last_step(StepResult.SKIPPED, stopped)
+        raise NodeCancelledError(f"{stopped}; nothing was changed on it")
 
 
-async def _one(work: NodeWork, backup: str, item: Item) -> None:
+async def _restore_service(work: NodeWork, backup: str, item: RestoreItem) -> None:
     """Restore one service. On a failure, put its old data back."""
     name, service = item.part.service, service_of(item.part, work.site)
-    if work.history.was_begun(f"put-back-{name}"):
+    if work.history.was_started_earlier(f"put-back-{name}"):
         text = f"{work.node}: the engine was restarted before {name} had come up with the restored data"
-        await put_back(work, item, NodeFailedError("restore-failed", text))
-    await bring(work, backup, item)
+        await roll_back_and_fail(work, item, NodeFailedError("restore-failed", text))
+    await unpack_and_verify(work, backup, item)
     try:
-        if item.target.active or work.history.was_begun(f"stop-{name}"):
-            await service_pause.stop(work, service, _nothing)
+        if item.target.active or work.history.was_started_earlier(f"stop-{name}"):
+            await service_pause.stop_service(work, service, _no_op)
         else:
-            work.skip(f"stop-{name}", "it was not running")
-        with work.uncancelled():
-            await place(work, item)
-            await service_pause.start(work, service)
+            work.skip_step(f"stop-{name}", "it was not running")
+        with work.defer_cancel():
+            await swap_in_restored_data(work, item)
+            await service_pause.start_service(work, service)
     except NodeFailedError as error:
-        if not work.history.begun(f"stop-{name}") and not work.history.begun(
+        if not work.history.started_at(f"stop-{name}") and not work.history.started_at(
             f"place-{name}"
         ):  # the guard refused, so nothing changed
-            await remove_beside(work, item)
+            await remove_staging_directory(work, item)
             raise
-        await put_back(work, item, error)
-    work.skip(f"put-back-{name}", "it is healthy")
+        await roll_back_and_fail(work, item, error)
+    work.skip_step(f"put-back-{name}", "it is healthy")
 
 
-async def bring(work: NodeWork, backup: str, item: Item) -> None:
+async def unpack_and_verify(work: NodeWork, backup: str, item: RestoreItem) -> None:
     """Run the steps `copy-NAME` and `verify-files-NAME`: unpack the archive beside the current data, and verify the
     files.
 
-    Raises: as `NodeWork.act`; the unpacked files are removed then.
+    Raises: as `NodeWork.run_change_step`; the unpacked files are removed then.
     """
     name = item.part.service
-    copying = _Copy(work, item).copying
+    copying = _ArchiveUpload(work, item).transfer
     # The data was verified then, and may already be in place.
-    if work.history.was_done(f"place-{name}") or work.history.was_begun(f"stop-{name}"):
-        work.done_before(f"copy-{name}")
-        work.done_before(f"verify-files-{name}")
+    if work.history.was_done_earlier(f"place-{name}") or work.history.was_started_earlier(f"stop-{name}"):
+        work.record_as_done_earlier(f"copy-{name}")
+        work.record_as_done_earlier(f"verify-files-{name}")
         return
     try:
-        await work.act(f"copy-{name}", copying.run, stop=copying.stop)
-        await work.look(f"verify-files-{name}", lambda: _compare(work, item))
-    except (NodeFailedError, NodeLeftError):
-        await remove_beside(work, item)
+        await work.run_change_step(f"copy-{name}", copying.run, stop=copying.stop)
+        await work.run_read_step(f"verify-files-{name}", lambda: _verify_unpacked_files(work, item))
+    except (NodeFailedError, NodeCancelledError):
+        await remove_staging_directory(work, item)
         raise
 
 
-async def remove_beside(work: NodeWork, item: Item) -> None:
+async def remove_staging_directory(work: NodeWork, item: RestoreItem) -> None:
     """Remove unpacked files that are not used. Errors are ignored."""
-    await _remove(work, item.beside)
+    await _remove_paths(work, item.staging_path)
 
 
-async def _remove(work: NodeWork, *paths: str) -> None:
+async def _remove_paths(work: NodeWork, *paths: str) -> None:
     from plasmatui.model.command import CommandError
 
     try:
-        await system(work).run(("rm", "-rf", "--", *paths), limit=FILES_LIMIT)
+        await system_host(work).run(("rm", "-rf", "--", *paths), timeout=FILE_COMMAND_TIMEOUT)
     except CommandError as error:
         work.log(f"{' and '.join(paths)} may be left: {error.message}")
 
 
-class _Copy:
+class _ArchiveUpload:
     """Streams an archive to the node."""
 
-    def __init__(self, work: NodeWork, item: Item) -> None:
+    def __init__(self, work: NodeWork, item: RestoreItem) -> None:
         self._work = work
-        self._file = item.file
+        self._file = item.archive_file
         self._item = item
-        self.copying = Copying(work, item.part.service, self._copy, "; its data was not changed")
+        self.transfer = CancellableCopy(work, item.part.service, self._upload, "; its data was not changed")
 
-    async def _copy(self) -> None:
+    async def _upload(self) -> None:
         try:
-            await self._send()
+            await self._send_and_unpack()
         except OSError as error:
             raise NodeFailedError("backup-damaged", f"{self._work.node}: {self._file}: {error.strerror}") from None
 
-    async def _send(self) -> None:
-        work, item, host = self._work, self._item, system(self._work)
-        snapshot = f"{item.beside}.snapshot"
-        await host.run(("rm", "-rf", "--", item.beside, snapshot), limit=FILES_LIMIT, check=True)
+    async def _send_and_unpack(self) -> None:
+        work, item, host = self._work, self._item, system_host(self._work)
+        snapshot = f"{item.staging_path}.snapshot"
+        await host.run(("rm", "-rf", "--", item.staging_path, snapshot), timeout=FILE_COMMAND_TIMEOUT, check=True)
         if item.part.codec == SNAPSHOT:
             argv: tuple[str, ...] = ("sh", "-c", 'umask 077; cat > "$1"', "sh", snapshot)
         else:
-            argv = extract_argv(item.beside, item.part.codec)
-            await host.run(("mkdir", "-m", "700", "--", item.beside), limit=LIMIT, check=True)
-        gauge = Gauge(item.part.service, item.part.bytes, work.pace.bandwidth, work.progress, exact=True)
-        async with Stalls(work, item.part.service) as stalls:
+            argv = tar_extract_argv(item.staging_path, item.part.codec)
+            await host.run(("mkdir", "-m", "700", "--", item.staging_path), timeout=COMMAND_TIMEOUT, check=True)
+        gauge = TransferMeter(item.part.service, item.part.bytes, work.pace.bandwidth, work.show_progress, exact=True)
+        async with StallWatchdog(work, item.part.service) as stalls:
 
             async def source() -> AsyncIterator[bytes]:
                 with self._file.open("rb") as file:
                     while data := await asyncio.to_thread(file.read, CHUNK // 4):
                         yield data
-                        await gauge.passed(len(data))
-                        stalls.moved()
+                        await gauge.count_and_throttle(len(data))
+                        stalls.note_progress()
 
-            ended = await host.send(argv, source(), limit=COPY_LIMIT)
+            ended = await host.run_from_source(argv, source(), timeout=COPY_TIMEOUT)
         if ended.status != 0:
             lines = last_lines(ended.err)
             reason = lines[-1] if lines else "no output"
             text = f"{work.node}: {argv[0]} exited with status {ended.status}: {reason}"
             raise NodeFailedError("restore-failed", f"{text}; its data was not changed", lines)
         if item.part.codec == SNAPSHOT:
-            await snapshots.unpack(work, snapshot, item.beside, item.target.path, item.part.raft or RaftSeen())
+            await snapshots.restore_snapshot(
+                work, snapshot, item.staging_path, item.target.path, item.part.raft or RaftSeen()
+            )
             return
         top = item.contents.top  # --strip-components removes it
-        await host.run(("chown", f"{top.uid}:{top.gid}", "--", item.beside), limit=LIMIT, check=True)
-        await host.run(("chmod", f"{top.mode & 0o7777:04o}", "--", item.beside), limit=LIMIT, check=True)
+        await host.run(("chown", f"{top.uid}:{top.gid}", "--", item.staging_path), timeout=COMMAND_TIMEOUT, check=True)
+        await host.run(
+            ("chmod", f"{top.mode & 0o7777:04o}", "--", item.staging_path), timeout=COMMAND_TIMEOUT, check=True
+        )
 
 
-async def _compare(work: NodeWork, item: Item) -> None:
+async def _verify_unpacked_files(work: NodeWork, item: RestoreItem) -> None:
     """Compare the unpacked files with the backup: checksums with sha256sum, the rest with find. A snapshot was
     already verified when it was restored into a data directory."""
-    host = system(work)
+    host = system_host(work)
     if item.part.codec == SNAPSHOT:
-        if not await _exists(host, f"{item.beside}/member"):
-            text = f"{work.node}: {item.beside} is empty, so the service's data was not changed"
+        if not await _exists(host, f"{item.staging_path}/member"):
+            text = f"{work.node}: {item.staging_path} is empty, so the service's data was not changed"
             raise NodeFailedError("restore-failed", text)
         return
-    sums = check_list(item.contents, item.beside)
+    sums = check_list(item.contents, item.staging_path)
     if sums:
         argv = ("sha256sum", "--check", "--quiet", "--strict", "-")
-        ran = await host.run(argv, limit=FILES_LIMIT, input=sums)
+        ran = await host.run(argv, timeout=FILE_COMMAND_TIMEOUT, input=sums)
         if ran.status != 0:
             lines = last_lines(ran.out + ran.err)
             text = f"{work.node}: the received files differ from the backup: {lines[0] if lines else 'sha256sum fails'}"
             raise NodeFailedError("restore-failed", f"{text}; its data was not changed", lines)
-    ran = await host.run(("find", item.beside, "-printf", "%y %m %U %G %P\\0"), limit=FILES_LIMIT, check=True)
+    ran = await host.run(
+        ("find", item.staging_path, "-printf", "%y %m %U %G %P\\0"), timeout=FILE_COMMAND_TIMEOUT, check=True
+    )
     found = set(filter(None, ran.out.decode("utf-8", "surrogateescape").split("\0")))
-    wanted = {_shown(member) for member in item.contents.members}
+    wanted = {_format_as_find_entry(member) for member in item.contents.members}
     wrong = sorted({entry for entry in found ^ wanted if not entry.startswith("l ")})
     if wrong:
         text = (
@@ -332,7 +346,7 @@ async def _compare(work: NodeWork, item: Item) -> None:
         raise NodeFailedError("restore-failed", f"{text}; its data was not changed", tuple(wrong))
 
 
-def _shown(member: object) -> str:
+def _format_as_find_entry(member: object) -> str:
     from plasmatui.backups.verify import Member
 
     assert isinstance(member, Member)
@@ -340,42 +354,42 @@ def _shown(member: object) -> str:
     return f"{kind} {member.mode & 0o7777:o} {member.uid} {member.gid} {member.path}"
 
 
-async def place(work: NodeWork, item: Item) -> None:
+async def swap_in_restored_data(work: NodeWork, item: RestoreItem) -> None:
     """Run the step `place-NAME`. Each move is checked before it is made, so that an interrupted swap can be
     completed."""
 
     async def do() -> None:
-        host = system(work)
-        if await _exists(host, item.beside):
-            await _move(host, item.target.path, item.old)
-            await _move(host, item.beside, item.target.path)
+        host = system_host(work)
+        if await _exists(host, item.staging_path):
+            await _rename_if_exists(host, item.target.path, item.old_data_path)
+            await _rename_if_exists(host, item.staging_path, item.target.path)
         if not await placed():
             raise NodeFailedError("restore-failed", f"{work.node}: {item.target.path} is not in place")
 
     async def placed() -> bool:
-        host = system(work)
-        return not await _exists(host, item.beside) and await _exists(host, item.target.path)
+        host = system_host(work)
+        return not await _exists(host, item.staging_path) and await _exists(host, item.target.path)
 
-    await work.act(f"place-{item.part.service}", do, seen=placed)
+    await work.run_change_step(f"place-{item.part.service}", do, took_effect=placed)
 
 
-async def put_back(work: NodeWork, item: Item, error: NodeFailedError) -> None:
+async def roll_back_and_fail(work: NodeWork, item: RestoreItem, error: NodeFailedError) -> None:
     """Put the old directory back, and start the service again if it was running.
 
     Raises:
         NodeFailedError: always: with the original failure, and whether the earlier state was restored.
     """
     try:
-        await move_back(work, item, well=True)
+        await roll_back_data(work, item, wait_for_health=True)
     except NodeFailedError as second:
-        text = f"{error.message}. The old data could not be put back: {second.message}. It is in {item.old}"
+        text = f"{error.message}. The old data could not be put back: {second.message}. It is in {item.old_data_path}"
         raise NodeFailedError(error.id, text, (*error.evidence, *second.evidence)) from None
     raise NodeFailedError(error.id, f"{error.message}; the old data is in place again", error.evidence)
 
 
-async def move_back(work: NodeWork, item: Item, *, well: bool) -> None:
-    """Run the step `put-back-NAME`, which cannot be cancelled. With `well`, the service must be healthy afterwards, if
-    it was running.
+async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: bool) -> None:
+    """Run the step `put-back-NAME`, which cannot be cancelled. With `wait_for_health`, the service must be healthy
+    afterwards, if it was running.
 
     Raises:
         NodeFailedError: the earlier state was not restored.
@@ -383,39 +397,41 @@ async def move_back(work: NodeWork, item: Item, *, well: bool) -> None:
     service = service_of(item.part, work.site)
 
     async def do() -> None:
-        host = system(work)
-        await host.run(("systemctl", "stop", "--", service.unit_name), limit=service_pause.STOP_LIMIT, check=True)
-        old = await _exists(host, item.old)
-        if (old or await placed(host)) and not await _exists(host, item.failed):
-            await _move(host, item.target.path, item.failed)
+        host = system_host(work)
+        await host.run(("systemctl", "stop", "--", service.unit_name), timeout=service_pause.STOP_TIMEOUT, check=True)
+        old = await _exists(host, item.old_data_path)
+        if (old or await placed(host)) and not await _exists(host, item.failed_data_path):
+            await _rename_if_exists(host, item.target.path, item.failed_data_path)
         if old:
-            await _move(host, item.old, item.target.path)
+            await _rename_if_exists(host, item.old_data_path, item.target.path)
         if item.target.active:
-            await host.run(("systemctl", "reset-failed", "--", service.unit_name), limit=LIMIT)
-            await host.run(("systemctl", "start", "--", service.unit_name), limit=service_pause.START_LIMIT, check=True)
-            if well:
-                await service_pause.wait_healthy(work, service)
+            await host.run(("systemctl", "reset-failed", "--", service.unit_name), timeout=COMMAND_TIMEOUT)
+            await host.run(
+                ("systemctl", "start", "--", service.unit_name), timeout=service_pause.START_TIMEOUT, check=True
+            )
+            if wait_for_health:
+                await service_pause.wait_for_healthy_service(work, service)
 
     async def placed(host: Host) -> bool:
         """Whether the restored data is in a place where there was no data before."""
-        begun = bool(work.history.begun(f"place-{item.part.service}"))
-        return begun and not await _exists(host, item.beside) and await _exists(host, item.target.path)
+        begun = bool(work.history.started_at(f"place-{item.part.service}"))
+        return begun and not await _exists(host, item.staging_path) and await _exists(host, item.target.path)
 
-    with work.uncancelled():
-        await work.act(f"put-back-{item.part.service}", do)
+    with work.defer_cancel():
+        await work.run_change_step(f"put-back-{item.part.service}", do)
     # Only after the step, which uses these names to see how far it got.
-    await _remove(work, item.beside, item.failed)
+    await _remove_paths(work, item.staging_path, item.failed_data_path)
 
 
 async def _exists(host: Host, path: str) -> bool:
-    return (await host.run(("test", "-e", path), limit=LIMIT)).status == 0
+    return (await host.run(("test", "-e", path), timeout=COMMAND_TIMEOUT)).status == 0
 
 
-async def _move(host: Host, old: str, new: str) -> None:
+async def _rename_if_exists(host: Host, old: str, new: str) -> None:
     """Rename a directory if it exists. It is never moved into another directory."""
     if await _exists(host, old):
-        await host.run(("mv", "-T", "--", old, new), limit=LIMIT, check=True)
+        await host.run(("mv", "-T", "--", old, new), timeout=COMMAND_TIMEOUT, check=True)
 
 
-async def _nothing() -> None:
+async def _no_op() -> None:
     pass

@@ -24,20 +24,20 @@ from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import NodePlan, Order, RestoreOrder, Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.operations.backup import consul
-from plasmatui.operations.backup.node_data import usual_directory
-from plasmatui.operations.drain.service_pause import SERVICE_LIMIT, START_LIMIT, STOP_LIMIT
+from plasmatui.operations.backup.node_data import default_backup_directory
+from plasmatui.operations.drain.service_pause import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
 from plasmatui.operations.runner.rollout import Waves
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-VERIFY_LIMIT: Final = 86400.0
-COPY_LIMIT: Final = 86400.0
-FILES_LIMIT: Final = 3600.0
-TURN_LIMIT: Final = 7 * 86400.0
-LOOK_LIMIT: Final = 600.0
-BACK_LIMIT: Final = 1800.0
+VERIFY_TIMEOUT: Final = 86400.0
+COPY_TIMEOUT: Final = 86400.0
+FILE_COMMAND_TIMEOUT: Final = 3600.0
+WAIT_TURN_TIMEOUT: Final = 7 * 86400.0
+CHECK_TIMEOUT: Final = 600.0
+ROLLBACK_TIMEOUT: Final = 1800.0
 
 
-def manifest_of(backup: str, node: str, site: Site) -> NodeManifest:
+def read_node_manifest(backup: str, node: str, site: SiteAccess) -> NodeManifest:
     """Return a node's manifest from a backup.
 
     Raises:
@@ -52,14 +52,18 @@ def manifest_of(backup: str, node: str, site: Site) -> NodeManifest:
     return found.nodes[node]
 
 
-def parts_of(manifest: NodeManifest, services: tuple[str, ...], *, group: bool = False) -> tuple[Part, ...]:
-    """Return the archives to restore: those requested, or those of all services. With `group`, also return snapshots,
-    from which all members of a raft group are restored."""
-    data = tuple(part for part in manifest.parts if part.service != CONFIGURATION and (group or part.codec != SNAPSHOT))
+def parts_to_restore(
+    manifest: NodeManifest, services: tuple[str, ...], *, with_snapshots: bool = False
+) -> tuple[Part, ...]:
+    """Return the archives to restore: those requested, or those of all services. With `with_snapshots`, also return
+    snapshots, from which all members of a raft group are restored."""
+    data = tuple(
+        part for part in manifest.parts if part.service != CONFIGURATION and (with_snapshots or part.codec != SNAPSHOT)
+    )
     return tuple(part for part in data if not services or part.service in services)
 
 
-def service_of(part: Part, site: Site) -> Service:
+def service_of(part: Part, site: SiteAccess) -> Service:
     """Return the service from the current inventory. Raises BackupError if it is not there."""
     found = site.inventory().services.get(part.service)
     if found is None:
@@ -67,49 +71,49 @@ def service_of(part: Part, site: Site) -> Service:
     return found
 
 
-def steps(order: RestoreOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: RestoreOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: verify, check the node, wait for the turn; then for each service copy, swap, start, or put
     back."""
     ssh = f"ssh {node} "
     return (
-        *first_steps(order.backup, node),
-        Step("wait-turn", "Wait for its turn: one node at a time", "-", TURN_LIMIT, effect=Effect.QUEUES),
+        *initial_check_steps(order.backup, node),
+        Step("wait-turn", "Wait for its turn: one node at a time", "-", WAIT_TURN_TIMEOUT, effect=Effect.QUEUES),
         *(
             step
-            for part in _known(order.backup, node, order.services, site)
+            for part in _parts_for_plan(order.backup, node, order.services, site)
             for step in _service_steps(part, ssh, site)
         ),
     )
 
 
-def first_steps(backup: str, node: str) -> tuple[Step, ...]:
+def initial_check_steps(backup: str, node: str) -> tuple[Step, ...]:
     """Return the checks that run before anything is changed."""
     return (
         Step(
             "verify-backup",
             "Verify the node's part of the backup: its checksums, archives and file paths",
             f"sha256sum, tar --list {backup}/{node}/*.tar.*",
-            VERIFY_LIMIT,
+            VERIFY_TIMEOUT,
             phase=Phase.PREPARE,
         ),
         Step(
             "check-node",
             "Check where the data goes, and that it fits beside the current data",
             f"ssh {node} realpath, df",
-            LOOK_LIMIT,
+            CHECK_TIMEOUT,
         ),
     )
 
 
-def _known(backup: str, node: str, services: tuple[str, ...], site: Site) -> tuple[Part, ...]:
-    """Return the backup's content for a plan. If the backup cannot be read, `look` reports it."""
+def _parts_for_plan(backup: str, node: str, services: tuple[str, ...], site: SiteAccess) -> tuple[Part, ...]:
+    """Return the backup's content for a plan. If the backup cannot be read, `complete_plans` reports it."""
     try:
-        return parts_of(manifest_of(backup, node, site), services)
+        return parts_to_restore(read_node_manifest(backup, node, site), services)
     except BackupError:
         return ()
 
 
-def is_loaded(part: Part, site: Site) -> bool:
+def is_consul_snapshot(part: Part, site: SiteAccess) -> bool:
     """Whether a part is a snapshot of Consul, which is loaded into running servers."""
     known = site.inventory().services.get(part.service)
     return part.codec == SNAPSHOT and known is not None and known.kind == "consul"
@@ -125,7 +129,7 @@ def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...
                 f"copy-{name}",
                 f"Make an empty data directory for {name}",
                 f"{ssh}mkdir {beside}",
-                FILES_LIMIT,
+                FILE_COMMAND_TIMEOUT,
                 effect=Effect.HARMLESS,
                 phase=Phase.COPY,
                 repeatable=True,
@@ -138,7 +142,7 @@ def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...
             f"{ssh}etcdutl snapshot restore --data-dir={beside} {part.file}"
             if part.codec == SNAPSHOT
             else f"{ssh}tar --extract --directory={beside} < {part.file}",
-            COPY_LIMIT,
+            COPY_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
             repeatable=True,
@@ -147,18 +151,18 @@ def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...
             f"verify-files-{name}",
             "Check that every file has the checksum, owner and mode from the backup",
             f"{ssh}sha256sum --check; find {beside}",
-            FILES_LIMIT,
+            FILE_COMMAND_TIMEOUT,
         ),
     )
 
 
-def place_step(part: Part, ssh: str) -> Step:
+def swap_data_step(part: Part, ssh: str) -> Step:
     """Return the step that swaps the data."""
     return Step(
         f"place-{part.service}",
         "Move the old data aside, and the restored data into place",
         f"{ssh}mv {part.path} {part.path}.before-restore-TIME; mv {part.path}.restoring-OPERATION {part.path}",
-        START_LIMIT,
+        START_TIMEOUT,
         proof="the restored data is in place, and the old data is beside it",
         effect=Effect.HARMLESS,
         phase=Phase.RESTORE,
@@ -173,12 +177,14 @@ def start_steps(part: Part, unit: str, ssh: str, *, loaded: bool = False) -> tup
             f"start-{name}",
             f"Start {name}",
             f"{ssh}systemctl start {unit}",
-            START_LIMIT,
+            START_TIMEOUT,
             effect=Effect.STARTS_SERVICE,
             service=name,
         ),
-        *((consul.load_step(name),) if loaded else ()),
-        Step(f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", SERVICE_LIMIT),
+        *((consul.load_snapshot_step(name),) if loaded else ()),
+        Step(
+            f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", HEALTHY_TIMEOUT
+        ),
     )
 
 
@@ -189,7 +195,7 @@ def stop_step(part: Part, unit: str, ssh: str, *, guarded: bool) -> Step:
         f"stop-{name}",
         f"Stop {name}",
         f"{ssh}systemctl stop {unit}",
-        STOP_LIMIT,
+        STOP_TIMEOUT,
         effect=Effect.STOPS_SERVICE,
         service=name,
         phase=Phase.RESTORE,
@@ -197,13 +203,13 @@ def stop_step(part: Part, unit: str, ssh: str, *, guarded: bool) -> Step:
     )
 
 
-def back_step(part: Part, unit: str, ssh: str) -> Step:
+def rollback_step(part: Part, unit: str, ssh: str) -> Step:
     """Return the step that puts the old data back."""
     return Step(
         f"put-back-{part.service}",
         "If the service does not start, move the old data back and start it again",
         f"{ssh}mv {part.path}.before-restore-TIME {part.path}; {ssh}systemctl start {unit}",
-        BACK_LIMIT,
+        ROLLBACK_TIMEOUT,
         precondition="something above failed",
         effect=Effect.STARTS_SERVICE,
         service=part.service,
@@ -212,44 +218,46 @@ def back_step(part: Part, unit: str, ssh: str) -> Step:
     )
 
 
-def _service_steps(part: Part, ssh: str, site: Site) -> tuple[Step, ...]:
+def _service_steps(part: Part, ssh: str, site: SiteAccess) -> tuple[Step, ...]:
     known = site.inventory().services.get(part.service)
     unit = known.unit_name if known is not None else part.unit
     return (
         *copy_steps(part, ssh),
         stop_step(part, unit, ssh, guarded=True),
-        place_step(part, ssh),
+        swap_data_step(part, ssh),
         *start_steps(part, unit, ssh),
-        back_step(part, unit, ssh),
+        rollback_step(part, unit, ssh),
     )
 
 
-def waves_of(order: RestoreOrder, nodes: tuple[str, ...], site: Site) -> Waves:
+def plan_waves(order: RestoreOrder, nodes: tuple[str, ...], site: SiteAccess) -> Waves:
     """Return one wave per node."""
     return tuple((node,) for node in nodes)
 
 
-async def look(order: RestoreOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
+async def complete_plans(
+    order: RestoreOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan what would be restored. Skip nodes that the backup does not contain."""
     if not order.backup:
-        usual = Path(usual_directory(site.inventory()))
+        usual = Path(default_backup_directory(site.inventory()))
         try:
             newest = await asyncio.to_thread(lambda: find_backups(usual)[-1:])
         except BackupError as error:
             return order, tuple(NodePlan(plan.node, skipped=str(error)) for plan in plans)
         order = RestoreOrder(str(newest[0]) if newest else str(usual), order.services)
-    return order, tuple([await asyncio.to_thread(_look, order, plan, site) for plan in plans])
+    return order, tuple([await asyncio.to_thread(_complete_plan, order, plan, site) for plan in plans])
 
 
-def _look(order: RestoreOrder, plan: NodePlan, site: Site) -> NodePlan:
+def _complete_plan(order: RestoreOrder, plan: NodePlan, site: SiteAccess) -> NodePlan:
     node = plan.node
     if plan.skipped:
         return plan
     try:
         if not Path(order.backup).is_absolute():
             raise BackupError(f"the directory {order.backup!r} is not absolute")
-        manifest = manifest_of(order.backup, node, site)
-        parts = parts_of(manifest, order.services)
+        manifest = read_node_manifest(order.backup, node, site)
+        parts = parts_to_restore(manifest, order.services)
         for part in parts:
             service_of(part, site)
     except BackupError as error:
@@ -264,10 +272,10 @@ def _look(order: RestoreOrder, plan: NodePlan, site: Site) -> NodePlan:
     missing = [name for name in order.services if manifest.part(name) is None]
     if missing or not parts:
         return NodePlan(node, skipped=f"{node}: the backup has no data of {', '.join(missing) or 'services'}")
-    return NodePlan(node, steps(order, node, site), "", (*plan.notes, *notes_of(node, manifest, parts)))
+    return NodePlan(node, plan_steps(order, node, site), "", (*plan.notes, *restore_notes(node, manifest, parts)))
 
 
-def notes_of(node: str, manifest: NodeManifest, parts: tuple[Part, ...], *, alone: bool = True) -> tuple[str, ...]:
+def restore_notes(node: str, manifest: NodeManifest, parts: tuple[Part, ...], *, alone: bool = True) -> tuple[str, ...]:
     """Return notes for the user about the restored data. `alone`: the other members of its groups keep their data."""
     notes = [f"{node}: backed up {manifest.end}, generation {manifest.generation or 'unknown'}"]
     for part in parts:

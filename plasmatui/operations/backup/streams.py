@@ -6,62 +6,64 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 
-STALL: Final = 300.0
+STALL_TIMEOUT: Final = 300.0
 """Seconds without a byte after which a stream fails."""
 
 
-class Stalls:
+class StallWatchdog:
     """Cancels the enclosed code when no data has moved for a while."""
 
-    def __init__(self, work: NodeWork, what: str) -> None:
+    def __init__(self, work: NodeWork, label: str) -> None:
         self._work = work
-        self._what = what
-        self._limit = asyncio.timeout(STALL)
+        self._label = label
+        self._timeout = asyncio.timeout(STALL_TIMEOUT)
 
-    async def __aenter__(self) -> Stalls:
-        await self._limit.__aenter__()
+    async def __aenter__(self) -> StallWatchdog:
+        await self._timeout.__aenter__()
         return self
 
     async def __aexit__(self, *error: object) -> None:
         try:
-            await self._limit.__aexit__(*error)  # type: ignore[arg-type]
+            await self._timeout.__aexit__(*error)  # type: ignore[arg-type]
         except TimeoutError:
-            text = f"{self._work.node}: {self._what}: no data has arrived for {STALL:g} s"
+            text = f"{self._work.node}: {self._label}: no data has arrived for {STALL_TIMEOUT:g} s"
             raise NodeFailedError("stalled", text) from None
 
-    def moved(self) -> None:
-        self._limit.reschedule(asyncio.get_running_loop().time() + STALL)
+    def note_progress(self) -> None:
+        self._timeout.reschedule(asyncio.get_running_loop().time() + STALL_TIMEOUT)
 
 
-class Copying:
+class CancellableCopy:
     """Copies a service's data. A cancel of the operation interrupts it at any point.
 
     Args:
         copy: does the copying.
-        remark: a note on the node's state after such an interruption, "" for none.
+        state_if_interrupted: a note on the node's state after such an interruption, "" for none.
     """
 
-    def __init__(self, work: NodeWork, service: str, copy: Callable[[], Awaitable[None]], remark: str = "") -> None:
+    def __init__(
+        self, work: NodeWork, service: str, copy: Callable[[], Awaitable[None]], state_if_interrupted: str = ""
+    ) -> None:
         self._work = work
         self._service = service
         self._copy = copy
-        self._remark = remark
+        self._state_if_interrupted = state_if_interrupted
         self._task: asyncio.Task[None] | None = None
-        self._left = False
-        self._given_up = ""
+        self._is_cancelled = False
+        self._abort_reason = ""
 
-    def give_up(self, why: str) -> None:
+    def abort_for_quorum(self, why: str) -> None:
         """Stop copying, because the raft group needs the service again."""
-        self._given_up = why
+        self._abort_reason = why
         if self._task is not None:
             self._task.cancel()
 
     def stop(self) -> None:
         """Stop copying, because the operation was cancelled."""
-        self._left = True
+        self._is_cancelled = True
         if self._task is not None:
             self._task.cancel()
 
@@ -70,21 +72,24 @@ class Copying:
 
         Raises:
             NodeLeftError: the operation was cancelled.
-            NodeFailedError: "quorum-lost": `give_up` was called.
+            NodeFailedError: "quorum-lost": `abort_for_quorum` was called.
         """
-        self._task = asyncio.create_task(self._do(), name=f"copy {self._service} of {self._work.node}")
+        self._task = asyncio.create_task(self._run_copy(), name=f"copy {self._service} of {self._work.node}")
         try:
             await self._task
         except asyncio.CancelledError:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
-            if self._given_up:
-                text = f"{self._work.node}: {self._given_up}, while {self._service} was copied{self._remark}"
+            if self._abort_reason:
+                text = (
+                    f"{self._work.node}: {self._abort_reason}, while {self._service} was "
+                    f"copied{self._state_if_interrupted}"
+                )
                 raise NodeFailedError("quorum-lost", text) from None
-            if not self._left or self._work.suspended:
+            if not self._is_cancelled or self._work.suspended:
                 raise
-            reason = self._work.left or "cancelled"
-            raise NodeLeftError(f"{reason} while {self._service} was copied{self._remark}") from None
+            reason = self._work.cancel_reason_in_effect or "cancelled"
+            raise NodeCancelledError(f"{reason} while {self._service} was copied{self._state_if_interrupted}") from None
 
-    async def _do(self) -> None:
+    async def _run_copy(self) -> None:
         await self._copy()

@@ -9,44 +9,48 @@ from collections.abc import Callable
 from plasmatui import units
 
 
-class Gauge:
+class TransferMeter:
     """Shows the progress of one stream in bytes, and limits its rate.
 
     Args:
         bandwidth: limit in bits per second; 0: no limit.
-        whole: total bytes, or their upper limit if not `exact`; 0: unknown.
-        show: called with the progress in words, and in percent if that is known.
+        total_bytes: total bytes, or their upper limit if not `exact`; 0: unknown.
+        show_progress: called with the progress in words, and in percent if that is known.
     """
 
     def __init__(
         self,
-        what: str,
-        whole: int,
+        label: str,
+        total_bytes: int,
         bandwidth: int,
-        show: Callable[[str, float | None], None],
+        show_progress: Callable[[str, float | None], None],
         *,
         exact: bool = False,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._what = what
-        self._whole = whole
+        self._label = label
+        self._total_bytes = total_bytes
         self._bandwidth = bandwidth
-        self._show = show
-        self._exact = exact
+        self._show_progress = show_progress
+        self._is_total_exact = exact
         self._clock = clock
-        self._begin = clock()
-        self.bytes = 0
+        self._started_at = clock()
+        self.transferred_bytes = 0
 
-    async def passed(self, count: int) -> None:
+    async def count_and_throttle(self, count: int) -> None:
         """Count transferred bytes, and wait until the bandwidth limit allows more."""
-        self.bytes += count
-        taken = self._clock() - self._begin
-        at_most = "" if self._exact else "at most "
-        of = f" of {at_most}{units.size(self._whole)}" if self._whole else ""
-        rate = f", {units.size(self.bytes / taken)}/s" if taken > 0.5 else ""
-        share = min(100.0, 100 * self.bytes / self._whole) if self._whole and self._exact else None
-        self._show(f"{self._what}: {units.size(self.bytes)}{of}{rate}", share)
+        self.transferred_bytes += count
+        taken = self._clock() - self._started_at
+        at_most = "" if self._is_total_exact else "at most "
+        of = f" of {at_most}{units.size(self._total_bytes)}" if self._total_bytes else ""
+        rate = f", {units.size(self.transferred_bytes / taken)}/s" if taken > 0.5 else ""
+        share = (
+            min(100.0, 100 * self.transferred_bytes / self._total_bytes)
+            if self._total_bytes and self._is_total_exact
+            else None
+        )
+        self._show_progress(f"{self._label}: {units.size(self.transferred_bytes)}{of}{rate}", share)
         if self._bandwidth:
-            early = self.bytes * 8 / self._bandwidth - taken
+            early = self.transferred_bytes * 8 / self._bandwidth - taken
             if early > 0:
                 await asyncio.sleep(early)

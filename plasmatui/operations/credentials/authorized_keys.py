@@ -7,67 +7,67 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-LIMIT: Final = 30.0
+COMMAND_TIMEOUT: Final = 30.0
 
-_PLACE: Final = 'printf "%s" "$HOME/.ssh/authorized_keys"'
+_PRINT_PATH_SCRIPT: Final = 'printf "%s" "$HOME/.ssh/authorized_keys"'
 
 
 @contextlib.asynccontextmanager
-async def login(site: Site, node: str, key: str) -> AsyncIterator[Host]:
+async def login_with_key(site: SiteAccess, node: str, key: str) -> AsyncIterator[Host]:
     """Open and test a new connection to a node with one private key. Raises CommandError."""
-    host = site.hosts().by_key(node, key)
+    host = site.hosts().system_with_key(node, key)
     try:
-        await host.run(("true",), limit=LIMIT, sudo=False, check=True)
+        await host.run(("true",), timeout=COMMAND_TIMEOUT, sudo=False, check=True)
         yield host
     finally:
-        await host.shut("the key was tried")
+        await host.close_permanently("the key was tried")
 
 
-async def tried(site: Site, node: str, key: str) -> bool:
+async def accepts_key(site: SiteAccess, node: str, key: str) -> bool:
     """Whether a node accepts a key.
 
     Raises:
         CommandError: the node cannot be reached.
     """
-    from plasmatui.remote.connection_errors import ConnectError, Why
+    from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
     try:
-        async with login(site, node, key):
+        async with login_with_key(site, node, key):
             return True
     except ConnectError as error:
-        if error.why is Why.DENIED:
+        if error.why is ConnectFailure.DENIED:
             return False
         raise
 
 
-async def read_keys(host: Host) -> tuple[str, str]:
+async def read_authorized_keys(host: Host) -> tuple[str, str]:
     """Return the file's path and content, which is empty if there is no file. Changes nothing.
 
     Raises:
         NodeFailedError: "ssh-refused": the file is a link, so another program manages it.
         CommandError: as `Host.run`.
     """
-    place = await host.run(("sh", "-c", _PLACE), limit=LIMIT, sudo=False, check=True)
+    place = await host.run(("sh", "-c", _PRINT_PATH_SCRIPT), timeout=COMMAND_TIMEOUT, sudo=False, check=True)
     path = place.out.decode(errors="replace").strip()
     if not path.startswith("/"):
         raise NodeFailedError("ssh-refused", f"{host.node}: the user that logs in has no home directory")
-    if (await host.run(("test", "-L", path), limit=LIMIT, sudo=False)).status == 0:
+    if (await host.run(("test", "-L", path), timeout=COMMAND_TIMEOUT, sudo=False)).status == 0:
         raise NodeFailedError(
             "ssh-refused", f"{host.node}: {path} is a link, so its keys are managed elsewhere. Change them there."
         )
-    if (await host.run(("test", "-e", path), limit=LIMIT, sudo=False)).status != 0:
+    if (await host.run(("test", "-e", path), timeout=COMMAND_TIMEOUT, sudo=False)).status != 0:
         return path, ""
-    return path, (await host.get(path, limit=LIMIT, sudo=False)).decode(errors="surrogateescape")
+    return path, (await host.read_file(path, timeout=COMMAND_TIMEOUT, sudo=False)).decode(errors="surrogateescape")
 
 
-async def write_keys(host: Host, path: str, text: str) -> None:
+async def write_authorized_keys(host: Host, path: str, text: str) -> None:
     """Replace the file atomically. Raises CommandError."""
     directory = path.rpartition("/")[0]
-    if (await host.run(("test", "-d", directory), limit=LIMIT, sudo=False)).status != 0:
-        await host.run(("mkdir", "-m", "0700", "--", directory), limit=LIMIT, sudo=False, check=True)
-    await host.put(text.encode(errors="surrogateescape"), path, mode=0o600, limit=LIMIT, sudo=False)
+    if (await host.run(("test", "-d", directory), timeout=COMMAND_TIMEOUT, sudo=False)).status != 0:
+        await host.run(("mkdir", "-m", "0700", "--", directory), timeout=COMMAND_TIMEOUT, sudo=False, check=True)
+    await host.write_file(text.encode(errors="surrogateescape"), path, mode=0o600, timeout=COMMAND_TIMEOUT, sudo=False)

@@ -17,17 +17,27 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import CertsRotateOrder, NodePlan
 from plasmatui.model.words import StepResult
 from plasmatui.operations.credentials import certificate_files
-from plasmatui.operations.credentials.certificate_files import NodeFiles
-from plasmatui.operations.credentials.certificate_services import Shows, see_all, take
-from plasmatui.operations.credentials.certificate_state import Found, expects, find
-from plasmatui.operations.credentials.certificates_plan import rotating
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.credentials.certificate_files import CertificatePaths
+from plasmatui.operations.credentials.certificate_services import (
+    ExpectedCertificate,
+    check_all_services,
+    load_certificate,
+)
+from plasmatui.operations.credentials.certificate_state import (
+    CertificateState,
+    expected_certificate,
+    read_certificate_state,
+)
+from plasmatui.operations.credentials.certificates_plan import services_to_rotate
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
 
 
-async def look(order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[NodePlan, ...]:
+async def complete_plans(
+    order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[NodePlan, ...]:
     """Add to each plan the node's current certificate. Skip nodes whose certificate cannot be rotated. Raft leaders
     come last."""
     inventory = site.inventory()
@@ -38,12 +48,12 @@ async def look(order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: Site)
     pinned = [service.name for service in inventory.services.values() if is_pin(service.verify_tls)]
     if problem:
         return tuple(NodePlan(plan.node, skipped=problem) for plan in plans)
-    leaders = await _leaders(site) if len(plans) > 1 else {}
-    looked = await asyncio.gather(*(_look(plan, site, pinned, leaders.get(plan.node, "")) for plan in plans))
+    leaders = await _read_raft_leaders(site) if len(plans) > 1 else {}
+    looked = await asyncio.gather(*(_complete_plan(plan, site, pinned, leaders.get(plan.node, "")) for plan in plans))
     return tuple(sorted(looked, key=lambda plan: plan.node in leaders))
 
 
-async def _leaders(site: Site) -> dict[str, str]:
+async def _read_raft_leaders(site: SiteAccess) -> dict[str, str]:
     """Return the nodes that lead raft groups, with their groups. Restarting a leader causes an election."""
     from plasmatui.cluster.members import read_groups
 
@@ -54,18 +64,18 @@ async def _leaders(site: Site) -> dict[str, str]:
     return {node: " and ".join(names) for node, names in found.items()}
 
 
-async def _look(plan: NodePlan, site: Site, pinned: list[str], leads: str) -> NodePlan:
-    used = [service for service in rotating(plan.node, site) if service in pinned]
+async def _complete_plan(plan: NodePlan, site: SiteAccess, pinned: list[str], leads: str) -> NodePlan:
+    used = [service for service in services_to_rotate(plan.node, site) if service in pinned]
     if used:
         text = f"services.{used[0]}.verify_tls pins the current certificate. Replace that pin with the CA's file first"
         return NodePlan(plan.node, skipped=f"{plan.node}: {text}")
     try:
-        found = await find(plan.node, site, NodeFiles(plan.node, ""))
+        found = await read_certificate_state(plan.node, site, CertificatePaths(plan.node, ""))
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
-    if found.why_useless:
-        return NodePlan(plan.node, skipped=f"{plan.node}: {found.why_useless}")
-    notes = [f"{plan.node}: its certificate {found.words}", *found.notes]
+    if found.why_rotation_useless:
+        return NodePlan(plan.node, skipped=f"{plan.node}: {found.why_rotation_useless}")
+    notes = [f"{plan.node}: its certificate {found.description}", *found.notes]
     if leads:
         notes.append(f"{plan.node}: it leads {leads}, so it goes last")
     return NodePlan(plan.node, plan.steps, "", (*plan.notes, *notes))
@@ -73,85 +83,94 @@ async def _look(plan: NodePlan, site: Site, pinned: list[str], leads: str) -> No
 
 async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
     """Give the node its new certificate."""
-    files = NodeFiles(work.node, work.mark)
-    found = await work.look("check-node", lambda: find(work.node, work.site, files, strict=not _changed(work)))
-    if found.why_useless and not _changed(work):
-        raise NodeFailedError("service-unhealthy", f"{work.node}: {found.why_useless}; nothing was changed")
+    files = CertificatePaths(work.node, work.operation_mark)
+    found = await work.run_read_step(
+        "check-node", lambda: read_certificate_state(work.node, work.site, files, strict=not _has_changed_node(work))
+    )
+    if found.why_rotation_useless and not _has_changed_node(work):
+        raise NodeFailedError("service-unhealthy", f"{work.node}: {found.why_rotation_useless}; nothing was changed")
     if not work.record.before:
-        work.update(before=found.words)
-    if work.history.was_begun("put-back") and not work.history.was_done(
+        work.update_record(before=found.description)
+    if work.history.was_started_earlier("put-back") and not work.history.was_done_earlier(
         "see-certificates"
     ):  # otherwise it was not needed
         text = f"{work.node}: the engine was restarted before every service had loaded the new certificate"
-        await _put_back(work, files, found, NodeFailedError("service-unhealthy", text))
+        await _roll_back_and_fail(work, files, found, NodeFailedError("service-unhealthy", text))
     inventory = work.site.inventory()
-    await work.act("issue", lambda: _issue(work, order), seen=lambda: _is_staged(work))
+    await work.run_change_step("issue", lambda: _issue(work, order), took_effect=lambda: _is_staged(work))
     pair = await asyncio.to_thread(pairs.staged, inventory, work.node)
-    if pair is None and not work.history.was_done("adopt"):
+    if pair is None and not work.history.was_done_earlier("adopt"):
         raise NodeFailedError("secrets", f"{work.node}: the new key and certificate are missing in {inventory.secrets}")
     if pair is not None:
         await _deploy(work, files, found, pair)
-    await work.act("adopt", lambda: _adopt(work))
-    await work.act("remove-old", lambda: certificate_files.remove(system(work), files))
+    await work.run_change_step("adopt", lambda: _adopt_staged_pair(work))
+    await work.run_change_step("remove-old", lambda: certificate_files.remove_leftover_files(system_host(work), files))
     pairs.discard(inventory, work.node)
-    work.update(after=(await find(work.node, work.site, files)).words)
+    work.update_record(after=(await read_certificate_state(work.node, work.site, files)).description)
 
 
-async def _deploy(work: NodeWork, files: NodeFiles, found: Found, pair: Pair) -> None:
+async def _deploy(work: NodeWork, files: CertificatePaths, found: CertificateState, pair: Pair) -> None:
     """Upload the files and let the services load them. On a failure, restore the earlier state."""
-    host = system(work)
+    host = system_host(work)
     taken: list[str] = []
     try:
-        await work.act("upload", lambda: certificate_files.upload(host, files, pair, found.key, found.certificate))
-        await work.act("verify-files", lambda: _verify(work, files, found, pair))
-        await work.act(
-            "place", lambda: _place(work, files, pair), seen=lambda: certificate_files.placed(host, files, pair)
+        await work.run_change_step(
+            "upload",
+            lambda: certificate_files.upload(host, files, pair, found.key_ownership, found.certificate_ownership),
         )
-        shows = expects(found, pair)
-        for service in rotating(work.node, work.site):
-            if await _one(work, service, shows):
+        await work.run_change_step("verify-files", lambda: _verify_upload(work, files, found, pair))
+        await work.run_change_step(
+            "place",
+            lambda: _swap_in_and_verify(work, files, pair),
+            took_effect=lambda: certificate_files.are_new_files_in_place(host, files, pair),
+        )
+        shows = expected_certificate(found, pair)
+        for service in services_to_rotate(work.node, work.site):
+            if await _run_load_step(work, service, shows):
                 taken.append(service)
-        left = await work.look("see-certificates", lambda: see_all(work, shows))
-        work.update(message="; ".join((*_own(shows), *left)))
+        left = await work.run_read_step("see-certificates", lambda: check_all_services(work, shows))
+        work.update_record(message="; ".join((*_own_certificate_notes(shows), *left)))
     except NodeFailedError as error:
-        if _changed(work):
-            await _put_back(work, files, found, error)
+        if _has_changed_node(work):
+            await _roll_back_and_fail(work, files, found, error)
         try:
-            await work.act("remove-old", lambda: certificate_files.remove(host, files))
+            await work.run_change_step("remove-old", lambda: certificate_files.remove_leftover_files(host, files))
         except NodeFailedError as second:  # the first failure is the cause
             work.log(f"the uploaded files could not be removed: {second.message}")
         raise error from None
-    except NodeLeftError as error:
-        if not _changed(work):
+    except NodeCancelledError as error:
+        if not _has_changed_node(work):
             raise
         text = (
             f"the new files are in place; {', '.join(taken) or 'no service'} loaded them, and the others will at "
             "their next start"
         )
-        raise NodeLeftError(f"{error}; {text}") from None
-    work.skip("put-back", "every service has loaded the new certificate")
+        raise NodeCancelledError(f"{error}; {text}") from None
+    work.skip_step("put-back", "every service has loaded the new certificate")
 
 
-def _own(shows: Shows) -> tuple[str, ...]:
+def _own_certificate_notes(shows: ExpectedCertificate) -> tuple[str, ...]:
     """Return a note about services that were left unchanged because they use their own certificate."""
-    names = ", ".join(sorted(shows.own))
+    names = ", ".join(sorted(shows.with_own_certificate))
     return (f"these services have their own certificates, and were not changed: {names}",) if names else ()
 
 
-async def _one(work: NodeWork, service: str, shows: Shows) -> bool:
+async def _run_load_step(work: NodeWork, service: str, shows: ExpectedCertificate) -> bool:
     """Let one service load the certificate, or note why it is left unchanged. Return whether it was loaded."""
     notes: list[str] = []
 
     async def do() -> None:
-        notes.append(await take(work, service, shows))
+        notes.append(await load_certificate(work, service, shows))
 
-    await work.act(f"take-{service}", do)
+    await work.run_change_step(f"take-{service}", do)
     if notes and notes[0]:
-        work.amend(StepResult.SKIPPED, notes[0])
+        work.correct_last_step(StepResult.SKIPPED, notes[0])
     return not (notes and notes[0])
 
 
-async def _put_back(work: NodeWork, files: NodeFiles, found: Found, error: NodeFailedError) -> None:
+async def _roll_back_and_fail(
+    work: NodeWork, files: CertificatePaths, found: CertificateState, error: NodeFailedError
+) -> None:
     """Restore the old files, and restart every service with them.
 
     Raises:
@@ -159,26 +178,26 @@ async def _put_back(work: NodeWork, files: NodeFiles, found: Found, error: NodeF
     """
     work.commit()  # a cancel must not leave a service without a certificate that it accepts
     try:
-        await work.act("put-back", lambda: _restore(work, files, found))
+        await work.run_change_step("put-back", lambda: _restore_old_certificate(work, files, found))
     except NodeFailedError as second:
         text = f"{error.message}. The old certificate could not be put back completely: {second.message}"
         raise NodeFailedError(error.id, text, (*error.evidence, *second.evidence)) from None
     raise NodeFailedError(error.id, f"{error.message}; the old certificate was put back", error.evidence)
 
 
-async def _restore(work: NodeWork, files: NodeFiles, found: Found) -> None:
-    await certificate_files.put_back(system(work), files)
-    before = Shows(found.old, found.running)
-    for service in rotating(work.node, work.site):
-        if work.history.begun(f"take-{service}"):
-            work.progress(f"{service} with the old certificate")
-            await take(work, service, before, put_back=True)
+async def _restore_old_certificate(work: NodeWork, files: CertificatePaths, found: CertificateState) -> None:
+    await certificate_files.restore_old_files(system_host(work), files)
+    before = ExpectedCertificate(found.old_fingerprint, found.running_services)
+    for service in services_to_rotate(work.node, work.site):
+        if work.history.started_at(f"take-{service}"):
+            work.show_progress(f"{service} with the old certificate")
+            await load_certificate(work, service, before, is_rollback=True)
     await asyncio.to_thread(pairs.discard, work.site.inventory(), work.node)
 
 
-def _changed(work: NodeWork) -> bool:
+def _has_changed_node(work: NodeWork) -> bool:
     """Whether the operation changed something on the node, now or before the engine restarted."""
-    return bool(work.history.begun("place"))
+    return bool(work.history.started_at("place"))
 
 
 async def _issue(work: NodeWork, order: CertsRotateOrder) -> None:
@@ -192,21 +211,21 @@ async def _is_staged(work: NodeWork) -> bool:
     return await asyncio.to_thread(pairs.staged, work.site.inventory(), work.node) is not None
 
 
-async def _verify(work: NodeWork, files: NodeFiles, found: Found, pair: Pair) -> None:
+async def _verify_upload(work: NodeWork, files: CertificatePaths, found: CertificateState, pair: Pair) -> None:
     wrong = list(await asyncio.to_thread(pairs.faults, work.site.inventory(), work.node, pair))
-    wrong += await certificate_files.arrived(system(work), files, pair, found.key)
+    wrong += await certificate_files.upload_problems(system_host(work), files, pair, found.key_ownership)
     if wrong:
         raise NodeFailedError("secrets", f"{work.node}: {wrong[0]}; nothing was changed", tuple(wrong))
 
 
-async def _place(work: NodeWork, files: NodeFiles, pair: Pair) -> None:
-    host = system(work)
-    await certificate_files.place(host, files)
-    if not await certificate_files.placed(host, files, pair):
+async def _swap_in_and_verify(work: NodeWork, files: CertificatePaths, pair: Pair) -> None:
+    host = system_host(work)
+    await certificate_files.swap_in_new_files(host, files)
+    if not await certificate_files.are_new_files_in_place(host, files, pair):
         raise NodeFailedError("secrets", f"{work.node}: the new files are not in place")
 
 
-async def _adopt(work: NodeWork) -> None:
+async def _adopt_staged_pair(work: NodeWork) -> None:
     try:
         await asyncio.to_thread(pairs.adopt, work.site.inventory(), work.node)
     except IssueError as error:

@@ -9,53 +9,53 @@ from typing import Final
 from plasmatui.base.tls import fingerprint, unverified
 from plasmatui.certs.shown import shown_certificate
 from plasmatui.model.words import Health
-from plasmatui.operations.credentials.certificates_plan import RESTART_LIMIT, rotating, services_of
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.credentials.certificates_plan import RESTART_TIMEOUT, services_of, services_to_rotate
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 
-SYSTEMCTL_LIMIT: Final = 180.0
-RELOAD_LIMIT: Final = 15.0
+SYSTEMCTL_TIMEOUT: Final = 180.0
+RELOAD_TIMEOUT: Final = 15.0
 """Seconds after a reload within which the service must present the new certificate. Otherwise it is restarted."""
 
-OTHER_LIMIT: Final = 20.0
+WRONG_CERTIFICATE_TIMEOUT: Final = 20.0
 """Seconds after a restart during which a service may still present another certificate."""
 
-PACE: Final = 0.5
-VMS: Final = "plasmavmc"
+POLL_INTERVAL: Final = 0.5
+VM_SERVICE: Final = "plasmavmc"
 
 
 @dataclass(frozen=True)
-class Shows:
+class ExpectedCertificate:
     """The certificates that services should present.
 
     Attributes:
-        wanted: fingerprint of the certificate.
-        running: services that run; the others load the certificate when they start.
-        own: services with their own certificate, which is not replaced.
+        fingerprint: fingerprint of the certificate.
+        running_services: services that run; the others load the certificate when they start.
+        with_own_certificate: services with their own certificate, which is not replaced.
     """
 
-    wanted: str
-    running: frozenset[str]
-    own: frozenset[str] = frozenset()
+    fingerprint: str
+    running_services: frozenset[str]
+    with_own_certificate: frozenset[str] = frozenset()
 
 
-def silent_ones(node: str, site: Site) -> tuple[str, ...]:
+def uncheckable_services(node: str, site: SiteAccess) -> tuple[str, ...]:
     """Return the node's services whose certificate cannot be checked from here."""
     return tuple(service.name for service in services_of(node, site) if service.health_port is None)
 
 
-async def shown_by(site: Site, node: str, service: str) -> str:
+async def presented_fingerprint(site: SiteAccess, node: str, service: str) -> str:
     """Return the fingerprint of the certificate that a service presents, or "" if the TLS handshake fails."""
-    found = await certificate_of(site, node, service)
+    found = await presented_certificate(site, node, service)
     return fingerprint(found) if found else ""
 
 
-async def certificate_of(site: Site, node: str, service: str) -> bytes:
+async def presented_certificate(site: SiteAccess, node: str, service: str) -> bytes:
     """Return the certificate that a service presents, in DER, or b"" if the TLS handshake fails."""
     clients = site.cluster()
     port = site.inventory().services[service].health_port
@@ -67,136 +67,140 @@ async def certificate_of(site: Site, node: str, service: str) -> bytes:
         return b""
 
 
-async def take(work: NodeWork, service: str, shows: Shows, *, put_back: bool = False) -> str:
+async def load_certificate(
+    work: NodeWork, service: str, expected: ExpectedCertificate, *, is_rollback: bool = False
+) -> str:
     """Make a running service load the certificate that is in place. Return "" if it did, or why it was left
     unchanged.
 
     Args:
-        put_back: restore the old certificate after a failure. The guard is not asked, because the node already
+        is_rollback: restore the old certificate after a failure. The guard is not asked, because the node already
             counts as lost.
 
     Raises:
         NodeFailedError: "service-unhealthy": the service does not recover with it; "refused": by the guard.
         NodeLeftError: the operation was cancelled.
     """
-    if service not in shows.running:
+    if service not in expected.running_services:
         return f"{service} is not running; it will load the certificate when it starts"
-    if service in shows.own:
+    if service in expected.with_own_certificate:
         return f"{service} has its own certificate"
-    if await shown_by(work.site, work.node, service) == shows.wanted and not await _missing(work, service):
+    if await presented_fingerprint(work.site, work.node, service) == expected.fingerprint and not await _why_unhealthy(
+        work, service
+    ):
         work.log(f"{service} already presents it")
         return ""
-    if not put_back and not work.overridden and work.site.inventory().services[service].raft:
-        await _guard(work, service)
-    if await _reload(work, service, shows.wanted):
-        await _wait_well(work, service, shows.wanted)
+    if not is_rollback and not work.is_guard_overridden and work.site.inventory().services[service].raft:
+        await _wait_for_guard(work, service)
+    if await _try_reload(work, service, expected.fingerprint):
+        await _wait_until_healthy(work, service, expected.fingerprint)
         return ""
-    vms = await _vms(work) if service == VMS else ""
+    vms = await _why_vms_block_restart(work) if service == VM_SERVICE else ""
     if vms:
         return (
             f"{service} uses the old certificate until it is restarted. It was not restarted, because {vms}. To "
             f"restart it, run `plasmatui drain {work.node}` and then `plasmatui undrain {work.node}`"
         )
     await _restart(work, service)
-    await _wait_well(work, service, shows.wanted)
+    await _wait_until_healthy(work, service, expected.fingerprint)
     return ""
 
 
-async def see_all(work: NodeWork, shows: Shows) -> list[str]:
+async def check_all_services(work: NodeWork, expected: ExpectedCertificate) -> list[str]:
     """Check every service of the node once more. Return notes about those that were left unchanged.
 
     Raises:
         NodeFailedError: "service-unhealthy": a service is unhealthy.
     """
     left = []
-    for service in rotating(work.node, work.site):
-        if service not in shows.running or service in shows.own:
+    for service in services_to_rotate(work.node, work.site):
+        if service not in expected.running_services or service in expected.with_own_certificate:
             continue
-        missing = await _missing(work, service)
+        missing = await _why_unhealthy(work, service)
         if missing:
             raise NodeFailedError("service-unhealthy", f"{work.node}: {missing}", (missing,))
-        found = await shown_by(work.site, work.node, service)
+        found = await presented_fingerprint(work.site, work.node, service)
         work.log(f"{service} shows {found or 'no certificate'}")
-        if found != shows.wanted and service != VMS:
+        if found != expected.fingerprint and service != VM_SERVICE:
             text = f"{service} shows the old certificate"
             raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
-        if found != shows.wanted:
+        if found != expected.fingerprint:
             left.append(f"{service} uses the old certificate until it is restarted")
     return left
 
 
-async def _guard(work: NodeWork, service: str) -> None:
+async def _wait_for_guard(work: NodeWork, service: str) -> None:
     """Wait until the raft groups can do without this member: the one before it has only just come back."""
-    async for _ in Polls(PACE, RESTART_LIMIT * 0.5):
-        refusal = (await work.site.guard.look((work.node,))).refused
+    async for _ in PollLoop(POLL_INTERVAL, RESTART_TIMEOUT * 0.5):
+        refusal = (await work.site.guard.check_plan((work.node,))).refused
         if not refusal:
             return
-        work.progress(f"waiting: {refusal}")
-        if work.left:
-            raise NodeLeftError(f"{work.left} before {service} was restarted")
+        work.show_progress(f"waiting: {refusal}")
+        if work.cancel_reason_in_effect:
+            raise NodeCancelledError(f"{work.cancel_reason_in_effect} before {service} was restarted")
     raise NodeFailedError("refused", f"{work.node}: {service} is not restarted: {refusal}")
 
 
-async def _reload(work: NodeWork, service: str, wanted: str) -> bool:
+async def _try_reload(work: NodeWork, service: str, wanted: str) -> bool:
     """Reload the service, which interrupts nobody. Return whether it presents the certificate afterwards."""
-    host = system(work)
+    host = system_host(work)
     unit = work.site.inventory().services[service].unit_name
-    asked = await host.run(("systemctl", "show", "--property=CanReload", "--value", unit), limit=SYSTEMCTL_LIMIT)
+    asked = await host.run(("systemctl", "show", "--property=CanReload", "--value", unit), timeout=SYSTEMCTL_TIMEOUT)
     if asked.out.strip() != b"yes":
         return False
-    ran = await host.run(("systemctl", "reload", unit), limit=SYSTEMCTL_LIMIT)
-    async for _ in Polls(PACE, RELOAD_LIMIT):
+    ran = await host.run(("systemctl", "reload", unit), timeout=SYSTEMCTL_TIMEOUT)
+    async for _ in PollLoop(POLL_INTERVAL, RELOAD_TIMEOUT):
         if ran.status != 0:
             break
-        if await shown_by(work.site, work.node, service) == wanted:
+        if await presented_fingerprint(work.site, work.node, service) == wanted:
             work.log(f"{service} was reloaded")
             return True
-        work.progress(f"{service} was reloaded, but still presents the old certificate")
+        work.show_progress(f"{service} was reloaded, but still presents the old certificate")
     work.log(f"{service}: a reload was not enough, so it is restarted")
     return False
 
 
 async def _restart(work: NodeWork, service: str) -> None:
-    host = system(work)
+    host = system_host(work)
     unit = work.site.inventory().services[service].unit_name
     await host.run(
-        ("systemctl", "reset-failed", unit), limit=SYSTEMCTL_LIMIT
+        ("systemctl", "reset-failed", unit), timeout=SYSTEMCTL_TIMEOUT
     )  # otherwise systemd may refuse another start
-    ran = await host.run(("systemctl", "restart", unit), limit=SYSTEMCTL_LIMIT)
+    ran = await host.run(("systemctl", "restart", unit), timeout=SYSTEMCTL_TIMEOUT)
     if ran.status != 0:
-        raise await _failed(work, service)
+        raise await _start_failure_error(work, service)
     work.log(f"{service} was restarted")
 
 
-async def _failed(work: NodeWork, service: str) -> NodeFailedError:
+async def _start_failure_error(work: NodeWork, service: str) -> NodeFailedError:
     """Return the error for a unit that does not start, with its journal lines."""
     unit = work.site.inventory().services[service].unit_name
     argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
-    output = (await system(work).run(argv, limit=SYSTEMCTL_LIMIT)).out.decode(errors="replace").splitlines()
+    output = (await system_host(work).run(argv, timeout=SYSTEMCTL_TIMEOUT)).out.decode(errors="replace").splitlines()
     lines = tuple(private.quote("", clean_line(line, 300)) for line in output if line.strip())
     return NodeFailedError("service-unhealthy", f"{work.node}: {service} failed to start", lines)
 
 
-async def _wait_well(work: NodeWork, service: str, wanted: str) -> None:
+async def _wait_until_healthy(work: NodeWork, service: str, wanted: str) -> None:
     """Wait until the service presents the certificate, is healthy, and is back in its raft group."""
-    host = system(work)
+    host = system_host(work)
     now = asyncio.get_running_loop().time
     other = 0.0
-    async for _ in Polls(PACE, RESTART_LIMIT * 0.45):
-        found = await shown_by(work.site, work.node, service)
-        missing = await _missing(work, service) if found == wanted else ""
+    async for _ in PollLoop(POLL_INTERVAL, RESTART_TIMEOUT * 0.45):
+        found = await presented_fingerprint(work.site, work.node, service)
+        missing = await _why_unhealthy(work, service) if found == wanted else ""
         if found == wanted and not missing:
             work.log(f"{service} is healthy, and shows {wanted}")
             return
         text = missing or f"{service} shows {'another certificate' if found else 'no certificate yet'}"
-        work.progress(text)
+        work.show_progress(text)
         state = await host.run(
-            ("systemctl", "is-active", work.site.inventory().services[service].unit_name), limit=SYSTEMCTL_LIMIT
+            ("systemctl", "is-active", work.site.inventory().services[service].unit_name), timeout=SYSTEMCTL_TIMEOUT
         )
         if state.out.strip() == b"failed":
-            raise await _failed(work, service)
+            raise await _start_failure_error(work, service)
         other = (other or now()) if found not in ("", wanted) else 0.0
-        if other and now() - other > OTHER_LIMIT:
+        if other and now() - other > WRONG_CERTIFICATE_TIMEOUT:
             text = (
                 f"{service} was restarted, but does not present the new certificate. Check which certificate file its "
                 "configuration names"
@@ -205,7 +209,7 @@ async def _wait_well(work: NodeWork, service: str, wanted: str) -> None:
     raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
 
 
-async def _missing(work: NodeWork, service: str) -> str:
+async def _why_unhealthy(work: NodeWork, service: str) -> str:
     """Return what the service still needs to be healthy, checked over verified TLS, or "".
 
     If the guard is overridden, its raft group is not checked: the other members may be the unhealthy ones.
@@ -215,14 +219,14 @@ async def _missing(work: NodeWork, service: str) -> str:
 
     clients = work.site.cluster()
     checks = HealthChecks(clients)
-    if work.overridden:
+    if work.is_guard_overridden:
         seen = await checks.check(work.node, service)
         return "" if seen.status is Health.OK else f"{service}: {seen.message}"
     shown = await shown_started(clients, checks, work.node, service)
     return "" if shown.ok is not False else shown.message
 
 
-async def _vms(work: NodeWork) -> str:
+async def _why_vms_block_restart(work: NodeWork) -> str:
     """Return why the node's VMs forbid a restart of their VM service, or "" if there are no VMs."""
     from plasmatui.cluster.vms import list_vms
 

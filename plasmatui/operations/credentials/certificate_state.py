@@ -12,47 +12,61 @@ from plasmatui.base.tls import fingerprint
 from plasmatui.certs.issue import Pair
 from plasmatui.certs.read import Certificate, CertificateError, parse_der, parse_pem, read_file
 from plasmatui.model.words import Health
-from plasmatui.operations.credentials.certificate_files import LIMIT, NodeFiles, Owner, certificate_at, owner_of
-from plasmatui.operations.credentials.certificate_services import Shows, certificate_of, silent_ones
-from plasmatui.operations.credentials.certificates_plan import rotating
+from plasmatui.operations.credentials.certificate_files import (
+    COMMAND_TIMEOUT,
+    CertificatePaths,
+    FileOwnership,
+    read_certificate,
+    read_ownership,
+)
+from plasmatui.operations.credentials.certificate_services import (
+    ExpectedCertificate,
+    presented_certificate,
+    uncheckable_services,
+)
+from plasmatui.operations.credentials.certificates_plan import services_to_rotate
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-_STOPPED = ("inactive", "unknown", "")
+_STOPPED_UNIT_STATES = ("inactive", "unknown", "")
 
 
 @dataclass(frozen=True)
-class Found:
+class CertificateState:
     """A node's state before its certificate is rotated.
 
     Attributes:
-        key, certificate: owner and mode of the files.
-        old: fingerprint of the certificate before the rotation.
-        words: the current certificate, in words for the user.
-        shown: fingerprint that each service presents, "" if it does not answer.
-        own: services that present a certificate which never belonged to this node.
-        running: services whose unit is not stopped.
+        key_ownership, certificate_ownership: owner and mode of the files.
+        old_fingerprint: fingerprint of the certificate before the rotation.
+        description: the current certificate, in words for the user.
+        fingerprint_by_service: fingerprint that each service presents, "" if it does not answer.
+        with_own_certificate: services that present a certificate which never belonged to this node.
+        running_services: services whose unit is not stopped.
         notes: what the user should know before the rotation.
     """
 
-    key: Owner
-    certificate: Owner
-    old: str
-    words: str
-    shown: dict[str, str]
-    running: frozenset[str]
-    own: frozenset[str]
+    key_ownership: FileOwnership
+    certificate_ownership: FileOwnership
+    old_fingerprint: str
+    description: str
+    fingerprint_by_service: dict[str, str]
+    running_services: frozenset[str]
+    with_own_certificate: frozenset[str]
     notes: tuple[str, ...] = ()
 
     @property
-    def why_useless(self) -> str:
+    def why_rotation_useless(self) -> str:
         """Return why a new certificate would change nothing here, or ""."""
-        if not self.running or self.running - self.own:
+        if not self.running_services or self.running_services - self.with_own_certificate:
             return ""
-        return f"{', '.join(sorted(self.own))} use certificates that do not come from this node's files"
+        return (
+            f"{', '.join(sorted(self.with_own_certificate))} use certificates that do not come from this node's files"
+        )
 
 
-async def find(node: str, site: Site, files: NodeFiles, *, strict: bool = True) -> Found:
+async def read_certificate_state(
+    node: str, site: SiteAccess, files: CertificatePaths, *, strict: bool = True
+) -> CertificateState:
     """Read the state of a node's certificate and of the services that use it.
 
     Args:
@@ -64,33 +78,37 @@ async def find(node: str, site: Site, files: NodeFiles, *, strict: bool = True) 
         CommandError: the node cannot be queried.
     """
     host = site.hosts().system(node)
-    key, certificate = await owner_of(host, files.key), await owner_of(host, files.certificate)
-    current = await certificate_at(host, files.certificate)
+    key, certificate = await read_ownership(host, files.key), await read_ownership(host, files.certificate)
+    current = await read_certificate(host, files.certificate)
     if current is None:
         raise NodeFailedError("secrets", f"{node}: {files.certificate} holds no certificate")
-    before = await certificate_at(host, files.old(files.certificate))
-    services = rotating(node, site)
-    running = await _running(node, site, services)
+    before = await read_certificate(host, files.backup_path(files.certificate))
+    services = services_to_rotate(node, site)
+    running = await _read_running_services(node, site, services)
     shown = dict(
-        zip(services, await asyncio.gather(*(certificate_of(site, node, each) for each in services)), strict=True)
+        zip(
+            services, await asyncio.gather(*(presented_certificate(site, node, each) for each in services)), strict=True
+        )
     )
-    trusted = await _trusted(site)
-    own = frozenset(service for service, found in shown.items() if found and _is_strange(found, current, trusted))
+    trusted = await _read_trusted_cas(site)
+    own = frozenset(
+        service for service, found in shown.items() if found and _is_foreign_certificate(found, current, trusted)
+    )
     if strict:
-        await _see_well(node, site, [service for service in services if service in running])
-    return Found(
+        await _check_services_healthy(node, site, [service for service in services if service in running])
+    return CertificateState(
         key,
         certificate,
         _fingerprint(before or current),
-        _words(current),
+        _describe_certificate(current),
         {service: fingerprint(found) if found else "" for service, found in shown.items()},
         running,
         own,
-        _notes(node, services, running, own, silent_ones(node, site)),
+        _plan_notes(node, services, running, own, uncheckable_services(node, site)),
     )
 
 
-async def _trusted(site: Site) -> tuple[Certificate, ...]:
+async def _read_trusted_cas(site: SiteAccess) -> tuple[Certificate, ...]:
     ca = site.inventory().ca
     try:
         return await asyncio.to_thread(read_file, Path(ca)) if ca else ()
@@ -98,13 +116,13 @@ async def _trusted(site: Site) -> tuple[Certificate, ...]:
         raise NodeFailedError("secrets", f"{ca} (cluster.ca): {error}") from None
 
 
-def expects(found: Found, pair: Pair) -> Shows:
+def expected_certificate(found: CertificateState, pair: Pair) -> ExpectedCertificate:
     """Return which certificate each service should present at the end."""
     new = _fingerprint(parse_pem(pair.certificate)[0])
-    return Shows(new, found.running, found.own)
+    return ExpectedCertificate(new, found.running_services, found.with_own_certificate)
 
 
-def _is_strange(shown: bytes, current: Certificate, trusted: tuple[Certificate, ...]) -> bool:
+def _is_foreign_certificate(shown: bytes, current: Certificate, trusted: tuple[Certificate, ...]) -> bool:
     """Whether a certificate never belonged to this node. A service that was not restarted since its file was renewed
     presents an older one, which does belong to it."""
     try:
@@ -114,16 +132,18 @@ def _is_strange(shown: bytes, current: Certificate, trusted: tuple[Certificate, 
     return found.subject != current.subject or not any(found.issued_by(ca) for ca in trusted)
 
 
-async def _running(node: str, site: Site, services: tuple[str, ...]) -> frozenset[str]:
+async def _read_running_services(node: str, site: SiteAccess, services: tuple[str, ...]) -> frozenset[str]:
     if not services:
         return frozenset()
     units = [site.inventory().services[service].unit_name for service in services]
-    ran = await site.hosts().system(node).run(("systemctl", "is-active", *units), limit=LIMIT)
+    ran = await site.hosts().system(node).run(("systemctl", "is-active", *units), timeout=COMMAND_TIMEOUT)
     states = ran.out.decode(errors="replace").split()
-    return frozenset(service for service, state in zip(services, states, strict=False) if state not in _STOPPED)
+    return frozenset(
+        service for service, state in zip(services, states, strict=False) if state not in _STOPPED_UNIT_STATES
+    )
 
 
-async def _see_well(node: str, site: Site, services: list[str]) -> None:
+async def _check_services_healthy(node: str, site: SiteAccess, services: list[str]) -> None:
     from plasmatui.cluster.health import HealthChecks
 
     checks = HealthChecks(site.cluster())
@@ -136,8 +156,8 @@ async def _see_well(node: str, site: Site, services: list[str]) -> None:
             )
 
 
-def _notes(
-    node: str, services: tuple[str, ...], running: frozenset[str], own: frozenset[str], silent: tuple[str, ...]
+def _plan_notes(
+    node: str, services: tuple[str, ...], running: frozenset[str], own: frozenset[str], uncheckable: tuple[str, ...]
 ) -> tuple[str, ...]:
     stopped = [service for service in services if service not in running]
     notes = [f"{node}: {', '.join(stopped)}: not running, and will not be started by this operation"] if stopped else []
@@ -146,10 +166,10 @@ def _notes(
             f"{node}: {', '.join(sorted(own))}: its certificate does not come from this node's files, so it will not "
             "be changed"
         )
-    if silent:
+    if uncheckable:
         notes.append(
-            f"{node}: {', '.join(silent)}: no health address is known. Restart the programs that use the certificate "
-            "by hand"
+            f"{node}: {', '.join(uncheckable)}: no health address is known. Restart the programs that use the "
+            "certificate by hand"
         )
     return tuple(notes)
 
@@ -160,7 +180,7 @@ def _fingerprint(certificate: Certificate) -> str:
     return fingerprint(certificate.parsed.public_bytes(Encoding.DER))
 
 
-def _words(certificate: Certificate) -> str:
+def _describe_certificate(certificate: Certificate) -> str:
     now = time.time()
     day = units.date(certificate.end)
     left = f"ends {day}" if certificate.end > now else f"ended {day}"

@@ -4,21 +4,23 @@ start."""
 from __future__ import annotations
 
 from plasmatui.model.operation import CertsRotateOrder, NodePlan, Order
-from plasmatui.operations.credentials.certificates_plan import steps
-from plasmatui.operations.kind import does
+from plasmatui.operations.credentials.certificates_plan import plan_steps
+from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
 
-async def look(order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
+async def complete_plans(
+    order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan the node's current certificate. Skip nodes whose certificate cannot be rotated. Raft leaders
     come last."""
     from plasmatui.operations.credentials import certificate_rotation
 
-    return order, await certificate_rotation.look(order, plans, site)
+    return order, await certificate_rotation.complete_plans(order, plans, site)
 
 
-@does(CertsRotateOrder, steps, bmc=False, look=look)
+@implements(CertsRotateOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans)
 async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
     """Give the node its new certificate."""
     from plasmatui.operations.credentials import certificate_rotation

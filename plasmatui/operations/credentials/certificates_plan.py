@@ -7,46 +7,49 @@ from typing import Final
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import CertsRotateOrder, Step
 from plasmatui.model.step import Case, Effect, Phase
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-NEXT: Final = "_new"
+STAGING_DIR: Final = "_new"
 """Directory below the secrets for certificates that were issued but are not in use yet (`certs.rotate`)."""
 
-RESTART_LIMIT: Final = 600.0
+RESTART_TIMEOUT: Final = 600.0
 """Seconds for one service to load a certificate, present it, and be healthy in the cluster."""
 
-LOOK_LIMIT = 120.0
-ISSUE_LIMIT = 60.0
-FILES_LIMIT = 300.0
-PUT_BACK_LIMIT = 1800.0
+CHECK_TIMEOUT = 120.0
+ISSUE_TIMEOUT = 60.0
+FILE_STEP_TIMEOUT = 300.0
+ROLLBACK_TIMEOUT = 1800.0
 
 
-def steps(order: CertsRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: CertsRotateOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps of one node."""
     key, certificate = (f"/etc/nixos/secrets/{node}-{part}.pem" for part in ("key", "cert"))
     secrets = site.inventory().secrets or "SECRETS"
     return (
-        *_new_files(node, key, certificate, secrets),
-        *(_load(node, service, site.inventory().services[service].unit_name) for service in rotating(node, site)),
-        *_end(node, key, certificate, secrets),
+        *_issue_and_upload_steps(node, key, certificate, secrets),
+        *(
+            _load_certificate_step(node, service, site.inventory().services[service].unit_name)
+            for service in services_to_rotate(node, site)
+        ),
+        *_final_steps(node, key, certificate, secrets),
     )
 
 
-def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...]:
+def _issue_and_upload_steps(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...]:
     """Return the steps that issue key and certificate and put them in place on the node."""
     return (
         Step(
             "check-node",
             "Check the node's certificate, and that the services which use it are healthy",
             f"ssh {node} stat {key} {certificate}; TLS handshake with each service",
-            LOOK_LIMIT,
+            CHECK_TIMEOUT,
             phase=Phase.PREPARE,
         ),
         Step(
             "issue",
             "Issue a new key and certificate with the cluster's CA",
-            f"sign {secrets}/{NEXT}/{node}/{node}-cert.pem on this host",
-            ISSUE_LIMIT,
+            f"sign {secrets}/{STAGING_DIR}/{node}/{node}-cert.pem on this host",
+            ISSUE_TIMEOUT,
             proof="key, chain and names match",
             effect=Effect.HARMLESS,
         ),
@@ -54,7 +57,7 @@ def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Ste
             "upload",
             "Upload the new files beside the old ones, with the same owner",
             f"ssh {node} write {key}.new-OPERATION and {certificate}.new-OPERATION",
-            FILES_LIMIT,
+            FILE_STEP_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
             repeatable=True,
@@ -63,7 +66,7 @@ def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Ste
             "verify-files",
             "Check that the uploaded files are correct, and readable only by their owner",
             f"ssh {node} sha256sum, stat {key}.new-OPERATION {certificate}.new-OPERATION",
-            FILES_LIMIT,
+            FILE_STEP_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
         ),
@@ -71,7 +74,7 @@ def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Ste
             "place",
             "Put the new files in place, and keep the old ones beside them",
             f"ssh {node} mv {key}.new-OPERATION {key}, and the certificate",
-            FILES_LIMIT,  # so that the guard is asked before anything is changed
+            FILE_STEP_TIMEOUT,  # so that the guard is asked before anything is changed
             proof="both files in place are the new ones",
             effect=Effect.RELOADS_SERVICE,
             phase=Phase.SWITCH,
@@ -79,12 +82,12 @@ def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Ste
     )
 
 
-def _load(node: str, service: str, unit: str) -> Step:
+def _load_certificate_step(node: str, service: str, unit: str) -> Step:
     return Step(
         f"take-{service}",
         f"Make {service} load the new certificate",
         f"ssh {node} systemctl reload {unit}, or restart if that is not enough",
-        RESTART_LIMIT,
+        RESTART_TIMEOUT,
         precondition="it is running, and presents the node's certificate",
         proof="it is healthy over TLS and shows the new certificate's fingerprint",
         effect=Effect.RELOADS_SERVICE,
@@ -93,21 +96,21 @@ def _load(node: str, service: str, unit: str) -> Step:
     )
 
 
-def _end(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...]:
+def _final_steps(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...]:
     """Return the steps that check all services, then keep the new files or put the old ones back."""
     return (
         Step(
             "see-certificates",
             "Check that every service is healthy, and presents the right certificate",
             "GET /health of each; TLS handshake with each",
-            LOOK_LIMIT,
+            CHECK_TIMEOUT,
             phase=Phase.CHECK,
         ),
         Step(
             "put-back",
             "If a service rejects the new certificate, put the old files back and restart it",
             f"ssh {node} mv {key}.old-OPERATION {key}, and the certificate; systemctl restart",
-            PUT_BACK_LIMIT,  # no guard: the node counts as lost since `place`, and this brings it back
+            ROLLBACK_TIMEOUT,  # no guard: the node counts as lost since `place`, and this brings it back
             precondition="something above failed",
             effect=Effect.HARMLESS,
             repeatable=True,
@@ -116,8 +119,8 @@ def _end(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...
         Step(
             "adopt",
             "Keep the new files on this host for the next installation, and the replaced ones in _old",
-            f"mv {secrets}/{NEXT}/{node}/* {secrets}/{node}/",
-            ISSUE_LIMIT,
+            f"mv {secrets}/{STAGING_DIR}/{node}/* {secrets}/{node}/",
+            ISSUE_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
         ),
@@ -125,26 +128,30 @@ def _end(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...
             "remove-old",
             "Remove the old files from the node",
             f"ssh {node} rm {key}.old-* {certificate}.old-*",
-            FILES_LIMIT,
+            FILE_STEP_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
         ),
     )
 
 
-OURS: Final = ("", "chainfire")
+MANAGED_SERVICE_KINDS: Final = ("", "chainfire")
 """Kinds of services that use the certificates in `secrets`."""
 
 
-def rotating(node: str, site: Site) -> tuple[str, ...]:
+def services_to_rotate(node: str, site: SiteAccess) -> tuple[str, ...]:
     """Return the node's services whose certificate can be checked: those of `RESTART_ORDER` first."""
     from plasmatui.cluster.services import RESTART_ORDER
 
-    names = [service.name for service in services_of(node, site) if service.health_port and service.kind in OURS]
+    names = [
+        service.name
+        for service in services_of(node, site)
+        if service.health_port and service.kind in MANAGED_SERVICE_KINDS
+    ]
     return (*(name for name in RESTART_ORDER if name in names), *(name for name in names if name not in RESTART_ORDER))
 
 
-def services_of(node: str, site: Site) -> tuple[Service, ...]:
+def services_of(node: str, site: SiteAccess) -> tuple[Service, ...]:
     """Return the services of a node's profile, in its order."""
     inventory = site.inventory()
     profile = inventory.profiles.get(inventory.nodes[node].profile)

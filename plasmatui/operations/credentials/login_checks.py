@@ -14,11 +14,11 @@ from plasmatui.nix.configuration import Configuration
 from plasmatui.pxe.images.store import Manifest, Store, StoreError
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 
-IMAGE_KEYS = "etc/ssh/authorized_keys.d/root"
+AUTHORIZED_KEYS_SUBPATH = "etc/ssh/authorized_keys.d/root"
 """Path below a system's store path where NixOS puts the authorized keys of its configuration."""
 
 
-def shut_out(node: str, inventory: Inventory, configuration: Configuration | None, *, boots: bool) -> str:
+def why_login_refused(node: str, inventory: Inventory, configuration: Configuration | None, *, boots: bool) -> str:
     """Return why the login with `ssh.key` would be refused, or "" if it would work or this cannot be determined.
     Reads files.
 
@@ -26,7 +26,7 @@ def shut_out(node: str, inventory: Inventory, configuration: Configuration | Non
         configuration: that of the new system; None while it is unknown.
         boots: the node has yet to boot its installer, from the published image.
     """
-    public = _public(inventory)
+    public = _public_key(inventory)
     if not public:
         return ""
     key = f"{inventory.ssh.key}.pub"
@@ -34,37 +34,37 @@ def shut_out(node: str, inventory: Inventory, configuration: Configuration | Non
     if own.key:
         return ""
     user = own.user or inventory.ssh.user
-    let_in = configuration.lets_in(user) if configuration is not None else None
+    let_in = configuration.authorized_keys_for(user) if configuration is not None else None
     if let_in is not None and not has_key(let_in, public):
         return (
             f"{node}'s configuration does not accept ssh.key for {user}. Add {key} to {_keys_file(inventory)}. Then "
-            f"run {_renew_image(inventory, node)}"
+            f"run {_image_renewal_commands(inventory, node)}"
         )
-    let_in = _of_image(inventory, node) if boots else None
+    let_in = _image_authorized_keys(inventory, node) if boots else None
     if let_in is not None and not has_key(let_in, public):
         return (
             f"the netboot image of {node} does not accept ssh.key. Make sure that {key} is in "
-            f"{_keys_file(inventory)}. Then run {_renew_image(inventory, node)}"
+            f"{_keys_file(inventory)}. Then run {_image_renewal_commands(inventory, node)}"
         )
     return ""
 
 
-def after_rotation(node: str, inventory: Inventory) -> str:
+def advice_after_rotation(node: str, inventory: Inventory) -> str:
     """Return what to do after a rotation of `ssh.key` before nodes can be installed again, or "" for nothing. Reads
     files."""
-    public = _public(inventory)
+    public = _public_key(inventory)
     if not public or not inventory.flake:
         return ""
     directory = inventory.flake_directory
     beside = directory / "authorized_keys" if directory is not None else None
     known = beside is not None and beside.is_file() and has_key(beside.read_text("utf-8", "replace"), public)
-    if known and has_key(_of_image(inventory, node) or "", public):
+    if known and has_key(_image_authorized_keys(inventory, node) or "", public):
         return ""
     add = "" if known else f"add {inventory.ssh.key}.pub to {_keys_file(inventory)}, and "
-    return f"no node can be installed until you {add}run {_renew_image(inventory, node)}"
+    return f"no node can be installed until you {add}run {_image_renewal_commands(inventory, node)}"
 
 
-def replace_in_flake(inventory: Inventory, old: str, new: str) -> bool:
+def replace_key_in_flake(inventory: Inventory, old: str, new: str) -> bool:
     """Put the new key in the old one's place, and keep other keys. Return False for a flake that is the user's own.
     Raises OSError."""
     if not is_generated(inventory):
@@ -76,14 +76,14 @@ def replace_in_flake(inventory: Inventory, old: str, new: str) -> bool:
     return True
 
 
-def _renew_image(inventory: Inventory, node: str) -> str:
+def _image_renewal_commands(inventory: Inventory, node: str) -> str:
     """Return the commands that give the node's installer the present key. Only a fetched image lists its keys."""
-    image = _image(inventory, inventory.nodes[node].profile) or _image(inventory, FALLBACK_IMAGE)
+    image = _active_image(inventory, inventory.nodes[node].profile) or _active_image(inventory, FALLBACK_IMAGE)
     is_fetched = bool(image.authorized_keys) if image is not None else inventory.pxe.builtin
     return "`plasmatui images fetch`" if is_fetched else "`plasmatui images build` and `plasmatui images deploy`"
 
 
-def _public(inventory: Inventory) -> str:
+def _public_key(inventory: Inventory) -> str:
     """Return the public half of the key, or "" if it comes from an agent or is accepted through a certificate."""
     given = inventory.ssh.key
     if not given or Path(os.path.expanduser(f"{given}-cert.pub")).exists():
@@ -101,16 +101,18 @@ def _keys_file(inventory: Inventory) -> str:
     return str(beside) if beside is not None and beside.is_file() else "the flake's authorized keys"
 
 
-def _of_image(inventory: Inventory, node: str) -> str | None:
+def _image_authorized_keys(inventory: Inventory, node: str) -> str | None:
     """Return root's authorized keys on the image that the node boots, or None if the image was built elsewhere."""
-    active = _image(inventory, inventory.nodes[node].profile)
+    active = _active_image(inventory, inventory.nodes[node].profile)
     try:
-        return None if active is None else (Path(active.toplevel) / IMAGE_KEYS).read_text("utf-8", "replace")
+        return (
+            None if active is None else (Path(active.toplevel) / AUTHORIZED_KEYS_SUBPATH).read_text("utf-8", "replace")
+        )
     except OSError:
         return None
 
 
-def _image(inventory: Inventory, profile: str) -> Manifest | None:
+def _active_image(inventory: Inventory, profile: str) -> Manifest | None:
     try:
         return next(
             (each.manifest for each in Store(Path(inventory.pxe.assets)).versions(profile) if each.active), None

@@ -13,28 +13,28 @@ from pathlib import Path
 
 from plasmatui.bmc import password_check
 from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeError
-from plasmatui.bmc.credentials import secret_of
-from plasmatui.bmc.password_check import Answer, Which
-from plasmatui.bmc.retries import retried
+from plasmatui.bmc.credentials import read_login_secret
+from plasmatui.bmc.password_check import ChangeReply, WhichPassword
+from plasmatui.bmc.retries import retry_while_busy
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.orders.bmc import SetBmcPasswordOrder
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
-from plasmatui.operations.kind import does
+from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
+from plasmatui.operations.kind import implements
 from plasmatui.operations.runner import canary
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN
+from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN_KEY_PREFIX
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Change, Site
-from plasmatui.operations.runner.timeouts import ASK_LIMIT
+from plasmatui.operations.runner.site_access import InventoryEdit, SiteAccess
+from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 from plasmatui.paths import UnsafeDirectoryError, make_private, portable
 
-LENGTH = 16
+PASSWORD_CHARS = 16
 """The longest password that every IPMI BMC stores (IPMI 2.0, section 22.30)."""
-_KINDS = ("abcdefghijkmnopqrstuvwxyz", "ABCDEFGHJKLMNPQRSTUVWXYZ", "23456789", "-_")
-SETTLE = 2.0
+_CHARACTER_CLASSES = ("abcdefghijkmnopqrstuvwxyz", "ABCDEFGHJKLMNPQRSTUVWXYZ", "23456789", "-_")
+RESTORE_SETTLE_DELAY = 2.0
 """Seconds to wait for a BMC to apply the restored old password."""
 
 
@@ -42,30 +42,32 @@ def new_password() -> str:
     """Return a random password that the usual rules accept: a letter first, all kinds of characters, none twice in a
     row."""
     while True:
-        found = "".join(secrets.choice("".join(_KINDS)) for _ in range(LENGTH))
-        doubled = any(found[index] == found[index - 1] for index in range(1, LENGTH))
-        if found[0].isalpha() and not doubled and all(set(kind) & set(found) for kind in _KINDS):
+        found = "".join(secrets.choice("".join(_CHARACTER_CLASSES)) for _ in range(PASSWORD_CHARS))
+        doubled = any(found[index] == found[index - 1] for index in range(1, PASSWORD_CHARS))
+        if found[0].isalpha() and not doubled and all(set(kind) & set(found) for kind in _CHARACTER_CLASSES):
             return found
 
 
-def _directory(order: SetBmcPasswordOrder, site: Site) -> Path:
+def _password_directory(order: SetBmcPasswordOrder, site: SiteAccess) -> Path:
     inventory = site.inventory()
     return Path(order.directory or Path(inventory.secrets or inventory.path.parent / "secrets") / "bmc").absolute()
 
 
-def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]:
-    file = f"{_directory(order, site)}/{node}-OPERATION"
+def plan_steps(order: SetBmcPasswordOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
+    file = f"{_password_directory(order, site)}/{node}-OPERATION"
     known = node in site.inventory().bmcs
-    change, login = (site.machines.describe(node, what) if known else "-" for what in ("set-password", "power"))
+    change, login = (site.bmcs.describe_call(node, what) if known else "-" for what in ("set-password", "power"))
     return (
-        Step("find-password", "Log in. If an earlier change failed, try its password first", login, 2 * ASK_LIMIT),
-        canary.WAIT,
+        Step(
+            "find-password", "Log in. If an earlier change failed, try its password first", login, 2 * BMC_CALL_TIMEOUT
+        ),
+        canary.WAIT_TURN_STEP,
         Step("make-password", "Write a random password to a new file", f"write {file}, mode 0600", 60.0),
         Step(
             "set-password",
             "Set it on the BMC",
             change,
-            password_check.LONGEST + 3 * ASK_LIMIT,
+            password_check.MAX_CHECK_SECONDS + 3 * BMC_CALL_TIMEOUT,
             proof="a login with it",
             effect=Effect.HARMLESS,
             phase=Phase.CHANGE,
@@ -74,26 +76,26 @@ def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]
             "verify-password",
             "Try the new password for up to three minutes, and put the old one back if it fails",
             login,
-            password_check.LONGEST + 3 * ASK_LIMIT,
+            password_check.MAX_CHECK_SECONDS + 3 * BMC_CALL_TIMEOUT,
             phase=Phase.CHECK,
         ),
-        amend_step("Write the path of the password file into the inventory"),
+        edit_inventory_step("Write the path of the password file into the inventory"),
     )
 
 
-def _naming(node: str, file: str, site: Site) -> Change:
+def _password_file_edit(node: str, file: str, site: SiteAccess) -> InventoryEdit:
     def change(editor: Editor) -> None:
         editor.set_bmc_setting(node, "password", {"file": portable(Path(file), site.inventory().path.parent)})
 
     return change
 
 
-async def look(
-    order: SetBmcPasswordOrder, plans: tuple[NodePlan, ...], site: Site
+async def complete_plans(
+    order: SetBmcPasswordOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[SetBmcPasswordOrder, tuple[NodePlan, ...]]:
     """Skip nodes whose change would lock others out, or could not be written to the inventory."""
     bmcs, flake = site.inventory().bmcs, site.inventory().flake_directory
-    public = flake is not None and _directory(order, site).resolve().is_relative_to(flake)
+    public = flake is not None and _password_directory(order, site).resolve().is_relative_to(flake)
     accounts = Counter((bmc.address, bmc.port, bmc.username) for bmc in bmcs.values())
     found = []
     for plan in plans:
@@ -116,43 +118,49 @@ async def look(
             found.append(NodePlan(node, skipped=why, error="refused"))
         else:
             found.append(
-                await previewed(plan, _naming(node, f"{_directory(order, site)}/{node}-OPERATION", site), site)
+                await with_inventory_diff(
+                    plan, _password_file_edit(node, f"{_password_directory(order, site)}/{node}-OPERATION", site), site
+                )
             )
     return order, tuple(found)
 
 
 # It needs no working session of the engine: a new BMC may refuse everything but this.
-@does(SetBmcPasswordOrder, steps, look=look, bmc=False)
+@implements(SetBmcPasswordOrder, plan_steps, complete_plans=complete_plans, needs_bmc=False)
 async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
-    begun = work.history.was_begun("set-password")
+    begun = work.history.was_started_earlier("set-password")
     if begun:
-        work.done_before("find-password")
-    elif file := await work.look("find-password", lambda: _earlier_password(work, order)):
-        for step in (canary.WAIT.id, "make-password", "set-password", "verify-password"):
-            work.skip(step, "the BMC accepts the new password from the earlier, failed change")
-        await _adopt(work, file)
+        work.record_as_done_earlier("find-password")
+    elif file := await work.run_read_step("find-password", lambda: _find_earlier_password_file(work, order)):
+        for step in (canary.WAIT_TURN_STEP.id, "make-password", "set-password", "verify-password"):
+            work.skip_step(step, "the BMC accepts the new password from the earlier, failed change")
+        await _adopt_password_file(work, file)
         return
-    async with canary.turn(work, begun=begun):
-        directory = _directory(order, work.site)
-        file = await work.remember("make-password", lambda: asyncio.to_thread(_write, work, directory), str)
-        with work.site.machines.paused(work.node):
-            await _change(work, file)
+    async with canary.take_turn(work, was_started=begun):
+        directory = _password_directory(order, work.site)
+        file = await work.run_cached_read_step(
+            "make-password", lambda: asyncio.to_thread(_write_password_file, work, directory), str
+        )
+        with work.site.bmcs.pause_polling(work.node):
+            await _set_and_verify_password(work, file)
 
 
-async def _earlier_password(work: NodeWork, order: SetBmcPasswordOrder) -> str:
+async def _find_earlier_password_file(work: NodeWork, order: SetBmcPasswordOrder) -> str:
     """Return the file of a failed change if the BMC has its password, and "" if it has the inventory's.
 
     Raises:
         BmcError, NodeFailedError: no login works, so nothing is sent.
     """
-    file = await asyncio.to_thread(_unproven, work, work.site.memory.get(UNPROVEN_LOGIN + work.node), order)
+    file = await asyncio.to_thread(
+        _unverified_password_file, work, work.site.memory.get(UNPROVEN_LOGIN_KEY_PREFIX + work.node), order
+    )
     if file:
-        refusal = await _refusal(work, Secret(file=file))
+        refusal = await _login_error(work, Secret(file=file))
         if refusal is None:
             return file
         if refusal.id not in ("bmc-auth", "bmc-login"):
             raise refusal
-    refusal = await _refusal(work, None)
+    refusal = await _login_error(work, None)
     # A new BMC may accept the login and then refuse everything but the change.
     if refusal is None or isinstance(refusal, PasswordChangeError) or refusal.id == "rejected":
         return ""
@@ -160,62 +168,64 @@ async def _earlier_password(work: NodeWork, order: SetBmcPasswordOrder) -> str:
     raise NodeFailedError(refusal.id, f"{refusal.message}{kept}")
 
 
-def _unproven(work: NodeWork, noted: bytes | None, order: SetBmcPasswordOrder) -> str:
+def _unverified_password_file(work: NodeWork, noted: bytes | None, order: SetBmcPasswordOrder) -> str:
     """Return the file of a password that was sent and never verified, "" for none."""
     file = os.fsdecode(noted or b"")
-    if noted is None and work.again:  # versions up to 0.3 noted nothing
-        name = re.compile(re.escape(f"{work.node}-{work.mark.rstrip(string.digits)}") + "[0-9]+")
-        found = [path for path in _directory(order, work.site).glob("*") if name.fullmatch(path.name)]
+    if noted is None and work.is_retry:  # versions up to 0.3 noted nothing
+        name = re.compile(re.escape(f"{work.node}-{work.operation_mark.rstrip(string.digits)}") + "[0-9]+")
+        found = [path for path in _password_directory(order, work.site).glob("*") if name.fullmatch(path.name)]
         file = str(max(found, key=lambda path: path.stat().st_mtime, default=""))
     bmc = work.site.inventory().bmcs.get(work.node)
     return "" if bmc is None or bmc.password.file == file else file
 
 
-async def _change(work: NodeWork, file: str) -> None:
-    new, answer = Secret(file=file), Answer.UNKNOWN
+async def _set_and_verify_password(work: NodeWork, file: str) -> None:
+    new, answer = Secret(file=file), ChangeReply.UNKNOWN
     refusal = ""
-    session = work.site.machines.own_session(work.node)
+    session = work.site.bmcs.separate_session(work.node)
 
     async def send() -> None:
         nonlocal answer, refusal
-        password = await secret_of(new, work.node)
+        password = await read_login_secret(new, work.node)
         try:
-            await retried(lambda: session.set_password(password))
-            answer = Answer.ACCEPTED
+            await retry_while_busy(lambda: session.set_password(password))
+            answer = ChangeReply.ACCEPTED
         except BmcError as error:
-            answer, refusal = Answer.UNKNOWN if error.lost else Answer.REFUSED, error.message
+            answer, refusal = ChangeReply.UNKNOWN if error.is_answer_lost else ChangeReply.REFUSED, error.message
             work.log(f"{error.message}. The next logins will show whether the password was changed")
 
     async def changed() -> bool:
-        return await _which(work, session, new, Answer.UNKNOWN) is Which.NEW
+        return await _which_password_works(work, session, new, ChangeReply.UNKNOWN) is WhichPassword.NEW
 
-    await work.check_plan()  # the last moment at which a cancel leaves no doubt about the password
-    with work.uncancelled():
-        work.site.memory.put(UNPROVEN_LOGIN + work.node, os.fsencode(file))
+    await work.recheck_plan()  # the last moment at which a cancel leaves no doubt about the password
+    with work.defer_cancel():
+        work.site.memory.put(UNPROVEN_LOGIN_KEY_PREFIX + work.node, os.fsencode(file))
         try:
-            await work.act("set-password", send, seen=changed)
-            await work.look("verify-password", lambda: _verify(work, session, new, answer, refusal))
+            await work.run_change_step("set-password", send, took_effect=changed)
+            await work.run_read_step(
+                "verify-password", lambda: _verify_new_password(work, session, new, answer, refusal)
+            )
         finally:
             await session.close()
-        await _adopt(work, file)
+        await _adopt_password_file(work, file)
 
 
-async def _adopt(work: NodeWork, file: str) -> None:
+async def _adopt_password_file(work: NodeWork, file: str) -> None:
     try:
-        await amend(work, _naming(work.node, file, work.site))
+        await run_inventory_edit(work, _password_file_edit(work.node, file, work.site))
     except NodeFailedError as error:
         raise NodeFailedError(error.id, f"{error.message}. The BMC has the password in {file}") from error
-    work.site.memory.put(UNPROVEN_LOGIN + work.node, b"")
-    work.update(after=f"password in {file}")
+    work.site.memory.put(UNPROVEN_LOGIN_KEY_PREFIX + work.node, b"")
+    work.update_record(after=f"password in {file}")
 
 
-def _write(work: NodeWork, directory: Path) -> str:
+def _write_password_file(work: NodeWork, directory: Path) -> str:
     """Write a new password to this operation's own file, and wait until both are on the disk. One that an
     interrupted run has written is kept."""
-    path = directory / f"{work.node}-{work.mark}"
+    path = directory / f"{work.node}-{work.operation_mark}"
     try:
         make_private(directory)
-        if path.exists() and path.stat().st_size > LENGTH:
+        if path.exists() and path.stat().st_size > PASSWORD_CHARS:
             return str(path)
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600), "w", encoding="ascii") as file:
             file.write(f"{new_password()}\n")
@@ -233,12 +243,12 @@ def _write(work: NodeWork, directory: Path) -> str:
     return str(path)
 
 
-async def _refusal(work: NodeWork, password: Secret | None) -> BmcError | None:
+async def _login_error(work: NodeWork, password: Secret | None) -> BmcError | None:
     """Log in with a new session, and return why that failed, or None. If `password` is None, the inventory's is
     used."""
-    session = work.site.machines.own_session(work.node, password)
+    session = work.site.bmcs.separate_session(work.node, password)
     try:
-        await retried(session.connect)
+        await retry_while_busy(session.connect)
     except BmcError as error:
         return error
     finally:
@@ -246,22 +256,24 @@ async def _refusal(work: NodeWork, password: Secret | None) -> BmcError | None:
     return None
 
 
-async def _verify(work: NodeWork, session: Controller, new: Secret, answer: Answer, refusal: str) -> None:
+async def _verify_new_password(
+    work: NodeWork, session: Controller, new: Secret, answer: ChangeReply, refusal: str
+) -> None:
     """Check that the new password works. If not, raise a `NodeFailedError` that says which password does."""
-    if await _which(work, session, new, answer) is Which.OLD:
+    if await _which_password_works(work, session, new, answer) is WhichPassword.OLD:
         why = refusal or f"{work.node}: its BMC rejects a login with the new password"
         raise NodeFailedError("rejected", f"{why}. The old password still works, and stays in the inventory")
 
 
-async def _which(work: NodeWork, session: Controller, new: Secret, answer: Answer) -> Which:
+async def _which_password_works(work: NodeWork, session: Controller, new: Secret, answer: ChangeReply) -> WhichPassword:
     """Return the password that the BMC has. Raises `NodeFailedError` if no login works."""
-    found = await password_check.which_works(
-        lambda which: _refusal(work, new if which is Which.NEW else None), answer, work.progress
+    found = await password_check.find_working_password(
+        lambda which: _login_error(work, new if which is WhichPassword.NEW else None), answer, work.show_progress
     )
-    if isinstance(found, Which):
+    if isinstance(found, WhichPassword):
         return found
-    if found.id == "bmc-auth" and await _put_back(work, session):
-        return Which.OLD
+    if found.id == "bmc-auth" and await _restore_old_password(work, session):
+        return WhichPassword.OLD
     raise NodeFailedError(
         found.id,
         f"{found.message}. The old password does not work either. The new one is in {new.file}. Keep that file",
@@ -271,13 +283,13 @@ async def _which(work: NodeWork, session: Controller, new: Secret, answer: Answe
     )
 
 
-async def _put_back(work: NodeWork, session: Controller) -> bool:
+async def _restore_old_password(work: NodeWork, session: Controller) -> bool:
     """Set the old password again, and return whether it works. The BMC may have truncated the new one, and kept the
     session."""
     try:
-        await session.set_password(await secret_of(session.target.password, work.node))
+        await session.set_password(await read_login_secret(session.target.password, work.node))
     except BmcError as error:
         work.log(f"the old password could not be put back: {error.message}")
         return False
-    await asyncio.sleep(SETTLE)
-    return await _refusal(work, None) is None
+    await asyncio.sleep(RESTORE_SETTLE_DELAY)
+    return await _login_error(work, None) is None

@@ -25,20 +25,25 @@ from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, SshKeysRotateOrder
 from plasmatui.operations.credentials import ssh_keys_plan
-from plasmatui.operations.credentials.authorized_keys import login, read_keys, tried, write_keys
-from plasmatui.operations.credentials.login_checks import after_rotation, replace_in_flake
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.credentials.authorized_keys import (
+    accepts_key,
+    login_with_key,
+    read_authorized_keys,
+    write_authorized_keys,
+)
+from plasmatui.operations.credentials.login_checks import advice_after_rotation, replace_key_in_flake
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
 
-PACE = 0.5
-SWITCH, STOP = "switch", "stop"
+POLL_INTERVAL = 0.5
+SWITCH_ANSWER, STOP_ANSWER = "switch", "stop"
 """Possible answers when hosts outside the node set do not answer."""
 
 
-async def look(
-    order: SshKeysRotateOrder, plans: tuple[NodePlan, ...], site: Site
+async def complete_plans(
+    order: SshKeysRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[SshKeysRotateOrder, tuple[NodePlan, ...]]:
     """Choose the new key's file, and add to each plan the node's current keys and which other hosts must accept the new
     one."""
@@ -46,17 +51,17 @@ async def look(
     if key and not (order.old and order.new):
         new = order.new or await asyncio.to_thread(next_path, key, units.stamp()[:8])
         order = SshKeysRotateOrder(key, new)
-    problem = await asyncio.to_thread(_problem, order)
+    problem = await asyncio.to_thread(_why_cannot_rotate, order)
     if problem:
         return order, tuple(NodePlan(plan.node, skipped=problem) for plan in plans)
-    looked = await asyncio.gather(*(_look(order, plan, site) for plan in plans))
-    silent = tuple(plan.node for plan in looked if plan.skipped)
-    notes = _notes(order, site, frozenset(plan.node for plan in plans), silent)
+    looked = await asyncio.gather(*(_complete_plan(order, plan, site) for plan in plans))
+    unreachable = tuple(plan.node for plan in looked if plan.skipped)
+    notes = _plan_notes(order, site, frozenset(plan.node for plan in plans), unreachable)
     first = next((plan for plan in looked if not plan.skipped), None)
     return order, tuple(replace(plan, notes=(*plan.notes, *notes)) if plan is first else plan for plan in looked)
 
 
-def _problem(order: SshKeysRotateOrder) -> str:
+def _why_cannot_rotate(order: SshKeysRotateOrder) -> str:
     """Return why no key can be rotated, or ""."""
     if not order.old:
         return (
@@ -75,16 +80,21 @@ def _problem(order: SshKeysRotateOrder) -> str:
     return ""
 
 
-async def _look(order: SshKeysRotateOrder, plan: NodePlan, site: Site) -> NodePlan:
+async def _complete_plan(order: SshKeysRotateOrder, plan: NodePlan, site: SiteAccess) -> NodePlan:
     """Query one node. Skip it if it does not answer: otherwise it would stop the others. If it refuses the old key it
     stays in the plan: its part fails, and the key is not switched."""
-    from plasmatui.remote.connection_errors import ConnectError, Why
+    from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
-    steps = ssh_keys_plan.steps(order, plan.node, site)
+    steps = ssh_keys_plan.plan_steps(order, plan.node, site)
     try:
-        text = await _keys_of(site, plan.node, order.old)
+        text = await _read_node_keys(site, plan.node, order.old)
     except (CommandError, NodeFailedError) as error:
-        if isinstance(error, ConnectError) and error.why in (Why.REFUSED, Why.UNREACHABLE, Why.SILENT, Why.DROPPED):
+        if isinstance(error, ConnectError) and error.why in (
+            ConnectFailure.REFUSED,
+            ConnectFailure.UNREACHABLE,
+            ConnectFailure.SILENT,
+            ConnectFailure.DROPPED,
+        ):
             return NodePlan(plan.node, skipped=error.message, cause=error.id)
         return NodePlan(
             plan.node, steps, notes=(*plan.notes, f"{error.message}. Until that is fixed, the key will not be changed")
@@ -96,14 +106,16 @@ async def _look(order: SshKeysRotateOrder, plan: NodePlan, site: Site) -> NodePl
     return NodePlan(plan.node, steps, "", (*plan.notes, note))
 
 
-def _notes(order: SshKeysRotateOrder, site: Site, chosen: frozenset[str], silent: tuple[str, ...]) -> tuple[str, ...]:
+def _plan_notes(
+    order: SshKeysRotateOrder, site: SiteAccess, chosen: frozenset[str], unreachable: tuple[str, ...]
+) -> tuple[str, ...]:
     outside = [node for node in site.inventory().nodes if node not in chosen]
     notes = [f"put {order.new}.pub into the flake and the netboot images, or each installation brings the old key back"]
     if is_generated(site.inventory()):
         notes = ["the new key replaces the old one in flake/authorized_keys. Update the nodes afterwards"]
-    if silent:
+    if unreachable:
         notes.append(
-            f"{fold(silent)}: skipped, because SSH does not answer. You will be asked before ssh.key is switched"
+            f"{fold(unreachable)}: skipped, because SSH does not answer. You will be asked before ssh.key is switched"
         )
     if outside:
         notes.append(
@@ -113,7 +125,7 @@ def _notes(order: SshKeysRotateOrder, site: Site, chosen: frozenset[str], silent
     return tuple(notes)
 
 
-def _other_hosts(site: Site) -> tuple[str, ...]:
+def _other_hosts(site: SiteAccess) -> tuple[str, ...]:
     """Return hosts that are not nodes but use the same key: a jump host, log hosts."""
     inventory = site.inventory()
     return tuple(
@@ -129,122 +141,128 @@ async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     """Install the new key on the node, then remove the old one."""
     if not order.old or not order.new:
         raise NodeFailedError("refused", f"{work.node}: the operation names no keys. Make a plan for it first")
-    await work.act("make-key", lambda: _make(work, order))
-    old, new = await asyncio.to_thread(_publics, order)
+    await work.run_change_step("make-key", lambda: _make_new_key(work, order))
+    old, new = await asyncio.to_thread(_read_public_keys, order)
     if not work.record.before:
-        work.update(before=read_key(order.old).fingerprint)
-    await work.act("add-key", lambda: _add(work, order, old, new))
-    await work.look("verify-new", lambda: _enter(work, order.new))
-    await work.look("wait-others", lambda: _wait(work, order))
-    await work.act("switch-inventory", lambda: _switch(work, order), seen=lambda: _is_switched(work, order))
-    await work.act("remove-old", lambda: _remove(work, order, old))
-    notes, update = [], f"`plasmatui update {fold(work.peers)}`"
+        work.update_record(before=read_key(order.old).fingerprint)
+    await work.run_change_step("add-key", lambda: _authorize_new_key(work, order, old, new))
+    await work.run_read_step("verify-new", lambda: _verify_login(work, order.new))
+    await work.run_read_step("wait-others", lambda: _wait_for_other_nodes(work, order))
+    await work.run_change_step(
+        "switch-inventory",
+        lambda: _switch_inventory_key(work, order),
+        took_effect=lambda: _was_key_switched(work, order),
+    )
+    await work.run_change_step("remove-old", lambda: _remove_old_key(work, order, old))
+    notes, update = [], f"`plasmatui update {fold(work.all_nodes)}`"
     in_flake = await _replace_in_flake(work, old, new)
-    if await work.look("verify-removed", lambda: tried(work.site, work.node, order.old)):
+    if await work.run_read_step("verify-removed", lambda: accepts_key(work.site, work.node, order.old)):
         way = f"Run {update}" if in_flake else f"Remove that key from the flake, and run {update}"
         notes.append(f"the node's configuration still accepts the old key. {way}")
     elif in_flake:
         notes.append(f"the flake has the new key. Run {update}")
-    notes.append(await asyncio.to_thread(after_rotation, work.node, work.site.inventory()))
-    work.update(after=read_key(order.new).fingerprint, message="; ".join(filter(None, notes)))
+    notes.append(await asyncio.to_thread(advice_after_rotation, work.node, work.site.inventory()))
+    work.update_record(after=read_key(order.new).fingerprint, message="; ".join(filter(None, notes)))
 
 
 async def _replace_in_flake(work: NodeWork, old: str, new: str) -> bool:
     try:
-        async with work.site.writing:
-            return await asyncio.to_thread(replace_in_flake, work.site.inventory(), old, new)
+        async with work.site.flake_write_lock:
+            return await asyncio.to_thread(replace_key_in_flake, work.site.inventory(), old, new)
     except OSError as error:
         work.log(f"the flake keeps the old key: {error}")
         return False
 
 
-def _publics(order: SshKeysRotateOrder) -> tuple[str, str]:
+def _read_public_keys(order: SshKeysRotateOrder) -> tuple[str, str]:
     try:
-        return public_line(order.old), public_line(order.new, _comment(order))
+        return public_line(order.old), public_line(order.new, _new_key_comment(order))
     except KeyFileError as error:
         raise NodeFailedError("ssh-refused", str(error)) from None
 
 
-def _comment(order: SshKeysRotateOrder) -> str:
+def _new_key_comment(order: SshKeysRotateOrder) -> str:
     return read_key(order.old).comment or "provisioning"
 
 
-async def _make(work: NodeWork, order: SshKeysRotateOrder) -> None:
+async def _make_new_key(work: NodeWork, order: SshKeysRotateOrder) -> None:
     try:
-        await asyncio.to_thread(make_key, order.new, _comment(order))
+        await asyncio.to_thread(make_key, order.new, _new_key_comment(order))
     except KeyFileError as error:
         raise NodeFailedError("ssh-refused", f"{work.node}: {error}") from None
 
 
-def _switched(work: NodeWork, order: SshKeysRotateOrder) -> bool:
+def _inventory_uses_new_key(work: NodeWork, order: SshKeysRotateOrder) -> bool:
     return Path(os.path.expanduser(work.site.inventory().ssh.key)) == Path(os.path.expanduser(order.new))
 
 
-async def _is_switched(work: NodeWork, order: SshKeysRotateOrder) -> bool:
-    return _switched(work, order)
+async def _was_key_switched(work: NodeWork, order: SshKeysRotateOrder) -> bool:
+    return _inventory_uses_new_key(work, order)
 
 
-async def _keys_of(site: Site, node: str, key: str) -> str:
-    async with login(site, node, key) as host:
-        return (await read_keys(host))[1]
+async def _read_node_keys(site: SiteAccess, node: str, key: str) -> str:
+    async with login_with_key(site, node, key) as host:
+        return (await read_authorized_keys(host))[1]
 
 
-async def _add(work: NodeWork, order: SshKeysRotateOrder, old: str, new: str) -> None:
+async def _authorize_new_key(work: NodeWork, order: SshKeysRotateOrder, old: str, new: str) -> None:
     """Add the new key to the node's authorized keys. Raises NodeFailedError, CommandError: the node cannot be reached,
     or another program manages the file."""
-    async with login(work.site, work.node, order.new if _switched(work, order) else order.old) as host:
-        path, text = await read_keys(host)
+    async with login_with_key(
+        work.site, work.node, order.new if _inventory_uses_new_key(work, order) else order.old
+    ) as host:
+        path, text = await read_authorized_keys(host)
         changed = with_key(text, old, new)
         if changed != text:
-            await write_keys(host, path, changed)
+            await write_authorized_keys(host, path, changed)
             work.log(f"{path}: {new.split(None, 2)[0]} {read_key(order.new).fingerprint} was added")
 
 
-async def _enter(work: NodeWork, key: str) -> None:
+async def _verify_login(work: NodeWork, key: str) -> None:
     """Log in with only this key."""
-    async with login(work.site, work.node, key):
+    async with login_with_key(work.site, work.node, key):
         work.log(f"{work.node} accepts {key}")
 
 
-async def _wait(work: NodeWork, order: SshKeysRotateOrder) -> None:
+async def _wait_for_other_nodes(work: NodeWork, order: SshKeysRotateOrder) -> None:
     """Wait until all nodes of the set accept the new key. All but the first then wait until the first has switched.
 
     Raises:
         NodeFailedError: "peers": a node does not accept it.
     """
-    if _switched(work, order):
+    if _inventory_uses_new_key(work, order):
         return
-    work.turns.ready(work.node)
-    stopped = await work.turns.turn(work.node, work.progress)
-    first = min(work.peers)
-    async for _ in Polls(PACE):
-        if (stopped := stopped or work.turns.stopped) or work.node == first or _switched(work, order):
+    work.turns.mark_ready(work.node)
+    stopped = await work.turns.wait_for_turn(work.node, work.show_progress)
+    first = min(work.all_nodes)
+    async for _ in PollLoop(POLL_INTERVAL):
+        if (stopped := stopped or work.turns.stop_reason) or work.node == first or _inventory_uses_new_key(work, order):
             break
-        work.progress(f"{first} switches the inventory")
-    if stopped and not _switched(work, order):
+        work.show_progress(f"{first} switches the inventory")
+    if stopped and not _inventory_uses_new_key(work, order):
         text = f"the node accepts both keys. The old key stays in use as ssh.key: {stopped}"
         raise NodeFailedError("peers", f"{work.node}: {text}")
 
 
-async def _switch(work: NodeWork, order: SshKeysRotateOrder) -> None:
+async def _switch_inventory_key(work: NodeWork, order: SshKeysRotateOrder) -> None:
     """Name the new key in the inventory, if no host would refuse it.
 
     Raises:
         NodeFailedError: "peers": a host outside the set refuses the new key; "inventory": it cannot be edited.
         NodeLeftError: a person chose to stop.
     """
-    if _switched(work, order):
+    if _inventory_uses_new_key(work, order):
         return
-    await _see_outside(work, order)
+    await _check_outside_hosts(work, order)
     try:
-        diff = await work.site.amend(lambda editor: editor.set_ssh_key(_written(work, order.new)))
+        diff = await work.site.edit_inventory(lambda editor: editor.set_ssh_key(_format_like_old_path(work, order.new)))
     except EditError as error:
         raise NodeFailedError("inventory", f"{work.node}: ssh.key cannot be switched: {error}") from None
     for line in diff.splitlines():
         work.log(line)
 
 
-def _written(work: NodeWork, path: str) -> str:
+def _format_like_old_path(work: NodeWork, path: str) -> str:
     """Return the path written like the old one: with ~ if that has one."""
     home = Path.home()
     if work.site.inventory().ssh.key.startswith("~") and Path(path).is_relative_to(home):
@@ -252,17 +270,17 @@ def _written(work: NodeWork, path: str) -> str:
     return path
 
 
-async def _see_outside(work: NodeWork, order: SshKeysRotateOrder) -> None:
+async def _check_outside_hosts(work: NodeWork, order: SshKeysRotateOrder) -> None:
     site = work.site
-    outside = [node for node in site.inventory().nodes if node not in work.peers]
+    outside = [node for node in site.inventory().nodes if node not in work.all_nodes]
     hosts = _other_hosts(site)
     answers = await asyncio.gather(
-        *(_asked(partial(tried, site, node, order.new)) for node in outside),
-        *(_asked(partial(site.hosts().lets_in, host, order.new)) for host in hosts),
+        *(_answer_or_error(partial(accepts_key, site, node, order.new)) for node in outside),
+        *(_answer_or_error(partial(site.hosts().accepts_key, host, order.new)) for host in hosts),
     )
     found = dict(zip((*outside, *hosts), answers, strict=True))
     refused = [name for name, answer in found.items() if answer is False]
-    silent = [name for name, answer in found.items() if isinstance(answer, str)]
+    unreachable = [name for name, answer in found.items() if isinstance(answer, str)]
     if refused:
         text = (
             f"{', '.join(refused[:5])} {'do' if len(refused) > 1 else 'does'} not accept the new key, and could no "
@@ -270,19 +288,19 @@ async def _see_outside(work: NodeWork, order: SshKeysRotateOrder) -> None:
         )
         hint = f"Add {'them' if len(refused) > 1 else 'it'} to the set, or authorize {shlex.quote(order.new)}.pub there"
         raise NodeFailedError("peers", f"{work.node}: {text}. The key was not switched. {hint}")
-    if silent:
-        work.log("\n".join(f"{name}: {found[name]}" for name in silent))
-        names = fold(silent)
-        answer = await work.ask(
+    if unreachable:
+        work.log("\n".join(f"{name}: {found[name]}" for name in unreachable))
+        names = fold(unreachable)
+        answer = await work.ask_operator(
             f"{names}: SSH does not answer, so the new key could not be tested. Once ssh.key is switched, {order.old} "
             "may be the only way in",
-            {SWITCH: "switch", STOP: "leave both keys everywhere"},
+            {SWITCH_ANSWER: "switch", STOP_ANSWER: "leave both keys everywhere"},
         )
-        if answer == STOP:
-            raise NodeLeftError("ssh.key was not changed, because the answer was stop. The node accepts both keys")
+        if answer == STOP_ANSWER:
+            raise NodeCancelledError("ssh.key was not changed, because the answer was stop. The node accepts both keys")
 
 
-async def _asked(ask: Callable[[], Awaitable[bool]]) -> bool | str:
+async def _answer_or_error(ask: Callable[[], Awaitable[bool]]) -> bool | str:
     """Return whether the host accepts the key, or why that is unknown."""
     try:
         return await ask()
@@ -290,23 +308,23 @@ async def _asked(ask: Callable[[], Awaitable[bool]]) -> bool | str:
         return error.message
 
 
-async def _remove(work: NodeWork, order: SshKeysRotateOrder, old: str) -> None:
+async def _remove_old_key(work: NodeWork, order: SshKeysRotateOrder, old: str) -> None:
     """Remove the old key. The connection stays open until a second one has shown that the new key is accepted.
 
     Raises:
         NodeFailedError: "ssh-refused": it is not accepted; the old key was put back.
     """
-    async with login(work.site, work.node, order.new) as host:
-        path, text = await read_keys(host)
+    async with login_with_key(work.site, work.node, order.new) as host:
+        path, text = await read_authorized_keys(host)
         left = without_key(text, old)
         if left == text:
             work.log(f"{path} does not hold the old key")
             return
-        await write_keys(host, path, left)
+        await write_authorized_keys(host, path, left)
         try:
-            await _enter(work, order.new)
+            await _verify_login(work, order.new)
         except CommandError as error:
-            await write_keys(host, path, text)
+            await write_authorized_keys(host, path, text)
             why = (
                 f"the new key was refused after the old one was removed ({error.message}), so the old key was put back"
             )

@@ -4,23 +4,23 @@ start."""
 from __future__ import annotations
 
 from plasmatui.model.operation import NodePlan, Order, SshKeysRotateOrder
-from plasmatui.operations.credentials.ssh_keys_plan import steps, waves
-from plasmatui.operations.kind import does
+from plasmatui.operations.credentials.ssh_keys_plan import plan_steps, plan_waves
+from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
 
-async def look(
-    order: SshKeysRotateOrder, plans: tuple[NodePlan, ...], site: Site
+async def complete_plans(
+    order: SshKeysRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
     """Choose the new key's file. Add to each plan the node's current key, and which other hosts must accept the new
     one."""
     from plasmatui.operations.credentials import ssh_key_rotation
 
-    return await ssh_key_rotation.look(order, plans, site)
+    return await ssh_key_rotation.complete_plans(order, plans, site)
 
 
-@does(SshKeysRotateOrder, steps, bmc=False, look=look, waves=waves)
+@implements(SshKeysRotateOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves)
 async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     """Install the new key on the node, then remove the old one."""
     from plasmatui.operations.credentials import ssh_key_rotation

@@ -7,18 +7,18 @@ from __future__ import annotations
 
 from plasmatui.model.operation import SshKeysRotateOrder, Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-LIMIT = 120.0
+STEP_TIMEOUT = 120.0
 """Seconds for the steps on one node."""
 
-TOGETHER_LIMIT = 7 * 86400.0
+WAIT_FOR_OTHERS_TIMEOUT = 7 * 86400.0
 """Seconds that a node waits for the others: another operation may hold one, or a person may have to answer."""
 
-SWITCH_LIMIT = 600.0
+SWITCH_INVENTORY_TIMEOUT = 600.0
 
 
-def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: SshKeysRotateOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: create, add, test, wait for the others, switch, remove the old key."""
     old, new = order.old or site.inventory().ssh.key or "OLD", order.new or "NEW"
     ssh = f"ssh {node} "
@@ -27,7 +27,7 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             "make-key",
             "Create the new key, unless it exists",
             f"ssh-keygen -t ed25519 -f {new}",
-            LIMIT,
+            STEP_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
             repeatable=True,
@@ -36,7 +36,7 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             "add-key",
             "Authorize the new key beside the old one",
             f"{ssh}add {new}.pub to ~/.ssh/authorized_keys",
-            LIMIT,
+            STEP_TIMEOUT,
             proof="authorized_keys holds both",
             effect=Effect.HARMLESS,
             repeatable=True,
@@ -45,20 +45,20 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             "verify-new",
             "Log in with only the new key, over a separate connection",
             f"ssh -i {new} {node} true",
-            LIMIT,
+            STEP_TIMEOUT,
         ),
         Step(
             "wait-others",
             "Wait until every node of the set accepts the new key. Otherwise the old key stays in use",
             "-",
-            TOGETHER_LIMIT,
+            WAIT_FOR_OTHERS_TIMEOUT,
             effect=Effect.QUEUES,
         ),
         Step(
             "switch-inventory",
             "Set the new key in the inventory, once for all nodes",
             f"edit {site.inventory().path}: ssh.key: {new}",
-            SWITCH_LIMIT,
+            SWITCH_INVENTORY_TIMEOUT,
             precondition="nodes outside the set accept the new key too. You are asked if one does not answer",
             proof="the engine uses it",
             effect=Effect.EDITS_INVENTORY,
@@ -68,18 +68,22 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             "remove-old",
             "Remove the old key, over a connection with the new one",
             f"ssh -i {new} {node} remove {old}.pub from ~/.ssh/authorized_keys",
-            LIMIT,
+            STEP_TIMEOUT,
             precondition="the inventory names the new key",
             proof="a new connection with the new key works. If it does not, the old key is put back",
             effect=Effect.HARMLESS,
             repeatable=True,
         ),
         Step(
-            "verify-removed", "Check that the old key is refused", f"ssh -i {old} {node} true", LIMIT, phase=Phase.CHECK
+            "verify-removed",
+            "Check that the old key is refused",
+            f"ssh -i {old} {node} true",
+            STEP_TIMEOUT,
+            phase=Phase.CHECK,
         ),
     )
 
 
-def waves(order: SshKeysRotateOrder, nodes: tuple[str, ...], site: Site) -> tuple[tuple[str, ...], ...]:
+def plan_waves(order: SshKeysRotateOrder, nodes: tuple[str, ...], site: SiteAccess) -> tuple[tuple[str, ...], ...]:
     """Put all nodes in one wave: none continues before all are ready."""
     return (nodes,)

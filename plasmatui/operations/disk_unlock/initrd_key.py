@@ -16,24 +16,24 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.update.generations import LIMIT
-from plasmatui.remote.answers import until_answered
-from plasmatui.remote.retrying import ask
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.remote.answers import retry_until_answered
+from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import last_lines
 
-_STEP = "initrd-key"
+_INITRD_KEY_STEP = "initrd-key"
 
 
-def initrd_key_steps(node: str, site: Site) -> tuple[Step, ...]:
+def initrd_key_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the step of `send_initrd_key`, if the node needs it."""
     inventory = site.inventory()
     if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) != initrd.OVER_SSH:
         return ()
     text = "Give it the host key for unlocking its disk over SSH, unless it has one"
     command = f"ssh {node} write {initrd.HOST_KEY_PATH}"
-    return (Step(_STEP, text, command, 2 * LIMIT, effect=Effect.HARMLESS, repeatable=True),)
+    return (Step(_INITRD_KEY_STEP, text, command, 2 * QUERY_TIMEOUT, effect=Effect.HARMLESS, repeatable=True),)
 
 
 async def send_initrd_key(work: NodeWork) -> None:
@@ -42,49 +42,53 @@ async def send_initrd_key(work: NodeWork) -> None:
     Raises:
         NodeFailedError: "secrets": the key cannot be kept on this host.
     """
-    if work.is_planned(_STEP) and (work.history.was_done(_STEP) or not work.committed):
-        await work.act(_STEP, lambda: _send(work))
+    if work.is_planned(_INITRD_KEY_STEP) and (work.history.was_done_earlier(_INITRD_KEY_STEP) or not work.committed):
+        await work.run_change_step(_INITRD_KEY_STEP, lambda: _send_key_if_missing(work))
 
 
-async def _send(work: NodeWork) -> None:
-    from plasmatui.nix.extra_files import SecretsError, initrd_host_key, require_secrets
+async def _send_key_if_missing(work: NodeWork) -> None:
+    from plasmatui.nix.extra_files import SecretsError, ensure_initrd_host_key, require_secrets
 
-    if await _has_key(work):
-        await _compare(work)
+    if await _node_has_key(work):
+        await _warn_if_key_differs(work)
         return
     try:
         await asyncio.to_thread(require_secrets, work.site.inventory())
-        key = await asyncio.to_thread(initrd_host_key, Path(work.site.inventory().secrets, work.node))
+        key = await asyncio.to_thread(ensure_initrd_host_key, Path(work.site.inventory().secrets, work.node))
     except SecretsError as error:
         raise NodeFailedError("secrets", f"{work.node}: {'; '.join(error.problems)}", error.problems) from error
-    host = system(work)
-    await ask(host, ("mkdir", "-p", "-m", "700", posixpath.dirname(initrd.HOST_KEY_PATH)), limit=LIMIT, check=True)
-    await until_answered(lambda: host.put(key, initrd.HOST_KEY_PATH, mode=0o600, limit=LIMIT))
+    host = system_host(work)
+    await run_with_retries(
+        host, ("mkdir", "-p", "-m", "700", posixpath.dirname(initrd.HOST_KEY_PATH)), timeout=QUERY_TIMEOUT, check=True
+    )
+    await retry_until_answered(lambda: host.write_file(key, initrd.HOST_KEY_PATH, mode=0o600, timeout=QUERY_TIMEOUT))
 
 
-async def _has_key(work: NodeWork) -> bool:
+async def _node_has_key(work: NodeWork) -> bool:
     """Whether the node has the key. Only a clear "no" lets a key be written."""
     argv = ("test", "-s", initrd.HOST_KEY_PATH)
-    ran = await ask(system(work), argv, limit=LIMIT)
+    ran = await run_with_retries(system_host(work), argv, timeout=QUERY_TIMEOUT)
     if ran.status not in (0, 1):
         raise CommandFailedError(work.node, argv, ran.status, last_lines(ran.err))
     return ran.status == 0
 
 
-async def _compare(work: NodeWork) -> None:
+async def _warn_if_key_differs(work: NodeWork) -> None:
     """Warn if this host would not recognise the node's initrd. Another host may, so the node's key stays."""
     from plasmatui.flake.deployed import text_of
-    from plasmatui.nix.recipients import ssh_public
+    from plasmatui.nix.recipients import ssh_public_key_of
 
     file = Path(work.site.inventory().secrets, work.node, initrd.HOST_KEY)
-    ours = ssh_public((await asyncio.to_thread(text_of, file)).encode(errors="replace"))
+    ours = ssh_public_key_of((await asyncio.to_thread(text_of, file)).encode(errors="replace"))
     if ours:
-        theirs = await until_answered(lambda: system(work).get(initrd.HOST_KEY_PATH, limit=LIMIT))
-        if ssh_public(theirs) == ours:
+        theirs = await retry_until_answered(
+            lambda: system_host(work).read_file(initrd.HOST_KEY_PATH, timeout=QUERY_TIMEOUT)
+        )
+        if ssh_public_key_of(theirs) == ours:
             return
     warning = (
         f"its initrd keeps a host key that is not in {file}, so this host cannot unlock its disk. Copy that file from "
         f"the host that installed it, or from {initrd.HOST_KEY_PATH} on the node"
     )
     work.log(warning)
-    work.update(message="; ".join(filter(None, (work.record.message, warning))))
+    work.update_record(message="; ".join(filter(None, (work.record.message, warning))))

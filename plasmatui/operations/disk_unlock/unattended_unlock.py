@@ -17,9 +17,9 @@ from plasmatui.base import masking
 from plasmatui.inventory import initrd
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.command import CommandError
-from plasmatui.operations.custom_commands import try_command, unusable, words_for
+from plasmatui.operations.custom_commands import command_argv, try_command, why_command_unusable
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.text import last_lines
 from plasmatui.workloads import hooks
 
@@ -27,18 +27,18 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
     from plasmatui.remote.hosts import Hosts
 
-INTERVAL: Final = 5.0
+RETRY_INTERVAL: Final = 5.0
 
 REFUSED_LOGIN_INTERVAL: Final = 15.0
 """Seconds between attempts after a refused login. sshd shuts a host out that keeps failing to log in
 (PerSourcePenalties)."""
 
-OPEN_TIMEOUT: Final = 120.0
+UNLOCK_TIMEOUT: Final = 120.0
 """Seconds for trying a passphrase. cryptsetup aims at 2 s for each of up to 32 key slots (cryptsetup-luksFormat(8))."""
 
 
 @dataclass(frozen=True)
-class Keys:
+class UnlockKeys:
     """What opens a node's disk over SSH.
 
     Attributes:
@@ -50,7 +50,7 @@ class Keys:
     passphrase_file: Path
 
 
-def has_keys(inventory: Inventory, node: str) -> bool:
+def has_unlock_keys(inventory: Inventory, node: str) -> bool:
     """Whether the node's secrets have both keys, and its profile does not forbid their use."""
     if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) == initrd.ON_CONSOLE:
         return False
@@ -59,17 +59,17 @@ def has_keys(inventory: Inventory, node: str) -> bool:
     return False
 
 
-def read_keys(inventory: Inventory, node: str) -> Keys:
-    """Read the keys of a node that `has_keys`.
+def read_unlock_keys(inventory: Inventory, node: str) -> UnlockKeys:
+    """Read the keys of a node that `has_unlock_keys`.
 
     Raises:
         CommandError: "secrets": one cannot be read or used.
     """
-    from plasmatui.nix.recipients import ssh_public
+    from plasmatui.nix.recipients import ssh_public_key_of
 
     host_key, disk_key = (Path(inventory.secrets, node, name) for name in (initrd.HOST_KEY, initrd.DISK_KEY))
     try:
-        public, passphrase = ssh_public(host_key.read_bytes()), initrd.passphrase_in(disk_key.read_bytes())
+        public, passphrase = ssh_public_key_of(host_key.read_bytes()), initrd.passphrase_in(disk_key.read_bytes())
     except OSError as error:
         raise CommandError("secrets", f"{error.filename} cannot be read: {error.strerror}") from None
     if not public:
@@ -77,10 +77,10 @@ def read_keys(inventory: Inventory, node: str) -> Keys:
     if not passphrase:
         raise CommandError("secrets", f"{disk_key} is not one line of text")
     masking.add(passphrase.decode(errors="surrogateescape"))
-    return Keys(public, passphrase, disk_key)
+    return UnlockKeys(public, passphrase, disk_key)
 
 
-def hooks_for(inventory: Inventory, node: str) -> dict[str, OwnCommand]:
+def unlock_hooks_of(inventory: Inventory, node: str) -> dict[str, OwnCommand]:
     """Return the node's hooks `unlock` by their place in the inventory."""
     found = hooks.hooks_of(inventory, node).items()
     return {hooks.label(service, "unlock"): each["unlock"] for service, each in found if "unlock" in each}
@@ -88,32 +88,32 @@ def hooks_for(inventory: Inventory, node: str) -> dict[str, OwnCommand]:
 
 def can_unlock(inventory: Inventory, node: str) -> bool:
     """Whether there is a way to open the node's disk without a person."""
-    return has_keys(inventory, node) or bool(hooks_for(inventory, node))
+    return has_unlock_keys(inventory, node) or bool(unlock_hooks_of(inventory, node))
 
 
 @contextlib.asynccontextmanager
-async def _initrd_of(node: str, hosts: Hosts, keys: Keys) -> AsyncIterator[Host]:
+async def _connect_to_initrd(node: str, hosts: Hosts, keys: UnlockKeys) -> AsyncIterator[Host]:
     host = hosts.initrd(node, keys.host_key, initrd.PORT)
     try:
         yield host
     finally:
-        await host.shut("the initrd is no longer needed")
+        await host.close_permanently("the initrd is no longer needed")
 
 
-async def is_in_initrd(node: str, site: Site) -> bool:
+async def is_locked_in_initrd(node: str, site: SiteAccess) -> bool:
     """Whether the node's initrd answers on SSH and asks for the passphrase. This needs no console."""
-    return await initrd_asks(node, site.inventory(), site.hosts)
+    return await initrd_asks_for_passphrase(node, site.inventory(), site.hosts)
 
 
-async def initrd_asks(node: str, inventory: Inventory, hosts: Callable[[], Hosts]) -> bool:
+async def initrd_asks_for_passphrase(node: str, inventory: Inventory, hosts: Callable[[], Hosts]) -> bool:
     """Whether the node's initrd answers on SSH and asks for the passphrase. This variant is for monitoring, which has
-    no `Site`."""
-    if not has_keys(inventory, node):
+    no `SiteAccess`."""
+    if not has_unlock_keys(inventory, node):
         return False
     try:
-        keys = await asyncio.to_thread(read_keys, inventory, node)
-        async with _initrd_of(node, hosts(), keys) as host:
-            return (await host.run((initrd.COMMAND, "--asks"), limit=INTERVAL * 3)).status == 0
+        keys = await asyncio.to_thread(read_unlock_keys, inventory, node)
+        async with _connect_to_initrd(node, hosts(), keys) as host:
+            return (await host.run((initrd.COMMAND, "--asks"), timeout=RETRY_INTERVAL * 3)).status == 0
     except CommandError:
         return False
 
@@ -122,90 +122,98 @@ class Unlocker:
     """Tries to open the disk during one boot.
 
     Attributes:
-        opened: the initrd has confirmed that the disk is open.
-        rejected: it has refused the passphrase that we hold. That one is not sent again.
-        failures: why the last attempt of each way failed.
+        is_unlocked: the initrd has confirmed that the disk is open.
+        is_passphrase_rejected: it has refused the passphrase that we hold. That one is not sent again.
+        failure_by_method: why the last attempt of each way failed.
     """
 
     def __init__(self, work: NodeWork) -> None:
-        self.opened = False
-        self.failures: dict[str, str] = {}
+        self.is_unlocked = False
+        self.failure_by_method: dict[str, str] = {}
         self._work = work
-        self._rejected = b""
+        self._rejected_passphrase = b""
 
     @property
-    def rejected(self) -> bool:
-        return bool(self._rejected) and not self.opened
+    def is_passphrase_rejected(self) -> bool:
+        return bool(self._rejected_passphrase) and not self.is_unlocked
 
     async def run(self, prompted: asyncio.Event) -> None:
         """Try every way until it succeeds. `prompted` is set when the console shows the prompt."""
         inventory, node = self._work.site.inventory(), self._work.node
         async with asyncio.TaskGroup() as ways:
-            if has_keys(inventory, node):
-                ways.create_task(self._over_ssh(), name=f"unlock {node} over SSH")
-            for place, hook in hooks_for(inventory, node).items():
-                ways.create_task(self._by_hook(place, hook, prompted), name=f"{place} of {node}")
+            if has_unlock_keys(inventory, node):
+                ways.create_task(self._unlock_over_ssh(), name=f"unlock {node} over SSH")
+            for place, hook in unlock_hooks_of(inventory, node).items():
+                ways.create_task(self._unlock_by_hook(place, hook, prompted), name=f"{place} of {node}")
 
-    async def _over_ssh(self) -> None:
-        from plasmatui.remote.connection_errors import ConnectError, Why
+    async def _unlock_over_ssh(self) -> None:
+        from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
-        while not self.opened:
-            interval = INTERVAL
+        while not self.is_unlocked:
+            interval = RETRY_INTERVAL
             try:
                 await self._send_passphrase()
             except CommandError as error:
                 why = error.why if isinstance(error, ConnectError) else None
-                if why is Why.HOST_KEY:
+                if why is ConnectFailure.HOST_KEY:
                     reason = f"the host key on port {initrd.PORT} is not {initrd.HOST_KEY}, so no passphrase was sent"
                 else:
                     reason = error.fault
                 # For most of a boot nothing listens there, which is not worth a line in the log.
-                self._failed("ssh", reason, log=why not in (Why.REFUSED, Why.UNREACHABLE, Why.SILENT))
-                interval = REFUSED_LOGIN_INTERVAL if why in (Why.DENIED, Why.HOST_KEY) else INTERVAL
+                self._record_failure(
+                    "ssh",
+                    reason,
+                    log=why not in (ConnectFailure.REFUSED, ConnectFailure.UNREACHABLE, ConnectFailure.SILENT),
+                )
+                interval = (
+                    REFUSED_LOGIN_INTERVAL
+                    if why in (ConnectFailure.DENIED, ConnectFailure.HOST_KEY)
+                    else RETRY_INTERVAL
+                )
             await asyncio.sleep(interval)
 
     async def _send_passphrase(self) -> None:
         work = self._work
-        keys = await asyncio.to_thread(read_keys, work.site.inventory(), work.node)
-        if keys.passphrase == self._rejected:
+        keys = await asyncio.to_thread(read_unlock_keys, work.site.inventory(), work.node)
+        if keys.passphrase == self._rejected_passphrase:
             return
-        async with _initrd_of(work.node, work.site.hosts(), keys) as host:
-            if (await host.run((initrd.COMMAND, "--asks"), limit=INTERVAL * 3)).status == initrd.NOT_ASKED:
+        async with _connect_to_initrd(work.node, work.site.hosts(), keys) as host:
+            if (await host.run((initrd.COMMAND, "--asks"), timeout=RETRY_INTERVAL * 3)).status == initrd.NOT_ASKED:
                 return
             # Before the answer: the initrd may end, and sshd with it, as soon as the disk is open.
             work.log(f"sending {initrd.DISK_KEY} to its initrd, which has shown the right host key")
             work.audit(f"ssh -p {initrd.PORT} {work.node} {initrd.COMMAND} < {initrd.DISK_KEY}", before="", after="")
-            done = await host.run((initrd.COMMAND,), limit=OPEN_TIMEOUT, input=keys.passphrase + b"\n")
+            done = await host.run((initrd.COMMAND,), timeout=UNLOCK_TIMEOUT, input=keys.passphrase + b"\n")
         if done.status == 0:
-            self.opened = True
-            self.failures.pop("ssh", None)
+            self.is_unlocked = True
+            self.failure_by_method.pop("ssh", None)
             work.log("its disk is unlocked")
         elif done.status == initrd.REJECTED:
-            self._rejected = keys.passphrase
-            self._failed("ssh", f"{keys.passphrase_file} does not unlock the disk")
+            self._rejected_passphrase = keys.passphrase
+            self._record_failure("ssh", f"{keys.passphrase_file} does not unlock the disk")
         elif done.status != initrd.NOT_ASKED:
             output = "".join(last_lines(done.err)[-1:])
-            self._failed("ssh", f"{initrd.COMMAND} in its initrd exited with status {done.status}: {output}")
+            self._record_failure("ssh", f"{initrd.COMMAND} in its initrd exited with status {done.status}: {output}")
 
-    async def _by_hook(self, place: str, hook: OwnCommand, prompted: asyncio.Event) -> None:
+    async def _unlock_by_hook(self, place: str, hook: OwnCommand, prompted: asyncio.Event) -> None:
         work = self._work
-        if why := unusable(place, hook, work.node, work.site.inventory()):
-            self._failed(place, why)
+        if why := why_command_unusable(place, hook, work.node, work.site.inventory()):
+            self._record_failure(place, why)
             return
         # A hook that found nothing to do before the prompt appeared has opened nothing, and gets a second turn.
         while True:
             if why := await try_command(work, hook):
-                self._failed(place, f"{place}: {why}")
-                await asyncio.sleep(INTERVAL)
+                self._record_failure(place, f"{place}: {why}")
+                await asyncio.sleep(RETRY_INTERVAL)
                 continue
-            self.failures.pop(place, None)
+            self.failure_by_method.pop(place, None)
             work.log(f"{place} has succeeded")
-            work.audit(shlex.join(words_for(hook, work.node, work.site.inventory())), before="", after="")
+            work.audit(shlex.join(command_argv(hook, work.node, work.site.inventory())), before="", after="")
             if prompted.is_set():
                 return
             await prompted.wait()
 
-    def _failed(self, way: str, reason: str, *, log: bool = True) -> None:
-        if log and self.failures.get(way) != reason:
+    def _record_failure(self, method: str, reason: str, *, log: bool = True) -> None:
+        if log and self.failure_by_method.get(method) != reason:
             self._work.log(reason)
-        self.failures[way] = reason
+        self.failure_by_method[method] = reason

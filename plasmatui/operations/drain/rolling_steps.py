@@ -17,38 +17,44 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import NodePlan, RebootOrder, RollbackOrder, Step, UpdateOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, StepResult, without_node
-from plasmatui.operations.drain.drain import CORDONED, move_leader, services_of, stop_service_steps, stop_services
-from plasmatui.operations.drain.workloads import cordon_steps, empty, put_back, uncordon_steps
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.drain.drain import (
+    CORDONED_FLAG,
+    services_of,
+    stop_service_steps,
+    stop_services,
+    transfer_etcd_leadership,
+)
+from plasmatui.operations.drain.workloads import cordon_and_empty, cordon_steps, uncordon_steps, uncordon_workloads
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.plan_recheck import CONTINUE
-from plasmatui.operations.runner.rollout import Waves, waves
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE
+from plasmatui.operations.runner.rollout import Waves, group_into_waves
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.workloads.preview import with_drain
 
-TURN_LIMIT = 7 * 86400.0
+TURN_TIMEOUT = 7 * 86400.0
 """Seconds that a node may wait for the nodes before it."""
 
 
-WINDOW_PACE = 5.0
+WINDOW_POLL_INTERVAL = 5.0
 """Seconds between two checks whether a maintenance window is open."""
 
-HANDOVER = "the API cannot transfer leadership, so a new leader will be elected when the node restarts"
-HANDED_OVER = "it will transfer leadership first"
+NO_HANDOVER_TEXT = "the API cannot transfer leadership, so a new leader will be elected when the node restarts"
+HANDOVER_FIRST_TEXT = "it will transfer leadership first"
 
-HANDOVER_LIMIT = 60.0
+HANDOVER_TIMEOUT = 60.0
 
-DRAINED = "drained"
+DRAINED_FLAG = "drained"
 """Flag of a drained node while an operation works on it. It outlives a restart of the engine, and a failure."""
 
-DRAINING = "draining"
+DRAINING_FLAG = "draining"
 """Flag of a node whose drain has failed or was cancelled, while an operation works on it. It was meant to be out of
 service, and stays so."""
 
 R = TypeVar("R", UpdateOrder, RebootOrder, RollbackOrder)
 
 
-class Rolling(Protocol):
+class MaintenanceOptions(Protocol):
     """How a node leaves service. With `drain`, its work is moved away first. With `any_time`, no maintenance window is
     waited for."""
 
@@ -59,55 +65,59 @@ class Rolling(Protocol):
     def any_time(self) -> bool: ...
 
 
-def waves_of(order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str, ...], site: Site) -> Waves:
-    """Group nodes into waves; see `rollout.waves`. Nodes that a rollback found unhealthy go first: their voters
-    together with one other, since a group may need several back before any is healthy, and then the rest at once.
-    Empty nodes do not wait for busy ones. The engine's own host goes last: its change may restart the engine."""
+def plan_rolling_waves(
+    order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str, ...], site: SiteAccess
+) -> Waves:
+    """Group nodes into waves; see `rollout.group_into_waves`. Nodes that a rollback found unhealthy go first: their
+    voters together with one other, since a group may need several back before any is healthy, and then the rest at
+    once. Empty nodes do not wait for busy ones. The engine's own host goes last: its change may restart the engine."""
     known = site.inventory().nodes
     last = tuple(filter(site.identities.is_own_host, nodes))
     nodes = tuple(node for node in nodes if node not in last)
     voters = {node for node in nodes if node in known and known[node].voter}
-    ill = [node for node in nodes if isinstance(order, RollbackOrder) and node in order.unhealthy]
-    later = tuple(node for node in ill if node not in voters)[1:]
-    first = tuple(node for node in ill if node not in later)
-    others = sorted((node for node in nodes if node not in ill), key=frozenset(order.busy).__contains__)
+    unhealthy = [node for node in nodes if isinstance(order, RollbackOrder) and node in order.unhealthy]
+    later = tuple(node for node in unhealthy if node not in voters)[1:]
+    first = tuple(node for node in unhealthy if node not in later)
+    others = sorted((node for node in nodes if node not in unhealthy), key=frozenset(order.busy).__contains__)
     canary = not isinstance(order, RollbackOrder) or order.canary
     profiles = {node: known[node].profile for node in others if node in known}
-    rest = waves(others, voters, order.leaders, order.batch, canary=canary, profiles=profiles)
+    rest = group_into_waves(others, voters, order.leaders, order.batch, canary=canary, profiles=profiles)
     return (*filter(None, (first, later)), *rest, *((node,) for node in last))
 
 
-def may_keep_services_stopped(order: UpdateOrder | RebootOrder | RollbackOrder, node: str, site: Site) -> bool:
+def may_keep_services_stopped(order: UpdateOrder | RebootOrder | RollbackOrder, node: str, site: SiteAccess) -> bool:
     """Whether the node is drained, and may get a command without a reboot. It is no canary then, since it does not show
     what the command does to the services."""
-    return isinstance(order, RebootOrder) and bool(order.run) and order.if_needed and was_drained(node, site)
+    return isinstance(order, RebootOrder) and bool(order.run) and order.if_needed and was_drained_by_user(node, site)
 
 
 def is_canary(work: NodeWork, untried: Collection[str] = ()) -> bool:
     """Whether the node is the first of its profile that this operation changes: other profiles run other units.
     Ask at its turn. `untried`: nodes before it that do not count."""
     known = work.site.inventory().nodes
-    before = (node for node in work.turns.before(work.node) if node not in untried)
+    before = (node for node in work.turns.nodes_before(work.node) if node not in untried)
     return all(node not in known or known[node].profile != known[work.node].profile for node in before)
 
 
-def was_drained(node: str, site: Site) -> bool:
+def was_drained_by_user(node: str, site: SiteAccess) -> bool:
     """Whether a person has drained the node. Only `undrain` ends that."""
     return site.state(node).is_drained
 
 
-def _was_draining(node: str, site: Site) -> bool:
+def _was_draining(node: str, site: SiteAccess) -> bool:
     return site.state(node).is_draining
 
 
-def _etcds(node: str, site: Site) -> list[str]:
+def _etcds_it_may_lead(node: str, site: SiteAccess) -> list[str]:
     """Return the etcds that a node may lead."""
     inventory = site.inventory()
     names = (name for name in services_of(node, site) if name in inventory.services and inventory.nodes[node].voter)
     return [name for name in names if inventory.services[name].kind == "etcd"]
 
 
-async def with_turns(order: R, plans: tuple[NodePlan, ...], site: Site) -> tuple[R, tuple[NodePlan, ...]]:
+async def with_waves_and_drains(
+    order: R, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[R, tuple[NodePlan, ...]]:
     """Return the order with the current raft leaders and the busy nodes, and plans that show each node's turn, the
     leaders, and what its drain would do."""
     from plasmatui.cluster.members import read_groups
@@ -121,21 +131,21 @@ async def with_turns(order: R, plans: tuple[NodePlan, ...], site: Site) -> tuple
     busy = tuple(node for node, found in facts.items() if any(each.count for each in found))
     busy += tuple(node for node in taking if node not in busy and may_keep_services_stopped(order, node, site))
     order = msgspec.structs.replace(order, leaders=tuple(sorted(leads)), busy=busy)
-    return order, await _noted(plans, waves_of(order, taking, site), leads, facts, site)
+    return order, await _annotate_plans(plans, plan_rolling_waves(order, taking, site), leads, facts, site)
 
 
-async def _noted(
+async def _annotate_plans(
     plans: tuple[NodePlan, ...],
     turns: Waves,
     leads: dict[str, list[str]],
     facts: dict[str, tuple[WorkloadFacts, ...]],
-    site: Site,
+    site: SiteAccess,
 ) -> tuple[NodePlan, ...]:
     """Return the plans with their turns and drains. `facts` has the nodes that are drained."""
     found = {plan.node: plan for plan in plans}
     for number, wave in enumerate(turns, 1):
         vms = await site.workloads.placements(
-            [node for node in wave if node in facts and not was_drained(node, site)], frozenset(wave)
+            [node for node in wave if node in facts and not was_drained_by_user(node, site)], frozenset(wave)
         )
         canary = number == len(wave) == 1 and len(turns) > 1
         for node in wave:
@@ -143,34 +153,36 @@ async def _noted(
             turn = msgspec.structs.replace(plan.consequences, wave=number, waves=len(turns), canary=canary)
             details = plan.details
             if node in leads:
-                how = HANDED_OVER if set(leads[node]) <= set(_etcds(node, site)) else HANDOVER
+                how = (
+                    HANDOVER_FIRST_TEXT if set(leads[node]) <= set(_etcds_it_may_lead(node, site)) else NO_HANDOVER_TEXT
+                )
                 details += (f"{node} leads {' and '.join(leads[node])}, and goes last: {how}",)
             found[node] = msgspec.structs.replace(plan, details=details, consequences=turn)
     return tuple(found.values())
 
 
-def _window_open(order: Rolling, site: Site) -> str:
+def _window_precondition(order: MaintenanceOptions, site: SiteAccess) -> str:
     windows = () if order.any_time else site.inventory().policy.windows
     return f"a maintenance window is open: {', '.join(each.text for each in windows)}" if windows else ""
 
 
-def turn_step(order: Rolling, site: Site, ready: str) -> Step:
+def wait_turn_step(order: MaintenanceOptions, site: SiteAccess, ready: str) -> Step:
     """Return the step that waits for the node's turn. `ready`: what must be done on all nodes first."""
-    only = _window_open(order, site)
+    only = _window_precondition(order, site)
     text = f"Wait for its turn: {ready}, and the nodes before it are healthy"
-    return Step("wait-turn", text, "-", TURN_LIMIT, precondition=only, effect=Effect.QUEUES)
+    return Step("wait-turn", text, "-", TURN_TIMEOUT, precondition=only, effect=Effect.QUEUES)
 
 
-def out_steps(order: Rolling, node: str, site: Site) -> tuple[Step, ...]:
+def leave_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that empty the node, and hand its leadership over."""
-    found = list(cordon_steps(node, site, again=was_drained(node, site)) if order.drain else ())
-    if found and (only := _window_open(order, site)):
+    found = list(cordon_steps(node, site, again=was_drained_by_user(node, site)) if order.drain else ())
+    if found and (only := _window_precondition(order, site)):
         found.append(
             Step(
                 "wait-window",
                 "Check that the maintenance window is still open",
                 "-",
-                TURN_LIMIT,
+                TURN_TIMEOUT,
                 precondition=only,
                 effect=Effect.QUEUES,
             )
@@ -181,110 +193,119 @@ def out_steps(order: Rolling, node: str, site: Site) -> tuple[Step, ...]:
             f"move-leader-{name}",
             f"If it leads {name}, transfer leadership to another voter",
             call,
-            HANDOVER_LIMIT,
+            HANDOVER_TIMEOUT,
             effect=Effect.HARMLESS,
             service=name,
             phase=Phase.DRAIN,
             repeatable=True,
         )
-        for name in _etcds(node, site)
+        for name in _etcds_it_may_lead(node, site)
     ]
     return tuple(found)
 
 
-def back_step(order: Rolling, node: str, site: Site) -> tuple[Step, ...]:
+def return_to_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that leave the node as it was found: in service again, or drained."""
-    if was_drained(node, site):
+    if was_drained_by_user(node, site):
         return stop_service_steps(node, site)
     return uncordon_steps(node, site) if order.drain and not _was_draining(node, site) else ()
 
 
-async def wait_turn(work: NodeWork, order: Rolling, left: str, *, had_turn: bool = False) -> None:
-    """Run `turn_step`.
+async def run_wait_turn_step(
+    work: NodeWork, order: MaintenanceOptions, done_so_far: str, *, had_turn: bool = False
+) -> None:
+    """Run `wait_turn_step`.
 
     Args:
-        left: what had been done on the node, for the message if its turn never comes.
+        done_so_far: what had been done on the node, for the message if its turn never comes.
         had_turn: its turn came before the engine restarted.
 
     Raises:
         NodeLeftError: a node before it did not finish.
-        NodeFailedError: as `HazardCheck.before`.
+        NodeFailedError: as `HazardCheck.check_before_step`.
     """
-    work.turns.ready(work.node)
+    work.turns.mark_ready(work.node)
     if had_turn:
-        work.done_before("wait-turn")
+        work.record_as_done_earlier("wait-turn")
         return
     was_held = True
     while was_held:  # the maintenance window may have closed meanwhile
-        stopped = await work.look("wait-turn", lambda: _turn(work, order))
+        stopped = await work.run_read_step("wait-turn", lambda: _wait_for_turn_and_window(work, order))
         if stopped:
-            work.amend(StepResult.SKIPPED, stopped)
-            raise NodeLeftError(f"{stopped}; {left}")
-        await work.check_plan()
+            work.correct_last_step(StepResult.SKIPPED, stopped)
+            raise NodeCancelledError(f"{stopped}; {done_so_far}")
+        await work.recheck_plan()
         was_held = await work.hold_for_new_hazards()
 
 
-async def _turn(work: NodeWork, order: Rolling) -> str:
-    return await work.turns.turn(work.node, work.progress) or await _window(work, order)
+async def _wait_for_turn_and_window(work: NodeWork, order: MaintenanceOptions) -> str:
+    return await work.turns.wait_for_turn(work.node, work.show_progress) or await _wait_for_window(work, order)
 
 
-async def _window(work: NodeWork, order: Rolling) -> str:
+async def _wait_for_window(work: NodeWork, order: MaintenanceOptions) -> str:
     """Wait for a maintenance window. Return "", or why nothing more starts."""
-    while not order.any_time and not work.turns.stopped:
+    while not order.any_time and not work.turns.stop_reason:
         windows = work.site.inventory().policy.windows
         if may_disturb(windows, time.time()):
             break
-        work.progress(f"waiting for a maintenance window: {', '.join(each.text for each in windows)}")
-        await asyncio.sleep(WINDOW_PACE)
-    return work.turns.stopped
+        work.show_progress(f"waiting for a maintenance window: {', '.join(each.text for each in windows)}")
+        await asyncio.sleep(WINDOW_POLL_INTERVAL)
+    return work.turns.stop_reason
 
 
-class LeftOutError(NodeFailedError):
+class LeftOutOfServiceError(NodeFailedError):
     """The node is not healthy after it was disrupted, so it stays out of service."""
 
 
 @contextlib.asynccontextmanager
 async def in_maintenance(
     work: NodeWork,
-    order: Rolling,
+    order: MaintenanceOptions,
     lifecycle: Lifecycle = Lifecycle.UPDATING,
     *,
-    insist: bool = True,
-    asks: bool = False,
+    requires_drain: bool = True,
+    asks_if_drain_fails: bool = False,
 ) -> AsyncIterator[None]:
-    """Run `out_steps` before the enclosed steps and `back_step` after them, unless they raise `LeftOutError`.
+    """Run `leave_service_steps` before the enclosed steps and `return_to_service_steps` after them, unless they raise
+    `LeftOutOfServiceError`.
 
     A cancel takes effect until the enclosed steps call `work.commit`, which they do right at the first disruption.
 
     Args:
-        insist: False for an unhealthy node, whose repair must not depend on a drain that it cannot do.
-        asks: a person then decides whether its work may be cut off.
+        requires_drain: False for an unhealthy node, whose repair must not depend on a drain that it cannot do.
+        asks_if_drain_fails: a person then decides whether its work may be cut off.
     """
-    found, drained = work.site.state(work.node), was_drained(work.node, work.site)
-    resumed = bool(work.history.unmet())
-    flags = (CORDONED, DRAINED) if drained else (CORDONED,) if order.drain else ()
-    work.tell(LifecycleChanged(lifecycle, (CORDONED, DRAINING) if _was_draining(work.node, work.site) else flags))
+    found, drained = work.site.state(work.node), was_drained_by_user(work.node, work.site)
+    resumed = bool(work.history.unreached_steps())
+    flags = (CORDONED_FLAG, DRAINED_FLAG) if drained else (CORDONED_FLAG,) if order.drain else ()
+    work.record_event(
+        LifecycleChanged(lifecycle, (CORDONED_FLAG, DRAINING_FLAG) if _was_draining(work.node, work.site) else flags)
+    )
     try:
         try:
-            await out_of_service(work, order)
+            await leave_service(work, order)
         except NodeFailedError as error:
-            if insist or error.id == "refused" or (asks and not await _may_cut_work_off(work, error)):
+            if (
+                requires_drain
+                or error.id == "refused"
+                or (asks_if_drain_fails and not await _ask_to_skip_drain(work, error))
+            ):
                 raise
             work.log(f"{error.message}. The node is unhealthy, so its repair continues anyway.")
         yield
-    except LeftOutError:
+    except LeftOutOfServiceError:
         raise
-    except (NodeFailedError, NodeLeftError) as failure:
-        if work.hazards.has_stopped_for_lost_storage and work.history.drained():
+    except (NodeFailedError, NodeCancelledError) as failure:
+        if work.hazard_check.has_stopped_for_lost_storage and work.history.has_begun_drain():
             work.log("It stays out of service, because its services must not start without their storage.")
             raise
         try:
-            with work.uncancelled():
-                await into_service(work)
+            with work.defer_cancel():
+                await return_to_service(work)
             if not work.committed and not resumed:
-                work.tell(
+                work.record_event(
                     LifecycleChanged(
-                        found.lifecycle, tuple(each for each in (CORDONED, DRAINED) if each in found.flags)
+                        found.lifecycle, tuple(each for each in (CORDONED_FLAG, DRAINED_FLAG) if each in found.flags)
                     )
                 )
         except NodeFailedError as error:
@@ -293,43 +314,47 @@ async def in_maintenance(
             text = f"{failure.message}; {error.message}"
             raise NodeFailedError(failure.id, text, failure.evidence, failure.remedy) from error
         raise
-    await into_service(work)
+    await return_to_service(work)
 
 
-async def _may_cut_work_off(work: NodeWork, error: NodeFailedError) -> bool:
+async def _ask_to_skip_drain(work: NodeWork, error: NodeFailedError) -> bool:
     if work.committed:  # a person has agreed before the engine restarted
         return True
     question = (
         f"{work.node} could not be drained, so its work would be cut off: {without_node(error.message, work.node)}"
     )
-    return await work.ask(question, {CONTINUE: "continue without the drain", **LEAVE}) != STOP
+    return (
+        await work.ask_operator(question, {ANSWER_CONTINUE: "continue without the drain", **STOP_CHOICE}) != ANSWER_STOP
+    )
 
 
-async def out_of_service(work: NodeWork, order: Rolling) -> None:
-    """Run `out_steps`."""
+async def leave_service(work: NodeWork, order: MaintenanceOptions) -> None:
+    """Run `leave_service_steps`."""
     if order.drain:
-        await empty(work, work.turns.together(work.node), again=was_drained(work.node, work.site))
+        await cordon_and_empty(
+            work, work.turns.wave_of(work.node), is_already_drained=was_drained_by_user(work.node, work.site)
+        )
     if (
         work.is_planned("wait-window")
         and not work.committed
-        and (stopped := await work.look("wait-window", lambda: _window(work, order)))
+        and (stopped := await work.run_read_step("wait-window", lambda: _wait_for_window(work, order)))
     ):
-        raise NodeLeftError(f"{stopped}; it was not disrupted")
-    for name in _etcds(work.node, work.site):
-        await work.act(f"move-leader-{name}", partial(move_leader, work, name))
+        raise NodeCancelledError(f"{stopped}; it was not disrupted")
+    for name in _etcds_it_may_lead(work.node, work.site):
+        await work.run_change_step(f"move-leader-{name}", partial(transfer_etcd_leadership, work, name))
 
 
-async def into_service(work: NodeWork) -> None:
-    """Run `back_step`."""
-    if was_drained(work.node, work.site):
+async def return_to_service(work: NodeWork) -> None:
+    """Run `return_to_service_steps`."""
+    if was_drained_by_user(work.node, work.site):
         try:
             if work.committed:  # a boot and an activation start all services
                 await stop_services(work, restores=True)
         finally:
-            work.tell(LifecycleChanged(Lifecycle.DRAINED, (CORDONED,)))
+            work.record_event(LifecycleChanged(Lifecycle.DRAINED, (CORDONED_FLAG,)))
         return
     if _was_draining(work.node, work.site):
-        work.tell(LifecycleChanged(Lifecycle.DRAINING, (CORDONED,)))
+        work.record_event(LifecycleChanged(Lifecycle.DRAINING, (CORDONED_FLAG,)))
         return
-    await put_back(work)
-    work.tell(LifecycleChanged(Lifecycle.ACTIVE))
+    await uncordon_workloads(work)
+    work.record_event(LifecycleChanged(Lifecycle.ACTIVE))

@@ -7,58 +7,58 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from plasmatui.inventory.inventory import Service
-from plasmatui.operations.backup.node_data import is_active
-from plasmatui.operations.backup.streams import Copying
+from plasmatui.operations.backup.node_data import is_unit_active
+from plasmatui.operations.backup.streams import CancellableCopy
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.ssh import system_host
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 
-STOP_LIMIT: Final = 300.0
-START_LIMIT: Final = 300.0
-SERVICE_LIMIT: Final = 600.0
+STOP_TIMEOUT: Final = 300.0
+START_TIMEOUT: Final = 300.0
+HEALTHY_TIMEOUT: Final = 600.0
 """Seconds for a service and its raft group to become healthy again."""
 
-PACE: Final = 0.5
+HEALTH_POLL_INTERVAL: Final = 0.5
 
-MISSED_PACE: Final = 3.0
-MISSED: Final = 3
+MAJORITY_POLL_INTERVAL: Final = 3.0
+MAX_CHECKS_WITHOUT_MAJORITY: Final = 3
 """Number of consecutive checks that find the raft group without a majority before a stopped service is started
 again."""
 
 
-async def stop(work: NodeWork, service: Service, first: Callable[[], Awaitable[None]]) -> None:
-    """Run the step `stop-NAME`, after a last check by `first`. The guard is asked for each service, because another
-    service of the node may have just restarted.
+async def stop_service(work: NodeWork, service: Service, last_check: Callable[[], Awaitable[None]]) -> None:
+    """Run the step `stop-NAME`, after a last check by `last_check`. The guard is asked for each service, because
+    another service of the node may have just restarted.
 
-    Raises: as `NodeWork.act`.
+    Raises: as `NodeWork.run_change_step`.
     """
     unit = service.unit_name
 
     async def do() -> None:
-        await first()
-        host = system(work)
-        await host.run(("systemctl", "stop", "--", unit), limit=STOP_LIMIT, check=True)
-        if await is_active(host, unit):
+        await last_check()
+        host = system_host(work)
+        await host.run(("systemctl", "stop", "--", unit), timeout=STOP_TIMEOUT, check=True)
+        if await is_unit_active(host, unit):
             raise NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to stop")
 
-    async def stopped() -> bool:
-        return not await is_active(system(work), unit)
+    async def is_stopped() -> bool:
+        return not await is_unit_active(system_host(work), unit)
 
-    await work.act(f"stop-{service.name}", do, seen=stopped)
+    await work.run_change_step(f"stop-{service.name}", do, took_effect=is_stopped)
 
 
-async def while_stopped(work: NodeWork, service: Service, copying: Copying) -> None:
+async def copy_while_majority_holds(work: NodeWork, service: Service, copying: CancellableCopy) -> None:
     """Copy the data of a stopped service, as long as its raft group keeps its majority.
 
-    Raises: as `Copying.run`.
+    Raises: as `CancellableCopy.run`.
     """
-    if not service.raft or work.overridden:
+    if not service.raft or work.is_guard_overridden:
         await copying.run()
         return
-    watch = asyncio.create_task(_give_up_when_missed(work, service.name, copying), name=f"group of {service.name}")
+    watch = asyncio.create_task(_abort_if_majority_lost(work, service.name, copying), name=f"group of {service.name}")
     try:
         await copying.run()
     finally:
@@ -66,20 +66,20 @@ async def while_stopped(work: NodeWork, service: Service, copying: Copying) -> N
         await asyncio.gather(watch, return_exceptions=True)
 
 
-async def _give_up_when_missed(work: NodeWork, group: str, copying: Copying) -> None:
+async def _abort_if_majority_lost(work: NodeWork, group: str, copying: CancellableCopy) -> None:
     from plasmatui.cluster.members import read_group
     from plasmatui.cluster.services import led_without
 
     missed = 0
-    await asyncio.sleep(MISSED_PACE)
-    async for _ in Polls(MISSED_PACE):
+    await asyncio.sleep(MAJORITY_POLL_INTERVAL)
+    async for _ in PollLoop(MAJORITY_POLL_INTERVAL):
         seen = led_without(await read_group(work.site.cluster(), group), work.node)
-        if (missed := 0 if seen.ok else missed + 1) == MISSED:
+        if (missed := 0 if seen.ok else missed + 1) == MAX_CHECKS_WITHOUT_MAJORITY:
             break
-    copying.give_up(seen.message)
+    copying.abort_for_quorum(seen.message)
 
 
-async def start(work: NodeWork, service: Service, between: Callable[[], Awaitable[None]] | None = None) -> None:
+async def start_service(work: NodeWork, service: Service, between: Callable[[], Awaitable[None]] | None = None) -> None:
     """Run the steps `start-NAME`, those of `between`, and `see-NAME`. They cannot be cancelled.
 
     Raises:
@@ -88,23 +88,23 @@ async def start(work: NodeWork, service: Service, between: Callable[[], Awaitabl
     unit = service.unit_name
 
     async def do() -> None:
-        host = system(work)
-        await host.run(("systemctl", "reset-failed", "--", unit), limit=START_LIMIT)
-        ran = await host.run(("systemctl", "start", "--", unit), limit=START_LIMIT)
+        host = system_host(work)
+        await host.run(("systemctl", "reset-failed", "--", unit), timeout=START_TIMEOUT)
+        ran = await host.run(("systemctl", "start", "--", unit), timeout=START_TIMEOUT)
         if ran.status != 0:
-            raise await _does_not_start(work, unit)
+            raise await _start_failure_error(work, unit)
 
-    async def started() -> bool:
-        return await is_active(system(work), unit)
+    async def is_started() -> bool:
+        return await is_unit_active(system_host(work), unit)
 
-    with work.uncancelled():
-        await work.act(f"start-{service.name}", do, seen=started)
+    with work.defer_cancel():
+        await work.run_change_step(f"start-{service.name}", do, took_effect=is_started)
         if between is not None:
             await between()
-        await work.look(f"see-{service.name}", lambda: wait_healthy(work, service))
+        await work.run_read_step(f"see-{service.name}", lambda: wait_for_healthy_service(work, service))
 
 
-async def wait_healthy(work: NodeWork, service: Service) -> None:
+async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:
     """Wait until a service is healthy and back in its raft group. If it cannot be queried, its unit must be active.
 
     Raises:
@@ -115,20 +115,20 @@ async def wait_healthy(work: NodeWork, service: Service) -> None:
 
     clients = work.site.cluster()
     checks = HealthChecks(clients)
-    async for _ in Polls(PACE, SERVICE_LIMIT * 0.95):
+    async for _ in PollLoop(HEALTH_POLL_INTERVAL, HEALTHY_TIMEOUT * 0.95):
         shown = await shown_started(clients, checks, work.node, service.name)
         if shown.ok is not False:
             work.log(shown.message)
             return
-        work.progress(shown.message)
-        state = await system(work).run(("systemctl", "is-active", "--", service.unit_name), limit=START_LIMIT)
+        work.show_progress(shown.message)
+        state = await system_host(work).run(("systemctl", "is-active", "--", service.unit_name), timeout=START_TIMEOUT)
         if state.out.strip() == b"failed":
-            raise await _does_not_start(work, service.unit_name)
+            raise await _start_failure_error(work, service.unit_name)
     raise NodeFailedError("service-unhealthy", f"{work.node}: {shown.message}", (shown.message,))
 
 
-async def _does_not_start(work: NodeWork, unit: str) -> NodeFailedError:
+async def _start_failure_error(work: NodeWork, unit: str) -> NodeFailedError:
     argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
-    output = (await system(work).run(argv, limit=START_LIMIT)).out.decode(errors="replace").splitlines()
+    output = (await system_host(work).run(argv, timeout=START_TIMEOUT)).out.decode(errors="replace").splitlines()
     lines = tuple(private.quote("", clean_line(line, 300)) for line in output if line.strip())
     return NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to start", lines)

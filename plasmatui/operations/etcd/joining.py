@@ -11,38 +11,38 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
 
 if TYPE_CHECKING:
     from plasmatui.cluster.errors import ServiceError
     from plasmatui.cluster.raft import RaftGroup
 
-JOIN_LIMIT: Final = 180.0
-SYNC_LIMIT: Final = 3600.0
+JOIN_TIMEOUT: Final = 180.0
+SYNC_TIMEOUT: Final = 3600.0
 """Seconds until a learner has received the database."""
 
-COMMAND_LIMIT: Final = 90.0
-PACE: Final = 1.0
+COMMAND_TIMEOUT: Final = 90.0
+POLL_INTERVAL: Final = 1.0
 
-SETTINGS: Final = "/run/plasmatui/{}.env"
-DROP_IN: Final = "/run/systemd/system/{}.d/50-plasmatui-join.conf"
+ENV_FILE_TEMPLATE: Final = "/run/plasmatui/{}.env"
+DROP_IN_PATH_TEMPLATE: Final = "/run/systemd/system/{}.d/50-plasmatui-join.conf"
 """The systemd drop-in that loads the settings. The settings last until the next boot. An etcd that already has data
 ignores these variables."""
 
 
-def join_steps(node: str, site: Site) -> tuple[Step, ...]:
+def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return two steps for each etcd in which the node votes. An etcd that systemd does not run is skipped."""
     found: list[Step] = []
-    for service in services(node, site):
+    for service in etcd_services_to_join(node, site):
         name = service.name
         found.append(
             Step(
                 f"join-{name}",
                 f"Add it to {name} as a learner, and start its {service.unit_name}",
                 f"POST /v3/cluster/member/add; ssh {node} systemctl restart {service.unit_name}",
-                JOIN_LIMIT,
+                JOIN_TIMEOUT,
                 proof=f"{name} lists it as started",
                 effect=Effect.HARMLESS,
                 service=name,
@@ -55,7 +55,7 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
                 f"promote-{name}",
                 f"Promote it to a voter of {name} when it is in sync",
                 "POST /v3/cluster/member/promote",
-                SYNC_LIMIT,
+                SYNC_TIMEOUT,
                 proof=f"{name} lists it as a voter",
                 effect=Effect.HARMLESS,
                 service=name,
@@ -65,7 +65,7 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
     return tuple(found)
 
 
-def services(node: str, site: Site) -> tuple[Service, ...]:
+def etcd_services_to_join(node: str, site: SiteAccess) -> tuple[Service, ...]:
     """Return the etcd services in which the node votes and that systemd runs there."""
     inventory = site.inventory()
     entry = inventory.nodes[node]
@@ -77,12 +77,12 @@ def services(node: str, site: Site) -> tuple[Service, ...]:
 
 async def join(work: NodeWork) -> None:
     """Run the steps of `join_steps`."""
-    for service in services(work.node, work.site):
-        await work.act(f"join-{service.name}", partial(_join, work, service))
-        await work.act(f"promote-{service.name}", partial(_promote, work, service))
+    for service in etcd_services_to_join(work.node, work.site):
+        await work.run_change_step(f"join-{service.name}", partial(_add_learner_and_start, work, service))
+        await work.run_change_step(f"promote-{service.name}", partial(_promote, work, service))
 
 
-async def _join(work: NodeWork, service: Service) -> None:
+async def _add_learner_and_start(work: NodeWork, service: Service) -> None:
     """Add the member and start it. A member that is already listed by name has started before, or forms the group
     with the others.
 
@@ -93,8 +93,8 @@ async def _join(work: NodeWork, service: Service) -> None:
     from plasmatui.cluster.etcd.changes import add_learner, remove
 
     name, clients = service.name, work.site.cluster()
-    async for poll in Polls(PACE, JOIN_LIMIT * 0.5):
-        group = await _group(work, name)
+    async for poll in PollLoop(POLL_INTERVAL, JOIN_TIMEOUT * 0.5):
+        group = await _read_group(work, name)
         member = group.member(work.node)
         if member is not None and member.status != NEVER_STARTED:
             work.log(f"{name}: {work.node} is already a member")
@@ -106,33 +106,33 @@ async def _join(work: NodeWork, service: Service) -> None:
                 settings = await add_learner(clients, group, work.node)
                 break
             except ServiceError as error:
-                if poll.last:
-                    raise _refused(work, name, error) from None
-                work.progress(error.message)
-        elif poll.last or not group.readable:
+                if poll.is_last:
+                    raise _join_refused_error(work, name, error) from None
+                work.show_progress(error.message)
+        elif poll.is_last or not group.readable:
             work.log(f"{name} has no leader yet, so {work.node} forms the group with the other voters")
             return
-    await _start(work, service, settings)
+    await _start_as_joining_member(work, service, settings)
 
 
-async def _start(work: NodeWork, service: Service, settings: dict[str, str]) -> None:
+async def _start_as_joining_member(work: NodeWork, service: Service, settings: dict[str, str]) -> None:
     """Start etcd with the settings of a joining member. Data of another group is moved aside."""
-    host, unit = system(work), service.unit_name
-    await host.run(("systemctl", "stop", "--", unit), limit=COMMAND_LIMIT)
-    found = await host.run(("find", service.data, "-maxdepth", "2", "-name", "member"), limit=COMMAND_LIMIT)
+    host, unit = system_host(work), service.unit_name
+    await host.run(("systemctl", "stop", "--", unit), timeout=COMMAND_TIMEOUT)
+    found = await host.run(("find", service.data, "-maxdepth", "2", "-name", "member"), timeout=COMMAND_TIMEOUT)
     for path in found.out.decode(errors="replace").split():
-        aside = f"{path}.before-{work.mark}"
-        await host.run(("mv", "-T", "--", path, aside), limit=COMMAND_LIMIT, check=True)
+        aside = f"{path}.before-{work.operation_mark}"
+        await host.run(("mv", "-T", "--", path, aside), timeout=COMMAND_TIMEOUT, check=True)
         work.log(f"{path} belonged to another group, and was moved to {aside}")
-    file, drop_in = SETTINGS.format(service.name), DROP_IN.format(unit)
+    file, drop_in = ENV_FILE_TEMPLATE.format(service.name), DROP_IN_PATH_TEMPLATE.format(unit)
     directories = tuple(dict.fromkeys(each.rpartition("/")[0] for each in (file, drop_in)))
-    await host.run(("mkdir", "-p", "--", *directories), limit=COMMAND_LIMIT, check=True)
+    await host.run(("mkdir", "-p", "--", *directories), timeout=COMMAND_TIMEOUT, check=True)
     text = "".join(f"{name}={value}\n" for name, value in settings.items())
-    await host.put(text.encode(), file, mode=0o644, limit=COMMAND_LIMIT)
-    await host.put(f"[Service]\nEnvironmentFile={file}\n".encode(), drop_in, mode=0o644, limit=COMMAND_LIMIT)
-    await host.run(("systemctl", "daemon-reload"), limit=COMMAND_LIMIT, check=True)
-    await host.run(("systemctl", "reset-failed", "--", unit), limit=COMMAND_LIMIT)
-    await host.run(("systemctl", "start", "--no-block", "--", unit), limit=COMMAND_LIMIT, check=True)
+    await host.write_file(text.encode(), file, mode=0o644, timeout=COMMAND_TIMEOUT)
+    await host.write_file(f"[Service]\nEnvironmentFile={file}\n".encode(), drop_in, mode=0o644, timeout=COMMAND_TIMEOUT)
+    await host.run(("systemctl", "daemon-reload"), timeout=COMMAND_TIMEOUT, check=True)
+    await host.run(("systemctl", "reset-failed", "--", unit), timeout=COMMAND_TIMEOUT)
+    await host.run(("systemctl", "start", "--no-block", "--", unit), timeout=COMMAND_TIMEOUT, check=True)
 
 
 async def _promote(work: NodeWork, service: Service) -> None:
@@ -145,8 +145,8 @@ async def _promote(work: NodeWork, service: Service) -> None:
     from plasmatui.cluster.etcd.changes import promote
 
     name = service.name
-    async for poll in Polls(PACE):
-        group = await _group(work, name)
+    async for poll in PollLoop(POLL_INTERVAL):
+        group = await _read_group(work, name)
         member = group.member(work.node)
         if not group.readable or (member is not None and member.voter):
             return
@@ -156,18 +156,18 @@ async def _promote(work: NodeWork, service: Service) -> None:
                 await promote(work.site.cluster(), group, member)
             except ServiceError as error:
                 text = error.message
-        elif poll.elapsed > JOIN_LIMIT:
+        elif poll.elapsed > JOIN_TIMEOUT:
             raise NodeFailedError("join-refused", f"{text}: see journalctl -u {service.unit_name}", (text,))
-        work.progress(text)
+        work.show_progress(text)
 
 
-async def _group(work: NodeWork, name: str) -> RaftGroup:
+async def _read_group(work: NodeWork, name: str) -> RaftGroup:
     from plasmatui.cluster.members import read_group
 
     return await read_group(work.site.cluster(), name)
 
 
-def _refused(work: NodeWork, name: str, error: ServiceError) -> NodeFailedError:
+def _join_refused_error(work: NodeWork, name: str, error: ServiceError) -> NodeFailedError:
     return NodeFailedError(
         "join-refused", f"{work.node}: {name} refuses the new member: {error.message}", (error.message,)
     )

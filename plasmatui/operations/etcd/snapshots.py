@@ -14,34 +14,39 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup.node_data import ServiceData
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
 from plasmatui.text import last_lines
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-LOOK_LIMIT: Final = 60.0
-RESTORE_LIMIT: Final = 3600.0
-PACE: Final = 1.0
-BUMP: Final = ("--bump-revision=1000000000", "--mark-compacted")
+COMMAND_TIMEOUT: Final = 60.0
+RESTORE_TIMEOUT: Final = 3600.0
+POLL_INTERVAL: Final = 1.0
+BUMP_REVISION_ARGUMENTS: Final = ("--bump-revision=1000000000", "--mark-compacted")
 """Revisions must not go back, or clients that watch keep stale caches. A billion is a week of 1600 writes a
 second."""
-_SUM: Final = 32
+_CHECKSUM_BYTES: Final = 32
 """Length in bytes of the SHA-256 at the end of a snapshot."""
 
 
-def backup_steps(service: Service, place: str, limit: float) -> tuple[Step, ...]:
+def backup_steps(service: Service, directory: str, timeout: float) -> tuple[Step, ...]:
     """Return the backup steps. Nothing is stopped for a snapshot."""
     name = service.name
     return (
-        Step(f"read-group-{name}", f"Read the state of {name}'s raft group", "POST /v3/maintenance/status", LOOK_LIMIT),
+        Step(
+            f"read-group-{name}",
+            f"Read the state of {name}'s raft group",
+            "POST /v3/maintenance/status",
+            COMMAND_TIMEOUT,
+        ),
         Step(
             f"stream-{name}",
             f"Take a snapshot of {name}, while it keeps running",
-            f"POST /v3/maintenance/snapshot > {place}/{name}.snapshot",
-            limit,
+            f"POST /v3/maintenance/snapshot > {directory}/{name}.snapshot",
+            timeout,
             proof="the snapshot matches the SHA-256 at its end",
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
@@ -49,7 +54,7 @@ def backup_steps(service: Service, place: str, limit: float) -> tuple[Step, ...]
     )
 
 
-async def data_of(site: Site, node: str, service: Service) -> ServiceData:
+async def read_database_size(site: SiteAccess, node: str, service: Service) -> ServiceData:
     """Return the size of the database of the node's member.
 
     Raises:
@@ -66,7 +71,7 @@ async def data_of(site: Site, node: str, service: Service) -> ServiceData:
     return ServiceData(service.name, service.data, status.database, True)
 
 
-async def seen(work: NodeWork, service: Service) -> RaftSeen:
+async def read_raft_state(work: NodeWork, service: Service) -> RaftSeen:
     """Return the group's state before the snapshot, with the settings that its members need when they are restored."""
     from plasmatui.cluster.errors import ServiceError
     from plasmatui.cluster.etcd.group import read_status
@@ -89,7 +94,7 @@ async def seen(work: NodeWork, service: Service) -> RaftSeen:
     )
 
 
-async def take(work: NodeWork, service: Service) -> AsyncIterator[bytes]:
+async def stream_snapshot(work: NodeWork, service: Service) -> AsyncIterator[bytes]:
     """Yield a snapshot of the node's member.
 
     Raises:
@@ -102,8 +107,8 @@ async def take(work: NodeWork, service: Service) -> AsyncIterator[bytes]:
     try:
         async for piece in (await clients.etcd(service.name)).snapshot(clients.etcd_url(work.node, service.name)):
             last += piece
-            digest.update(last[:-_SUM])
-            last = last[-_SUM:]
+            digest.update(last[:-_CHECKSUM_BYTES])
+            last = last[-_CHECKSUM_BYTES:]
             yield piece
     except EtcdError as error:
         raise NodeFailedError("backup-failed", f"{work.node}: the snapshot of {service.name}: {error}") from None
@@ -130,38 +135,38 @@ def restore_argv(file: str, into: str, raft: RaftSeen, node: str, nodes: Sequenc
     )  # fmt: skip
 
 
-async def unpack(work: NodeWork, file: str, into: str, old: str, raft: RaftSeen) -> None:
+async def restore_snapshot(work: NodeWork, file: str, into: str, old: str, raft: RaftSeen) -> None:
     """Restore the snapshot on the node into a directory beside the old data, with the same owner.
 
     Raises:
         NodeFailedError: "restore-failed".
     """
-    host = system(work)
+    host = system_host(work)
     try:
-        argv = restore_argv(file, into, raft, work.node, tuple(work.peers), work.mark)
+        argv = restore_argv(file, into, raft, work.node, tuple(work.all_nodes), work.operation_mark)
     except ValueError as error:
         raise NodeFailedError("restore-failed", f"{work.node}: {error}; its data was not changed") from None
     # etcd 3.4 has no etcdutl, and etcdctl 3.6 cannot restore.
-    newer = await host.run(("sh", "-c", "command -v etcdutl"), limit=LOOK_LIMIT)
+    newer = await host.run(("sh", "-c", "command -v etcdutl"), timeout=COMMAND_TIMEOUT)
     tool = ("etcdutl",) if newer.status == 0 else ("env", "ETCDCTL_API=3", "etcdctl")
-    usage = await host.run((*tool, "snapshot", "restore", "--help"), limit=LOOK_LIMIT)
+    usage = await host.run((*tool, "snapshot", "restore", "--help"), timeout=COMMAND_TIMEOUT)
     if b"--bump-revision" in usage.out + usage.err:
-        argv += BUMP
+        argv += BUMP_REVISION_ARGUMENTS
     else:
         work.log(
             "this etcd cannot bump its revision. Restart the clients that keep a cache, such as Kubernetes' components"
         )
-    ran = await host.run((*tool, *argv), limit=RESTORE_LIMIT)
+    ran = await host.run((*tool, *argv), timeout=RESTORE_TIMEOUT)
     if ran.status != 0:
         lines = last_lines(ran.err or ran.out)
         reason = lines[-1] if lines else f"status {ran.status}"
         text = f"{work.node}: etcdutl snapshot restore: {reason}; its data was not changed"
         raise NodeFailedError("restore-failed", text, lines)
-    await host.run(("chown", "-R", await owner_of(host, old), "--", into), limit=LOOK_LIMIT, check=True)
-    await host.run(("rm", "-f", "--", file), limit=LOOK_LIMIT, check=True)
+    await host.run(("chown", "-R", await read_data_owner(host, old), "--", into), timeout=COMMAND_TIMEOUT, check=True)
+    await host.run(("rm", "-f", "--", file), timeout=COMMAND_TIMEOUT, check=True)
 
 
-async def see(work: NodeWork, service: str, revision: int) -> None:
+async def wait_for_revision(work: NodeWork, service: str, revision: int) -> None:
     """Wait until the node's member has reached the revision of the backup.
 
     Raises:
@@ -171,7 +176,7 @@ async def see(work: NodeWork, service: str, revision: int) -> None:
     from plasmatui.cluster.etcd.group import read_status
 
     clients = work.site.cluster()
-    async for _ in Polls(PACE, LOOK_LIMIT):
+    async for _ in PollLoop(POLL_INTERVAL, COMMAND_TIMEOUT):
         try:
             found = (await read_status(clients, await clients.etcd(service), work.node, service)).revision
             text = f"{service} has revision {found}, but the backup has revision {revision}"
@@ -183,10 +188,10 @@ async def see(work: NodeWork, service: str, revision: int) -> None:
     raise NodeFailedError("restore-failed", f"{work.node}: {text}", (text,))
 
 
-async def owner_of(host: Host, old: str) -> str:
+async def read_data_owner(host: Host, old: str) -> str:
     """Return the owner of the existing data, or else of the parent directory."""
     for path in (old, str(Path(old).parent)):
-        ran = await host.run(("stat", "-c", "%u:%g", "--", path), limit=LOOK_LIMIT)
+        ran = await host.run(("stat", "-c", "%u:%g", "--", path), timeout=COMMAND_TIMEOUT)
         if ran.status == 0:
             return ran.out.decode().strip()
     return "0:0"

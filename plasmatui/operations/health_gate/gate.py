@@ -16,84 +16,84 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
-from plasmatui.operations.custom_commands import health_hooks, healthy
-from plasmatui.operations.health_gate.judged_system import Subject, require_subject
+from plasmatui.operations.custom_commands import health_hooks, run_health_hooks
+from plasmatui.operations.health_gate.judged_system import SystemInBoot, require_same_system_and_boot
 from plasmatui.operations.health_gate.known_faults import faulty_units, monitored_storage
 from plasmatui.operations.health_gate.verdict import (
-    Faults,
-    NodeHealth,
-    Problem,
-    Sample,
-    ailments,
-    baseline,
-    how_to_ignore,
-    problems,
-    runs_after_restart,
+    GateFaults,
+    HealthBaseline,
+    HealthProblem,
+    HealthSample,
+    build_baseline,
+    find_health_problems,
+    ignore_unit_advice,
+    restarted_run_names,
+    why_not_working,
 )
-from plasmatui.operations.runner.errors import EVIDENCE, NodeFailedError
+from plasmatui.operations.runner.errors import MAX_EVIDENCE_LINES, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.running_command import require_command_ended
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
-from plasmatui.remote.restart_rate import Pace
-from plasmatui.remote.unit_endings import ask_crash_loops, ask_endings, restarts_between, without_idle_gettys
-from plasmatui.remote.units import Units, read_units
+from plasmatui.operations.runner.running_command import require_earlier_command_ended
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.restart_rate import RestartRateTracker
+from plasmatui.remote.unit_endings import find_crash_loops, read_run_outcomes, restarts_between, without_portless_gettys
+from plasmatui.remote.units import UnitsSnapshot, read_units
 from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
-from plasmatui.storage.presence import ask_absent_devices, imports_pool, read_presence
+from plasmatui.storage.presence import is_pool_import_unit, read_mounts_without_disk, read_presence
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 from plasmatui.trace.recording import withheld
 
-INTERVAL: Final = 0.5
-MAX_INTERVAL: Final = 3.0
+MIN_SAMPLE_INTERVAL: Final = 0.5
+MAX_SAMPLE_INTERVAL: Final = 3.0
 """Most seconds between two samples. The interval grows during a long wait; a restart in between shows in the unit's
 counter."""
 
-UNITS_INTERVAL: Final = 30.0
+UNITS_READ_INTERVAL: Final = 30.0
 """Seconds between two readings of units that are all fine. Each is an SSH command, and a failure or a restart in
 between still shows in the next. The sample that decides always has a new one."""
 
-STEADY: Final = 4
+MIN_PASSING_SAMPLES: Final = 4
 """Number of consecutive samples that must pass: a service that crashes on start looks healthy for a moment."""
 
-SOAK: Final = 45
+DEFAULT_SOAK_SECONDS: Final = 45
 """Seconds that a canary must stay healthy by default: longer than the RestartSec=30s of NixOS's etcd, so that a unit
 that crashes late is seen to come round again."""
 
-BOOT_TIMEOUT: Final = 600.0
+BOOT_JOBS_TIMEOUT: Final = 600.0
 """Seconds for the jobs of a boot after sshd answers. systemd gives each 90 s (DefaultTimeoutStartSec), and
 systemd-networkd-wait-online takes 120 s; several may follow each other."""
 
-BASELINE_SAMPLES: Final = 3
+MAX_BASELINE_SAMPLES: Final = 3
 QUERY_TIMEOUT: Final = 60.0
-CHECK_TIMEOUT: Final = 60.0
+USER_CHECK_TIMEOUT: Final = 60.0
 
-_UNFINISHED_BOOT: Final = Problem(
+_UNFINISHED_BOOT_PROBLEM: Final = HealthProblem(
     "activation-failed", "its boot has not finished (`systemctl list-jobs` shows what it is waiting for)", part="boot"
 )
 
-Judge = Callable[[Sample, NodeHealth], list[Problem]]
+ProblemFinder = Callable[[HealthSample, HealthBaseline], list[HealthProblem]]
 
 
-def soak_of(soak: int, settle: int) -> int:
+def soak_seconds_of(soak: int, settle: int) -> int:
     """Return the seconds that a canary must stay healthy, from an operation's options."""
-    return soak or min(SOAK, settle)
+    return soak or min(DEFAULT_SOAK_SECONDS, settle)
 
 
-def before_step() -> Step:
-    """Return the step of `remember_health`."""
+def baseline_step() -> Step:
+    """Return the step of `record_baseline_health`."""
     command = "GET /health of each, systemctl show '*.service'"
-    return Step("see-before", "Record its health", command, QUERY_TIMEOUT * BASELINE_SAMPLES + CHECK_TIMEOUT)
+    return Step("see-before", "Record its health", command, QUERY_TIMEOUT * MAX_BASELINE_SAMPLES + USER_CHECK_TIMEOUT)
 
 
-def gate_step(id_: str, site: Site, settle: int, soak: int, *, case: Case | None = None) -> Step:
-    """Return a step that runs `wait_healthy`."""
+def health_gate_step(id_: str, site: SiteAccess, settle: int, soak: int, *, case: Case | None = None) -> Step:
+    """Return a step that runs `wait_for_healthy_node`."""
     stays = f". A canary must stay healthy for {soak} s" if soak else ""
     return Step(
         id_,
         f"Check its health: boot finished, services running, no unit crashing{stays}",
         "; ".join(("systemctl is-system-running; GET /health of each", *members_calls(site.inventory()))),
-        BOOT_TIMEOUT + settle + max(soak, SOAK) + 2 * QUERY_TIMEOUT + CHECK_TIMEOUT,
+        BOOT_JOBS_TIMEOUT + settle + max(soak, DEFAULT_SOAK_SECONDS) + 2 * QUERY_TIMEOUT + USER_CHECK_TIMEOUT,
         precondition=case or "",
         phase=None if case is Case.UNHEALTHY else Phase.CHECK,
         case=case,
@@ -101,7 +101,7 @@ def gate_step(id_: str, site: Site, settle: int, soak: int, *, case: Case | None
     )
 
 
-async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample:
+async def read_health_sample(node: str, site: SiteAccess, units: UnitsSnapshot | None = None) -> HealthSample:
     """Read a node's services and raft groups, and at the same time its units unless they are given. Raises
     `CommandError` if SSH does not answer."""
     from plasmatui.cluster.health import HealthChecks
@@ -113,11 +113,13 @@ async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample
     known = [inventory.services[name] for name in (profile.services if profile else ()) if name in inventory.services]
     services = {each.name: "" if each.unit == NO_UNIT else each.unit_name for each in known}
 
-    async def units_now() -> Units:
+    async def units_now() -> UnitsSnapshot:
         if units is not None:
             return units
         host = site.hosts().system(node)
-        return await without_idle_gettys(host, await read_units(host, filter(None, services.values()), QUERY_TIMEOUT))
+        return await without_portless_gettys(
+            host, await read_units(host, filter(None, services.values()), QUERY_TIMEOUT)
+        )
 
     facts = {each.service: each for each in (await site.workloads.facts_of((node,)))[node]}
     health, groups, read = await asyncio.gather(
@@ -125,56 +127,56 @@ async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample
         read_groups(site.cluster()),
         units_now(),
     )
-    return Sample(node, services, {each.service: each for each in health}, groups, read)
+    return HealthSample(node, services, {each.service: each for each in health}, groups, read)
 
 
-async def remember_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> NodeHealth:
+async def record_baseline_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> HealthBaseline:
     """Record the node's health before it is disrupted. A restarted engine reads it back. `ignored` has the operation's
     patterns of units, besides the inventory's."""
 
-    async def read() -> NodeHealth | str:
-        await require_command_ended(work)
-        samples = [await sample_of(work.node, work.site)]
-        while len(samples) < BASELINE_SAMPLES and ailments(samples[-1]):
-            await asyncio.sleep(INTERVAL)
-            samples.append(await sample_of(work.node, work.site))
+    async def read() -> HealthBaseline | str:
+        await require_earlier_command_ended(work)
+        samples = [await read_health_sample(work.node, work.site)]
+        while len(samples) < MAX_BASELINE_SAMPLES and why_not_working(samples[-1]):
+            await asyncio.sleep(MIN_SAMPLE_INTERVAL)
+            samples.append(await read_health_sample(work.node, work.site))
         inventory = work.site.inventory()
-        checked = bool(inventory.policy.check or health_hooks(work)) and not await _own_check(work)
+        checked = bool(inventory.policy.check or health_hooks(work)) and not await _run_user_checks(work)
         units = samples[-1].units
-        presence = await read_presence(system(work), units)
+        presence = await read_presence(system_host(work), units)
         storage = expected_storage(presence, monitored_storage(work.node, work.site)).present_in(presence)
-        excused = await ask_crash_loops(system(work), units) | faulty_units(work.node, work.site, units)
-        health = baseline(samples, excused | units_of_optional_storage(storage, presence))
+        excused = await find_crash_loops(system_host(work), units) | faulty_units(work.node, work.site, units)
+        health = build_baseline(samples, excused | units_of_optional_storage(storage, presence))
         return msgspec.structs.replace(health, checks=("passed",) if checked else (), storage=storage)
 
-    found = await work.remember("see-before", read, NodeHealth | str)
-    health = _from_text(found) if isinstance(found, str) else found
+    found = await work.run_cached_read_step("see-before", read, HealthBaseline | str)
+    health = _parse_legacy_health(found) if isinstance(found, str) else found
     return msgspec.structs.replace(health, ignored=(*work.site.inventory().policy.ignore_units, *ignored))
 
 
-def _from_text(text: str) -> NodeHealth:
+def _parse_legacy_health(text: str) -> HealthBaseline:
     """Read the form in which versions up to 0.4.0 stored the health, so that their operations continue."""
     parts = (part.partition(": ") for part in text.split("; "))
     fields = {name: [word for word in words.split() if word != "-"] for name, _, words in parts}
-    return msgspec.convert(fields, NodeHealth)
+    return msgspec.convert(fields, HealthBaseline)
 
 
 class UnhealthyError(NodeFailedError):
     """A node has failed the health gate because of these `faults`."""
 
-    def __init__(self, error: NodeFailedError, faults: Faults) -> None:
+    def __init__(self, error: NodeFailedError, faults: GateFaults) -> None:
         super().__init__(error.id, error.message, error.evidence, error.remedy)
         self.faults = faults
 
 
 async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[str]]) -> str:
-    """Run a health gate as a step of `NodeWork.look`, whose errors have no `faults`. If the gate raises
+    """Run a health gate as a step of `NodeWork.run_read_step`, whose errors have no `faults`. If the gate raises
     `UnhealthyError`, this does too."""
-    faults = Faults()
+    faults = GateFaults()
 
     async def attempt() -> str:
         nonlocal faults
-        faults = Faults()
+        faults = GateFaults()
         try:
             return await gate()
         except UnhealthyError as error:
@@ -182,58 +184,60 @@ async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[
             raise
 
     try:
-        return await work.look(step, attempt)
+        return await work.run_read_step(step, attempt)
     except NodeFailedError as error:
         raise UnhealthyError(error, faults) from None
 
 
-class _Restarts:
+class _RestartTracker:
     """Finds units that are restarted between two samples, so that no sample shows them down: those that crash, and
     those that were steady before the change, however their runs end.
 
     Attributes:
-        seen: such a unit has been restarted since the change.
+        has_seen_restart: such a unit has been restarted since the change.
         is_undecided: a steady unit has had a short run, and its present one has yet to last longer.
     """
 
-    def __init__(self, work: NodeWork, before: NodeHealth) -> None:
-        self.seen = False
+    def __init__(self, work: NodeWork, before: HealthBaseline) -> None:
+        self.has_seen_restart = False
         self.is_undecided = False
         self._work = work
-        self._before = before
-        self._steady = {name: seconds for name, seconds in before.steady.items() if not before.excuses(name)}
-        self._pace = Pace()
+        self._health_before = before
+        self._steady_seconds_by_unit = {
+            name: seconds for name, seconds in before.steady.items() if not before.excuses_failure_of(name)
+        }
+        self._restart_rate = RestartRateTracker()
 
-    async def since_last(self, units: Units) -> list[Problem]:
+    async def find_restart_loops(self, units: UnitsSnapshot) -> list[HealthProblem]:
         """Return the units that have restarted in a loop since the last sample. Raises `CommandError`."""
-        last = self._pace.last
-        runs = runs_after_restart(units)
+        last = self._restart_rate.last_reading
+        runs = restarted_run_names(units)
         restarts = {
             name: count
             for name, count in restarts_between(last, units).items()
-            if not self._before.excuses(name) and runs[name] not in self._before.restarted
+            if not self._health_before.excuses_failure_of(name) and runs[name] not in self._health_before.restarted
         }
-        endings = await ask_endings(system(self._work), units, restarts, last)
-        self._pace.observe(units, self._steady)
+        endings = await read_run_outcomes(system_host(self._work), units, restarts, last)
+        self._restart_rate.observe(units, self._steady_seconds_by_unit)
         crashed = {name for name, each in endings.items() if each.crashes}
-        self.seen |= bool(crashed or restarts.keys() & self._steady.keys())
-        self.is_undecided = bool(self._pace.quick)
+        self.has_seen_restart |= bool(crashed or restarts.keys() & self._steady_seconds_by_unit.keys())
+        self.is_undecided = bool(self._restart_rate.restarted_quickly)
         if last is None:
             return []
         texts = dict.fromkeys(
-            self._pace.worse.intersection(restarts), "ran steadily before, and now restarts in a loop"
+            self._restart_rate.in_restart_loop.intersection(restarts), "ran steadily before, and now restarts in a loop"
         )
         texts |= dict.fromkeys(crashed, "restarts in a loop")
-        return [Problem("activation-failed", f"unit {name} {text}", name) for name, text in sorted(texts.items())]
+        return [HealthProblem("activation-failed", f"unit {name} {text}", name) for name, text in sorted(texts.items())]
 
 
-async def wait_healthy(
+async def wait_for_healthy_node(
     work: NodeWork,
-    subject: Subject,
-    before: NodeHealth,
+    subject: SystemInBoot,
+    before: HealthBaseline,
     settle: int,
     soak: int = 0,
-    judge: Judge = problems,
+    judge: ProblemFinder = find_health_problems,
     *,
     offers_ignore: bool = True,
 ) -> str:
@@ -248,115 +252,131 @@ async def wait_healthy(
 
     Raises:
         NodeFailedError: "service-unhealthy", "quorum-at-risk", "activation-failed" ... with what is wrong; or as
-            `require_subject`.
+            `require_same_system_and_boot`.
     """
     work.site.cluster().reconnect(work.node)
     loop = asyncio.get_running_loop()
     begin = healthy_since = loop.time()
-    deadline, passed, restarts = begin + settle, 0, _Restarts(work, before)
-    settled: Units | None = None
+    deadline, passed, restarts = begin + settle, 0, _RestartTracker(work, before)
+    settled: UnitsSnapshot | None = None
     read_at, stays = begin, soak
-    subject_due = begin + UNITS_INTERVAL
-    if work.history.was_begun(work.record.steps[-1].id):
+    subject_due = begin + UNITS_READ_INTERVAL
+    if work.history.was_started_earlier(work.record.steps[-1].id):
         subject_due = begin  # the node may have restarted while no engine ran
     while True:
         now = loop.time()
-        decides = now - healthy_since >= stays and passed + 1 >= STEADY if passed else now >= deadline
-        known = None if decides or now - read_at >= UNITS_INTERVAL else settled
+        decides = now - healthy_since >= stays and passed + 1 >= MIN_PASSING_SAMPLES if passed else now >= deadline
+        known = None if decides or now - read_at >= UNITS_READ_INTERVAL else settled
         settled, read_at = None, read_at if known else now
         try:
-            sample = await sample_of(work.node, work.site, known)
-            found = [*judge(sample, before), *await restarts.since_last(sample.units)]
+            sample = await read_health_sample(work.node, work.site, known)
+            found = [*judge(sample, before), *await restarts.find_restart_loops(sample.units)]
             # A reset or another switch ends the wait at once. It mostly shows as a problem, now or in the last sample,
             # but a node without services may restart unseen between two readings of its units.
             had_problem = not passed and healthy_since != begin
             if found or had_problem or now >= subject_due:
-                await require_subject(work, subject)
-                subject_due = now + UNITS_INTERVAL
-            if sample.units.booting and not before.boot and not sample.units.waits_for_passphrase:
-                found.append(_UNFINISHED_BOOT)
-                deadline = min(loop.time() + settle, begin + BOOT_TIMEOUT)
+                await require_same_system_and_boot(work, subject)
+                subject_due = now + UNITS_READ_INTERVAL
+            if sample.units.is_booting and not before.boot and not sample.units.waits_for_passphrase:
+                found.append(_UNFINISHED_BOOT_PROBLEM)
+                deadline = min(loop.time() + settle, begin + BOOT_JOBS_TIMEOUT)
         except CommandError as error:
-            found = [Problem(error.id, error.message)]
+            found = [HealthProblem(error.id, error.message)]
         else:
-            if passed >= STEADY and not all(map(before.excuses, sample.units.failed)):
+            if passed >= MIN_PASSING_SAMPLES and not all(map(before.excuses_failure_of, sample.units.failed)):
                 deadline = 0.0  # it did not stay healthy, and systemd has given up
-            settled = sample.units if _are_settled(sample, before) and not restarts.seen else None
+            settled = sample.units if _are_units_settled(sample, before) and not restarts.has_seen_restart else None
         passed = 0 if found else passed + 1
-        stays = max(soak, soak_of(0, settle) if restarts.seen else 0)
-        if passed >= STEADY and loop.time() - healthy_since >= stays and known is None and not restarts.is_undecided:
-            found = await lost_storage(work, before, sample.units)
-            if not found and before.checks and (why := await _own_check(work)):
-                found = [Problem("activation-failed", why, part="check")]
+        stays = max(soak, soak_seconds_of(0, settle) if restarts.has_seen_restart else 0)
+        if (
+            passed >= MIN_PASSING_SAMPLES
+            and loop.time() - healthy_since >= stays
+            and known is None
+            and not restarts.is_undecided
+        ):
+            found = await find_lost_storage(work, before, sample.units)
+            if not found and before.checks and (why := await _run_user_checks(work)):
+                found = [HealthProblem("activation-failed", why, part="check")]
             if not found:
-                await require_subject(work, subject)
-                return _summary(sample, stays)
+                await require_same_system_and_boot(work, subject)
+                return _describe_health(sample, stays)
             passed = 0
         if found:
             healthy_since = loop.time()
-            work.progress(found[0].text)
+            work.show_progress(found[0].text)
             if loop.time() >= deadline:
-                if any(imports_pool(each.subject) for each in found):
-                    found = [*await _lost_with_pools(work, before, sample.units), *found]
-                raise UnhealthyError(await _failure(work, found, offers_ignore=offers_ignore), Faults.of(found))
+                if any(is_pool_import_unit(each.subject) for each in found):
+                    found = [*await _find_confirmed_lost_storage(work, before, sample.units), *found]
+                raise UnhealthyError(
+                    await _gate_failure_error(work, found, offers_ignore=offers_ignore), GateFaults.from_problems(found)
+                )
         elif stays:
             watched = loop.time() - healthy_since
-            work.progress(f"healthy for {watched:.0f} of {stays} s", min(100.0, 100 * watched / stays))
+            work.show_progress(f"healthy for {watched:.0f} of {stays} s", min(100.0, 100 * watched / stays))
         await asyncio.sleep(
-            INTERVAL if 0 < passed < STEADY else min(MAX_INTERVAL, INTERVAL + (loop.time() - begin) / 5)
+            MIN_SAMPLE_INTERVAL
+            if 0 < passed < MIN_PASSING_SAMPLES
+            else min(MAX_SAMPLE_INTERVAL, MIN_SAMPLE_INTERVAL + (loop.time() - begin) / 5)
         )
 
 
-async def lost_storage(work: NodeWork, before: NodeHealth, units: Units) -> list[Problem]:
+async def find_lost_storage(work: NodeWork, before: HealthBaseline, units: UnitsSnapshot) -> list[HealthProblem]:
     """Return the file systems, arrays and pools that the node had before, and should still have. systemd leaves a mount
     with `nofail` inactive when its disk is missing, so no unit shows that."""
     if before.storage == Holdings():
         return []
     try:
-        presence = await read_presence(system(work), units)
-        without_device = await ask_absent_devices(system(work), before.storage.missing_mounts(presence))
+        presence = await read_presence(system_host(work), units)
+        without_device = await read_mounts_without_disk(system_host(work), before.storage.missing_mounts(presence))
     except CommandError as error:
-        return [Problem(error.id, error.message)]
+        return [HealthProblem(error.id, error.message)]
     gone = lost(before.storage, presence)
     silenced = work.site.inventory().ignore_sensors.get(work.node, ())
     missing = {name: clean_line(text, 300) for name, text in gone.items() if name not in silenced}
     return [
-        Problem(STORAGE_MISSING, text, part=f"storage {name}", is_hardware=name in without_device)
+        HealthProblem(STORAGE_MISSING, text, part=f"storage {name}", is_hardware=name in without_device)
         for name, text in missing.items()
     ]
 
 
-async def _lost_with_pools(work: NodeWork, before: NodeHealth, units: Units) -> list[Problem]:
+async def _find_confirmed_lost_storage(
+    work: NodeWork, before: HealthBaseline, units: UnitsSnapshot
+) -> list[HealthProblem]:
     """Return the storage that is known to be lost. A pool's unit fails without its disks or its key, and is then only
     the symptom."""
-    return [each for each in await lost_storage(work, before, units) if each.id == STORAGE_MISSING]
+    return [each for each in await find_lost_storage(work, before, units) if each.id == STORAGE_MISSING]
 
 
-def _are_settled(sample: Sample, before: NodeHealth) -> bool:
+def _are_units_settled(sample: HealthSample, before: HealthBaseline) -> bool:
     """Whether nothing is to be waited for among the units."""
     units = sample.units
     wrong = not all(
-        map(before.excuses, (*units.failed, *(name for name, unit in units.loaded.items() if unit.crashed)))
+        map(
+            before.excuses_failure_of,
+            (*units.failed, *(name for name, unit in units.loaded.items() if unit.is_restarting_after_crash)),
+        )
     )
-    return not (units.booting or wrong) and all(sample.unit_state(name) in ("", "active") for name in sample.services)
+    return not (units.is_booting or wrong) and all(
+        sample.unit_state(name) in ("", "active") for name in sample.unit_by_service
+    )
 
 
-async def _own_check(work: NodeWork) -> str:
+async def _run_user_checks(work: NodeWork) -> str:
     """Run the inventory's own checks, on the node and on this host. Return why one failed, or ""."""
     check = work.site.inventory().policy.check
     if not check:
-        return await healthy(work)
+        return await run_health_hooks(work)
     with withheld("policy.check"):
-        ran = await system(work).run(("sh", "-c", check), limit=CHECK_TIMEOUT)
+        ran = await system_host(work).run(("sh", "-c", check), timeout=USER_CHECK_TIMEOUT)
     output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
     if ran.status == 0:
-        return await healthy(work)
+        return await run_health_hooks(work)
     ended = f"exited with code {ran.status}"
     ended = private.quote(f"{ended}: ", output[-1]) if output else ended
     return clean_line(f"{private.quote('the check `', check)}` {ended}", 300)
 
 
-async def _failure(work: NodeWork, found: list[Problem], *, offers_ignore: bool) -> NodeFailedError:
+async def _gate_failure_error(work: NodeWork, found: list[HealthProblem], *, offers_ignore: bool) -> NodeFailedError:
     """Return the error, with the last journal lines of the first service or unit that is wrong. Its evidence
     does not repeat its message, so that views have room for those lines."""
     by_subject: dict[str, str] = {}
@@ -370,24 +390,24 @@ async def _failure(work: NodeWork, found: list[Problem], *, offers_ignore: bool)
         unit = service.unit_name if service is not None else subject
         # Ignoring the unit would not bring its storage back.
         if service is None and offers_ignore and found[0].id != STORAGE_MISSING:
-            summary += f". {how_to_ignore(unit)}"
+            summary += f". {ignore_unit_advice(unit)}"
         argv = ("journalctl", f"--unit={unit}", "--lines=3", "--output=cat", "--no-pager")
         with contextlib.suppress(CommandError):
-            output = (await system(work).run(argv, limit=QUERY_TIMEOUT)).out.decode(errors="replace")
+            output = (await system_host(work).run(argv, timeout=QUERY_TIMEOUT)).out.decode(errors="replace")
             # systemd's own lines begin with the unit's name.
             lines = (line.removeprefix(f"{unit}: ") for line in output.splitlines()[-3:])
             journal = [private.quote(f"{subject}: ", clean_line(line, 200)) for line in lines]
-    return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:EVIDENCE])
+    return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:MAX_EVIDENCE_LINES])
 
 
-def _summary(sample: Sample, stayed: int) -> str:
-    count = sum(map(sample.answers, sample.services))
-    votes = [group.name for group in sample.groups if (member := group.member(sample.node)) and member.voter]
+def _describe_health(sample: HealthSample, stayed: int) -> str:
+    count = sum(map(sample.reports_healthy, sample.unit_by_service))
+    votes = [group.name for group in sample.raft_groups if (member := group.member(sample.node)) and member.voter]
     parts = (
         f"{count} services healthy" if count else "none of its services could be checked",
         f"voter of {' and '.join(votes)}" if votes else "",
         "no further unit has failed",
         f"for {stayed} s" if stayed else "",
-        *(f"as before: {each.text}" for each in ailments(sample)),
+        *(f"as before: {each.text}" for each in why_not_working(sample)),
     )
     return ", ".join(filter(None, parts))

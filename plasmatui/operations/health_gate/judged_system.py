@@ -9,83 +9,84 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
-from plasmatui.operations.runner.errors import EVIDENCE, NodeFailedError
-from plasmatui.operations.runner.facts import observe_system
+from plasmatui.operations.runner.errors import MAX_EVIDENCE_LINES, NodeFailedError
+from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.ssh import system
-from plasmatui.remote.crash_traces import ask_watchdog_reset
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.crash_traces import read_watchdog_reset
 from plasmatui.text import last_lines
 
-RESET: Final = "unordered-reset"
-CONSOLE_BYTES: Final = 64 * 1024
-CONSOLE_LINES: Final = EVIDENCE - 2  # an error also needs room for a panic, and for what was noticed first
+UNEXPECTED_RESET_ERROR: Final = "unordered-reset"
+MAX_CONSOLE_BYTES: Final = 64 * 1024
+# An error also needs room for a panic, and for what was noticed first.
+MAX_CONSOLE_LINES: Final = MAX_EVIDENCE_LINES - 2
 
-_OF_LINUX: Final = re.compile(rb"\[ *\d{1,9}\.\d{6}\]|login:")
-_CLEARS_SCREEN: Final = re.compile(rb"\x1b(?:c|\[2J)")
+_LINUX_OUTPUT_RE: Final = re.compile(rb"\[ *\d{1,9}\.\d{6}\]|login:")
+_CLEAR_SCREEN_RE: Final = re.compile(rb"\x1b(?:c|\[2J)")
 
 
-class Subject(msgspec.Struct, frozen=True):
+class SystemInBoot(msgspec.Struct, frozen=True):
     """A system in one boot. `system` is "" unless it is NixOS. `boot_id` is "" if it was not recorded."""
 
     system: str = ""
     boot_id: str = ""
 
     @classmethod
-    def of(cls, facts: SystemFacts) -> Subject:
+    def from_facts(cls, facts: SystemFacts) -> SystemInBoot:
         return cls(facts.running, facts.boot_id)
 
     def was_reset(self, facts: SystemFacts) -> bool:
         return self.boot_id not in ("", facts.boot_id)
 
 
-async def require_subject(work: NodeWork, subject: Subject, facts: SystemFacts | None = None) -> None:
+async def require_same_system_and_boot(work: NodeWork, subject: SystemInBoot, facts: SystemFacts | None = None) -> None:
     """Check that the node still runs this system, in this boot. `facts`: the node's, if they were read just now.
 
     Raises:
-        NodeFailedError: `RESET`, "generation-drift".
+        NodeFailedError: `UNEXPECTED_RESET_ERROR`, "generation-drift".
         CommandError: it does not answer.
     """
-    facts = facts or await observe_system(work.node, work.site)
+    facts = facts or await read_system_facts(work.node, work.site)
     if subject.was_reset(facts):
-        raise await reset_error(work)
+        raise await unexpected_reset_error(work)
     if facts.running != subject.system:
         text = f"{work.node} is no longer running the system that was being checked"
         raise NodeFailedError("generation-drift", text, (f"it is running {facts.running} instead of {subject.system}",))
 
 
-async def reset_error(work: NodeWork) -> NodeFailedError:
+async def unexpected_reset_error(work: NodeWork) -> NodeFailedError:
     """Return the error of a node that answers from a boot which this operation has not requested."""
     text = f"{work.node} restarted unexpectedly while its system was being checked"
     if await was_reset_by_watchdog(work):
         text += ", because its watchdog reset it"
-    return NodeFailedError(RESET, text, await lines_before_boot(work))
+    return NodeFailedError(UNEXPECTED_RESET_ERROR, text, await console_lines_before_boot(work))
 
 
 async def was_reset_by_watchdog(work: NodeWork) -> bool:
     """Whether the node says that its watchdog reset it. This only explains a failure, so a node that does not answer is
     not asked again."""
     try:
-        return await ask_watchdog_reset(system(work))
+        return await read_watchdog_reset(system_host(work))
     except CommandError:
         return False
 
 
-async def lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] = ()) -> tuple[str, ...]:
+async def console_lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] = ()) -> tuple[str, ...]:
     """Return what the console showed last before the present boot, if that began during this operation."""
-    boot = work.site.boots.current(work.node)
-    if boot is None or boot.begin is None or boot.begin < work.history.begun("see-before"):
+    boot = work.site.boots.current_boot(work.node)
+    if boot is None or boot.begin is None or boot.begin < work.history.started_at("see-before"):
         return ()
-    _, output = await work.site.console_until(work.node, boot.begin - 0.001, CONSOLE_BYTES)
-    lines = last_lines(before_firmware(output), CONSOLE_BYTES)
+    _, output = await work.site.console_until(work.node, boot.begin - 0.001, MAX_CONSOLE_BYTES)
+    lines = last_lines(cut_off_firmware_output(output), MAX_CONSOLE_BYTES)
     # A panic names its cause before a long call trace.
-    cause = [line for line in lines[:-CONSOLE_LINES] if "Kernel panic" in line][-1:]
+    cause = [line for line in lines[:-MAX_CONSOLE_LINES] if "Kernel panic" in line][-1:]
     cause = [line for line in cause if not any(line in each for each in quoted)]
-    return tuple(f"console: {line}" for line in (*cause, *lines[-CONSOLE_LINES:]))
+    return tuple(f"console: {line}" for line in (*cause, *lines[-MAX_CONSOLE_LINES:]))
 
 
-def before_firmware(output: bytes) -> bytes:
+def cut_off_firmware_output(output: bytes) -> bytes:
     """Return console output up to where the firmware begins. A boot may be recognised only after pages of its firmware,
     which begins by clearing the screen."""
-    end_of_linux = max((found.end() for found in _OF_LINUX.finditer(output)), default=0)
-    firmware = _CLEARS_SCREEN.search(output, end_of_linux)
+    end_of_linux = max((found.end() for found in _LINUX_OUTPUT_RE.finditer(output)), default=0)
+    firmware = _CLEAR_SCREEN_RE.search(output, end_of_linux)
     return output if firmware is None else output[: firmware.start()]

@@ -7,11 +7,11 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.parts import PartKind
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.remote.units import Units
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.remote.units import UnitsSnapshot
 from plasmatui.storage.expected import Holdings
 
-PARTS: Final = "parts:"
+PARTS_KEY_PREFIX: Final = "parts:"
 """Journal key prefix, before a node's name: what monitoring has stored of its parts."""
 
 
@@ -19,18 +19,18 @@ class _StoredParts(msgspec.Struct):
     holdings: Holdings = Holdings()
 
 
-def monitored_storage(node: str, site: Site) -> Holdings:
+def monitored_storage(node: str, site: SiteAccess) -> Holdings:
     """Return the storage that monitoring expects of the node's boots."""
     try:
-        return msgspec.msgpack.decode(site.memory.get(PARTS + node) or b"", type=_StoredParts).holdings
+        return msgspec.msgpack.decode(site.memory.get(PARTS_KEY_PREFIX + node) or b"", type=_StoredParts).holdings
     except msgspec.DecodeError:
         return Holdings()
 
 
-def faulty_units(node: str, site: Site, units: Units) -> set[str]:
+def faulty_units(node: str, site: SiteAccess, units: UnitsSnapshot) -> set[str]:
     """Return the units with an open fault that a single reading may miss, because they run between two failures."""
     parts = (part for finding in site.state(node).findings for part in finding.subjects)
     known = {part.name for part in parts if part.kind is PartKind.UNIT}
     # A person may have repaired a unit since the last reading. Its restart has then reset the counter.
-    unsteady = {name for name, unit in units.loaded.items() if unit.restarts or unit.active == "activating"}
+    unsteady = {name for name, unit in units.loaded.items() if unit.restarts or unit.active_state == "activating"}
     return known & unsteady

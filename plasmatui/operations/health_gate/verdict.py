@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from plasmatui.model.words import Health
-from plasmatui.remote.restart_rate import steady_runs
-from plasmatui.remote.units import Units, is_ignored
+from plasmatui.remote.restart_rate import steady_seconds_by_unit
+from plasmatui.remote.units import UnitsSnapshot, is_ignored
 from plasmatui.storage.expected import Holdings
 
 if TYPE_CHECKING:
@@ -19,27 +19,27 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class Sample:
-    """One reading of a node. `services`: those of its profile, each with its unit, or "" if it has none."""
+class HealthSample:
+    """One reading of a node. `unit_by_service`: those of its profile, each with its unit, or "" if it has none."""
 
     node: str
-    services: Mapping[str, str]
-    health: Mapping[str, ServiceHealth]
-    groups: tuple[RaftGroup, ...]
-    units: Units
+    unit_by_service: Mapping[str, str]
+    health_by_service: Mapping[str, ServiceHealth]
+    raft_groups: tuple[RaftGroup, ...]
+    units: UnitsSnapshot
 
-    def answers(self, service: str) -> bool:
+    def reports_healthy(self, service: str) -> bool:
         """Whether the service says that it is healthy."""
-        found = self.health.get(service)
+        found = self.health_by_service.get(service)
         return found is not None and found.askable and found.status is Health.OK
 
     def unit_state(self, service: str) -> str:
         """Return the ActiveState of the service's unit, or "" if the node has no such unit."""
-        unit = self.units.get(self.services[service]) if self.services.get(service) else None
-        return unit.active if unit is not None else ""
+        unit = self.units.get(self.unit_by_service[service]) if self.unit_by_service.get(service) else None
+        return unit.active_state if unit is not None else ""
 
 
-class NodeHealth(msgspec.Struct, frozen=True):
+class HealthBaseline(msgspec.Struct, frozen=True):
     """A node's health before a change.
 
     Attributes:
@@ -48,11 +48,11 @@ class NodeHealth(msgspec.Struct, frozen=True):
         checks: "passed" if the inventory's own check passed.
         unwell: services that ran but were not healthy. unseen: unhealthy services that had no unit on the node.
         boot: "unfinished" if a job of its last boot had never ended.
-        works: "yes" if `ailments` found nothing.
+        works: "yes" if `why_not_working` found nothing.
         ignored: patterns of the units whose failure the user accepts.
-        restarted: the units that systemd had restarted, as `runs_after_restart` names them.
+        restarted: the units that systemd had restarted, as `restarted_run_names` names them.
         storage: the file systems, arrays and pools that it had, and that a boot must bring up.
-        steady: the `steady_runs` of its services.
+        steady: the `steady_seconds_by_unit` of its services.
     """
 
     services: tuple[str, ...] = ()
@@ -69,7 +69,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     storage: Holdings = Holdings()
     steady: dict[str, int] = {}
 
-    def excuses(self, unit: str) -> bool:
+    def excuses_failure_of(self, unit: str) -> bool:
         """Whether a failure of this unit does not count."""
         return unit in self.failed or is_ignored(unit, self.ignored)
 
@@ -78,7 +78,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
         return "; ".join(f"{what}: {', '.join(names)}" for what, names in parts if names) or "no unit has failed"
 
 
-class Problem(NamedTuple):
+class HealthProblem(NamedTuple):
     """Something that keeps a node from being healthy: the id of a finding, words, and the service or unit.
 
     `part`: what else it is about, such as a mount point. Without either, the node could not be asked.
@@ -92,7 +92,7 @@ class Problem(NamedTuple):
     is_hardware: bool = False
 
 
-class Faults(msgspec.Struct, frozen=True, omit_defaults=True):
+class GateFaults(msgspec.Struct, frozen=True, omit_defaults=True):
     """What has failed a health gate, in a form that can be compared between two systems.
 
     `of_hardware`: those of the `parts` whose device is gone.
@@ -103,7 +103,7 @@ class Faults(msgspec.Struct, frozen=True, omit_defaults=True):
     of_hardware: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, found: Collection[Problem]) -> Faults:
+    def from_problems(cls, found: Collection[HealthProblem]) -> GateFaults:
         if not all(each.subject or each.part for each in found):
             return cls()  # a node that could not be asked may have any fault
         subjects = frozenset(each.subject for each in found if each.subject)
@@ -111,126 +111,130 @@ class Faults(msgspec.Struct, frozen=True, omit_defaults=True):
         return cls(subjects, parts, frozenset(each.part for each in found if each.is_hardware))
 
     @property
-    def hardware(self) -> Faults:
+    def hardware_only(self) -> GateFaults:
         """The faults that no system can have caused."""
-        return Faults(parts=self.of_hardware, of_hardware=self.of_hardware)
+        return GateFaults(parts=self.of_hardware, of_hardware=self.of_hardware)
 
-    def are_all_in(self, other: Faults) -> bool:
+    def are_all_in(self, other: GateFaults) -> bool:
         """Whether these faults are known, and the other system has each of them too."""
-        return self != Faults() and self.subjects <= other.subjects and self.parts <= other.parts
+        return self != GateFaults() and self.subjects <= other.subjects and self.parts <= other.parts
 
 
-def baseline(samples: Sequence[Sample], excused: Collection[str] = ()) -> NodeHealth:
+def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = ()) -> HealthBaseline:
     """Return the health before a change. What was healthy in any sample counts: one late answer excuses nothing.
 
     Args:
         excused: units whose failure would be nothing new, although no sample may show it.
     """
     last = samples[-1]
-    members = [(group.name, group.member(each.node)) for each in samples for group in each.groups]
-    healthy = tuple(name for name in last.services if any(each.answers(name) for each in samples))
-    others = [name for name in last.services if name not in healthy]
-    crashing = {name for each in samples for name, unit in each.units.loaded.items() if unit.crashed}
-    return NodeHealth(
+    members = [(group.name, group.member(each.node)) for each in samples for group in each.raft_groups]
+    healthy = tuple(name for name in last.unit_by_service if any(each.reports_healthy(name) for each in samples))
+    others = [name for name in last.unit_by_service if name not in healthy]
+    crashing = {name for each in samples for name, unit in each.units.loaded.items() if unit.is_restarting_after_crash}
+    return HealthBaseline(
         healthy,
         tuple(dict.fromkeys(name for name, member in members if member is not None and member.healthy)),
         tuple(dict.fromkeys(name for name, member in members if member is not None and member.voter)),
         tuple(sorted({*last.units.failed, *crashing, *excused})),
         unwell=tuple(name for name in others if last.unit_state(name) == "active"),
         unseen=tuple(name for name in others if not last.unit_state(name)),
-        boot=("unfinished",) if last.units.booting else (),
-        works=() if ailments(last) else ("yes",),
-        restarted=tuple(runs_after_restart(last.units).values()),
-        steady=steady_runs(last.units, {}),
+        boot=("unfinished",) if last.units.is_booting else (),
+        works=() if why_not_working(last) else ("yes",),
+        restarted=tuple(restarted_run_names(last.units).values()),
+        steady=steady_seconds_by_unit(last.units, {}),
     )
 
 
-def runs_after_restart(units: Units) -> dict[str, str]:
+def restarted_run_names(units: UnitsSnapshot) -> dict[str, str]:
     """Return a name for the present run of each unit that systemd has restarted. Its counter alone may be weeks old."""
-    return {name: f"{name} {unit.restarts} {unit.run}" for name, unit in units.loaded.items() if unit.restarts}
+    return {
+        name: f"{name} {unit.restarts} {unit.invocation_id}" for name, unit in units.loaded.items() if unit.restarts
+    }
 
 
-def how_to_ignore(unit: str) -> str:
+def ignore_unit_advice(unit: str) -> str:
     """Return the advice for a unit that fails the health gate."""
     return f"To accept that, add --ignore-unit {unit}, or list it in policy.ignore_units"
 
 
-def regressions(sample: Sample, before: NodeHealth) -> list[Problem]:
+def find_regressions(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
     """Return what was healthy and no longer is, worst first."""
-    found = [_unhealthy(sample, name) for name in before.services if not sample.answers(name)]
+    found = [_service_problem(sample, name) for name in before.services if not sample.reports_healthy(name)]
     for name in sample.units.failed:
-        if not before.excuses(name):
-            found.append(Problem("activation-failed", f"unit {name} has failed", name))
+        if not before.excuses_failure_of(name):
+            found.append(HealthProblem("activation-failed", f"unit {name} has failed", name))
     for name, unit in sample.units.loaded.items():
-        if unit.crashed and not before.excuses(name):
-            found.append(Problem("activation-failed", f"unit {name} crashed, and systemd is restarting it", name))
-    for group in sample.groups:
+        if unit.is_restarting_after_crash and not before.excuses_failure_of(name):
+            found.append(HealthProblem("activation-failed", f"unit {name} crashed, and systemd is restarting it", name))
+    for group in sample.raft_groups:
         if group.name in before.groups:
-            found += _in_group(sample, group, votes=group.name in before.votes)
+            found += _raft_group_problems(sample, group, votes=group.name in before.votes)
     return found
 
 
-def problems(sample: Sample, before: NodeHealth) -> list[Problem]:
-    """Return what `regressions` finds, and the profile's services that were stopped before and still do not work. A
-    service that ran and was unhealthy all the same may stay so: the cause may be elsewhere, such as in a firewall."""
-    found = regressions(sample, before)
-    for name in sample.services:
+def find_health_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
+    """Return what `find_regressions` finds, and the profile's services that were stopped before and still do not work.
+    A service that ran and was unhealthy all the same may stay so: the cause may be elsewhere, such as in a firewall."""
+    found = find_regressions(sample, before)
+    for name in sample.unit_by_service:
         state = sample.unit_state(name)
         if name in before.services or (name in before.unseen and not state):
             continue
-        if name not in before.unwell and name in sample.health and sample.health[name].askable:
-            groups = [each for each in sample.groups if each.name == name and each.member(sample.node) is not None]
-            found += [] if sample.answers(name) else [_unhealthy(sample, name)]
-            found += [problem for group in groups for problem in _in_group(sample, group, votes=False)]
-        elif state != "active" and not sample.answers(name):
-            found.append(Problem("service-unhealthy", f"{name} is not running: its unit is {state or 'gone'}", name))
+        if name not in before.unwell and name in sample.health_by_service and sample.health_by_service[name].askable:
+            groups = [each for each in sample.raft_groups if each.name == name and each.member(sample.node) is not None]
+            found += [] if sample.reports_healthy(name) else [_service_problem(sample, name)]
+            found += [problem for group in groups for problem in _raft_group_problems(sample, group, votes=False)]
+        elif state != "active" and not sample.reports_healthy(name):
+            found.append(
+                HealthProblem("service-unhealthy", f"{name} is not running: its unit is {state or 'gone'}", name)
+            )
     return list(dict.fromkeys(found))
 
 
-def older_problems(sample: Sample, before: NodeHealth) -> list[Problem]:
-    """Return what `problems` finds for services whose unit had failed before the change. A stopped one has shown
-    nothing."""
-    had_failed = {name for name, unit in sample.services.items() if unit in before.failed} - set(before.services)
-    return [each for each in problems(sample, before) if each.subject in had_failed]
+def find_preexisting_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
+    """Return what `find_health_problems` finds for services whose unit had failed before the change. A stopped one has
+    shown nothing."""
+    had_failed = {name for name, unit in sample.unit_by_service.items() if unit in before.failed} - set(before.services)
+    return [each for each in find_health_problems(sample, before) if each.subject in had_failed]
 
 
-def ailments(sample: Sample) -> list[Problem]:
+def why_not_working(sample: HealthSample) -> list[HealthProblem]:
     """Return why a node does not do its work, whatever it did before. A failed unit outside its profile is no reason,
     and neither is a service that cannot be asked from here, such as one whose certificate is not trusted."""
     found = []
-    for name in sample.services:
-        health, state = sample.health.get(name), sample.unit_state(name)
-        if sample.answers(name):
+    for name in sample.unit_by_service:
+        health, state = sample.health_by_service.get(name), sample.unit_state(name)
+        if sample.reports_healthy(name):
             continue
-        if health is not None and health.askable and (health.status is not Health.UNKNOWN or _silent(health)):
-            found.append(_unhealthy(sample, name))
+        if health is not None and health.askable and (health.status is not Health.UNKNOWN or _is_unresponsive(health)):
+            found.append(_service_problem(sample, name))
         elif state not in ("", "active"):
-            found.append(Problem("service-unhealthy", f"{name} is not running: its unit is {state}", name))
-    for group in sample.groups:
+            found.append(HealthProblem("service-unhealthy", f"{name} is not running: its unit is {state}", name))
+    for group in sample.raft_groups:
         if (member := group.member(sample.node)) is not None and not member.healthy:
-            found.append(Problem("quorum-at-risk", f"{group.name}: {member.condition}"))
+            found.append(HealthProblem("quorum-at-risk", f"{group.name}: {member.condition}"))
     return found
 
 
-def _silent(health: ServiceHealth) -> bool:
+def _is_unresponsive(health: ServiceHealth) -> bool:
     return health.finding == "service-silent"
 
 
-def _unhealthy(sample: Sample, service: str) -> Problem:
-    health = sample.health.get(service)
+def _service_problem(sample: HealthSample, service: str) -> HealthProblem:
+    health = sample.health_by_service.get(service)
     if health is None:
-        return Problem("service-unhealthy", f"{service} is no longer in the inventory", service)
+        return HealthProblem("service-unhealthy", f"{service} is no longer in the inventory", service)
     state = sample.unit_state(service)
     if health.status is not Health.UNKNOWN:
         text = f"{service} {health.status}: {health.message}"
     elif state not in ("", "active"):
         text = f"{service} is not running: its unit is {state}"
     else:
-        text = f"{service} {'does not answer' if _silent(health) else 'cannot be checked'}: {health.message}"
-    return Problem(health.finding or "service-unhealthy", text, service)
+        text = f"{service} {'does not answer' if _is_unresponsive(health) else 'cannot be checked'}: {health.message}"
+    return HealthProblem(health.finding or "service-unhealthy", text, service)
 
 
-def _in_group(sample: Sample, group: RaftGroup, *, votes: bool) -> list[Problem]:
+def _raft_group_problems(sample: HealthSample, group: RaftGroup, *, votes: bool) -> list[HealthProblem]:
     member = group.member(sample.node)
     if member is None or not member.healthy:
         text = member.condition if member is not None else "no longer a member"
@@ -240,4 +244,4 @@ def _in_group(sample: Sample, group: RaftGroup, *, votes: bool) -> list[Problem]
         text = "no leader that a majority agrees on"
     else:
         return []
-    return [Problem("quorum-at-risk", f"{group.name}: {text}", part=f"group {group.name}")]
+    return [HealthProblem("quorum-at-risk", f"{group.name}: {text}", part=f"group {group.name}")]

@@ -8,19 +8,19 @@ from typing import TYPE_CHECKING
 from plasmatui.model.words import Health
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.polling import PollLoop
 
 if TYPE_CHECKING:
     from plasmatui.cluster.result import ServiceHealth
 
-LIMIT = 600.0
+HEALTHY_TIMEOUT = 600.0
 """Seconds that services get to become healthy."""
 
-PACE = 1.0
+POLL_INTERVAL = 1.0
 """Seconds between two checks."""
 
 
-async def wait_healthy(work: NodeWork) -> str:
+async def wait_for_healthy_services(work: NodeWork) -> str:
     """Wait until every service of the node that can be queried reports healthy. Return what was seen, in words.
 
     Raises:
@@ -30,7 +30,7 @@ async def wait_healthy(work: NodeWork) -> str:
 
     clients = work.site.cluster()
     checks = HealthChecks(clients)
-    async for _ in Polls(PACE, LIMIT * 0.95):
+    async for _ in PollLoop(POLL_INTERVAL, HEALTHY_TIMEOUT * 0.95):
         seen = (await checks.cycle((work.node,)))[work.node]
         asked = [each for each in seen if each.askable]
         if not asked:
@@ -38,14 +38,14 @@ async def wait_healthy(work: NodeWork) -> str:
         if node_health(seen) is Health.OK:
             return f"{len(asked)} services healthy"
         bad = [each for each in asked if each.status is not Health.OK]
-        work.progress(f"{len(asked) - len(bad)} of {len(asked)} services healthy; {_told(bad[:1])}")
+        work.show_progress(f"{len(asked) - len(bad)} of {len(asked)} services healthy; {_describe_services(bad[:1])}")
     first = bad[0]
     raise NodeFailedError(
         first.finding or "service-unhealthy",
-        f"{work.node}: {len(bad)} of {len(asked)} services are not healthy: {_told(bad[:3])}",
-        tuple(_told([each]) for each in bad),
+        f"{work.node}: {len(bad)} of {len(asked)} services are not healthy: {_describe_services(bad[:3])}",
+        tuple(_describe_services([each]) for each in bad),
     )
 
 
-def _told(seen: Sequence[ServiceHealth]) -> str:
+def _describe_services(seen: Sequence[ServiceHealth]) -> str:
     return "; ".join(f"{each.service} {each.status}: {each.message}" for each in seen)

@@ -9,47 +9,64 @@ from plasmatui.model.operation import AddOrder, NodePlan, Order, ProvisionOrder,
 from plasmatui.model.step import Phase
 from plasmatui.operations.install import provision
 from plasmatui.operations.install.bootstrap_or_join import join_note
-from plasmatui.operations.kind import does
-from plasmatui.operations.members.membership_checks import CHECK_LIMIT, check_join, concerned, groups_now, why_not_join
+from plasmatui.operations.kind import implements
+from plasmatui.operations.members.membership_checks import (
+    CHECK_TIMEOUT,
+    check_join,
+    groups_for_node,
+    read_raft_groups,
+    why_not_join,
+)
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.roles import left_by
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.roles import raft_groups_that_may_list
+from plasmatui.operations.runner.site_access import SiteAccess
 
 
-def steps(order: AddOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: AddOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: check that the node can join its raft groups, if it has any, then provision it."""
     check = Step(
         "check-join",
         "Check that each raft group has a leader, and no member with this name",
         members_call(site.inventory()),
-        CHECK_LIMIT,
+        CHECK_TIMEOUT,
         phase=Phase.PREPARE,
     )
     rest = provision.provision_steps(ProvisionOrder(order.uefi), node, site)
-    return (check, *rest) if left_by(node, site) else rest
+    return (check, *rest) if raft_groups_that_may_list(node, site) else rest
 
 
-async def look(order: AddOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
+async def complete_plans(
+    order: AddOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
     """Skip nodes that cannot join now. For the others, add which leader they would join through."""
-    groups = await groups_now(site)
+    groups = await read_raft_groups(site)
     found = []
     for plan in plans:
-        problem = None if plan.skipped else why_not_join(concerned(groups, plan.node, site), plan.node)
+        problem = None if plan.skipped else why_not_join(groups_for_node(groups, plan.node, site), plan.node)
         found.append(plan if problem is None else NodePlan(plan.node, skipped=problem[1]))
-    able = await provision.installable(found, site)
-    return order, tuple(await asyncio.gather(*(_look(plan, site) for plan in able)))
+    able = await provision.check_installable(found, site)
+    return order, tuple(await asyncio.gather(*(_with_join_note(plan, site) for plan in able)))
 
 
-async def _look(plan: NodePlan, site: Site) -> NodePlan:
+async def _with_join_note(plan: NodePlan, site: SiteAccess) -> NodePlan:
     return plan if plan.skipped else provision.with_note(plan, await join_note(plan.node, site))
 
 
-@does(AddOrder, steps, powers=True, downloads=True, preflight=check_network_boot, look=look, verb="wipe", vacant=True)
+@implements(
+    AddOrder,
+    plan_steps,
+    powers_on=True,
+    downloads_image=True,
+    preflight=check_network_boot,
+    complete_plans=complete_plans,
+    verb="wipe",
+    needs_unused_node=True,
+)
 async def add(work: NodeWork, order: AddOrder) -> None:
     """Add the node to the cluster."""
-    if work.is_planned("check-join") and work.history.was_begun("power-up"):
-        work.done_before("check-join")
+    if work.is_planned("check-join") and work.history.was_started_earlier("power-up"):
+        work.record_as_done_earlier("check-join")
     elif work.is_planned("check-join"):
-        await work.look("check-join", lambda: check_join(work))
+        await work.run_read_step("check-join", lambda: check_join(work))
     await provision.provision(work, ProvisionOrder(order.uefi))

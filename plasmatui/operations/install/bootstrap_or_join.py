@@ -15,60 +15,61 @@ from typing import TYPE_CHECKING
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
-    from plasmatui.nix.extra_files import Source
+    from plasmatui.nix.extra_files import NodeSecrets
 
-CONFIG = "cluster-config.json"
-ELECTION_LIMIT = 30.0
+CLUSTER_CONFIG_FILE = "cluster-config.json"
+ELECTION_TIMEOUT = 30.0
 """Seconds for a group without a leader to elect one."""
 
-PACE = 1.0
+POLL_INTERVAL = 1.0
 
-_BOOTSTRAP_ONLY = ("initial_peers", "flaredb_peers")
+_BOOTSTRAP_ONLY_KEYS = ("initial_peers", "flaredb_peers")
 
 
-async def fitted(work: NodeWork, source: Source) -> dict[str, bytes]:
+async def secrets_adapted_for_join(work: NodeWork, source: NodeSecrets) -> dict[str, bytes]:
     """Return the files of the node's secrets whose content must change now, by name. Empty if they are correct.
 
     Raises:
         NodeFailedError: "quorum-lost": it would bootstrap, but there is a cluster to join that has no leader.
     """
-    text = await asyncio.to_thread(_read, source)
-    config = parse(text)
+    text = await asyncio.to_thread(_read_config_text, source)
+    config = parse_cluster_config(text)
     if config is None:
         return {}
-    async for poll in Polls(PACE, ELECTION_LIMIT):
-        groups = await _groups(work.site)
-        if not lives_without(groups, work.node):
+    async for poll in PollLoop(POLL_INTERVAL, ELECTION_TIMEOUT):
+        groups = await _read_chainfire_groups(work.site)
+        if not cluster_exists_without(groups, work.node):
             return {}
-        leader = leader_of(groups, work.node)
+        leader = leader_to_join(groups, work.node)
         if leader:
             break
         if config.get("bootstrap") is not True:
             return {}  # the node retries the leader named in the file until it answers
-        if poll.last:
+        if poll.is_last:
             raise NodeFailedError(
                 "quorum-lost",
-                f"{work.node}: its {CONFIG} would start a new cluster (bootstrap), but a cluster exists and has no "
+                f"{work.node}: its {CLUSTER_CONFIG_FILE} would start a new cluster (bootstrap), but a cluster exists "
+                "and has no "
                 "leader. A second bootstrap would split the cluster. Bring its voters back first; `plasmatui health` "
                 "shows them.",
             )
-        work.progress("the cluster elects a leader")
-    joining = joined_config(config, work.site.inventory(), leader)
+        work.show_progress("the cluster elects a leader")
+    joining = config_for_joining(config, work.site.inventory(), leader)
     if joining == config:
         return {}
     work.log(
-        f"{CONFIG}: the cluster is running, so the node joins it (bootstrap: false, leader_url: "
+        f"{CLUSTER_CONFIG_FILE}: the cluster is running, so the node joins it (bootstrap: false, leader_url: "
         f"{joining['leader_url']})"
     )
-    return {CONFIG: (json.dumps(joining, indent=2) + "\n").encode()}
+    return {CLUSTER_CONFIG_FILE: (json.dumps(joining, indent=2) + "\n").encode()}
 
 
-async def _groups(site: Site) -> tuple[RaftGroup, ...]:
+async def _read_chainfire_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
     """Return the groups that `cluster-config.json` configures."""
     from plasmatui.cluster.members import read_groups
 
@@ -77,21 +78,21 @@ async def _groups(site: Site) -> tuple[RaftGroup, ...]:
     return tuple(group for group in groups if group.name in known and known[group.name].kind == "chainfire")
 
 
-def lives_without(groups: tuple[RaftGroup, ...], node: str) -> bool:
+def cluster_exists_without(groups: tuple[RaftGroup, ...], node: str) -> bool:
     """Whether a cluster exists that does not count the node as a member. If it lists the node as a member that never
     started, it is still being formed and needs the node's file unchanged. Pure."""
     others = [group for group in groups if any(member.node != node for member in group.voters)]
     return any(group.member(node) is None for group in others)
 
 
-def leader_of(groups: tuple[RaftGroup, ...], node: str) -> str:
+def leader_to_join(groups: tuple[RaftGroup, ...], node: str) -> str:
     """Return the node to join through: the leader of the first group that is led by another node, "" for none.
     Chainfire comes first, because `leader_url` is its address."""
     found = (group.leader_node for group in groups if group.leader_node and group.leader_node != node)
     return next(found, "")
 
 
-def parse(text: str) -> dict[str, object] | None:
+def parse_cluster_config(text: str) -> dict[str, object] | None:
     """Return the configuration, or None if there is none or it cannot be parsed."""
     try:
         found: object = json.loads(text)
@@ -100,9 +101,9 @@ def parse(text: str) -> dict[str, object] | None:
     return found if isinstance(found, dict) else None
 
 
-def joined_config(config: dict[str, object], inventory: Inventory, leader: str) -> dict[str, object]:
+def config_for_joining(config: dict[str, object], inventory: Inventory, leader: str) -> dict[str, object]:
     """Return the configuration changed so that the node joins through `leader`."""
-    kept = {key: value for key, value in config.items() if key not in _BOOTSTRAP_ONLY}
+    kept = {key: value for key, value in config.items() if key not in _BOOTSTRAP_ONLY_KEYS}
     return {**kept, "bootstrap": False, "leader_url": leader_url(inventory, leader)}
 
 
@@ -113,25 +114,25 @@ def leader_url(inventory: Inventory, leader: str) -> str:
     return f"https://{name}:{inventory.services['chainfire'].port}"
 
 
-def _read(source: Source) -> str:
+def _read_config_text(source: NodeSecrets) -> str:
     if not source.directory:
         return ""
     try:
-        return (Path(source.directory) / CONFIG).read_text(encoding="utf-8")
+        return (Path(source.directory) / CLUSTER_CONFIG_FILE).read_text(encoding="utf-8")
     except (OSError, UnicodeError):
         return ""
 
 
-async def join_note(node: str, site: Site) -> str:
+async def join_note(node: str, site: SiteAccess) -> str:
     """Return for a plan which node the new one would join through, or "" if there is no running cluster to join."""
     if site.inventory().installer_of(node):  # it installs no secrets
         return ""
-    groups = await _groups(site)
-    leader = leader_of(groups, node)
+    groups = await _read_chainfire_groups(site)
+    leader = leader_to_join(groups, node)
     if not leader:
         return ""
     url = leader_url(site.inventory(), leader)
     return (
-        f"{node} joins the cluster at {url}. Its copy of {CONFIG} gets `bootstrap: false`, even if the original says "
-        "true"
+        f"{node} joins the cluster at {url}. Its copy of {CLUSTER_CONFIG_FILE} gets `bootstrap: false`, even if the "
+        "original says true"
     )

@@ -4,19 +4,19 @@ needs no builder for another architecture."""
 from __future__ import annotations
 
 from plasmatui.nix import flake
-from plasmatui.nix.evaluation import Finder
-from plasmatui.nix.flake import Built
+from plasmatui.nix.evaluation import ConfigurationFinder
+from plasmatui.nix.flake import BuildResult
 from plasmatui.nix.tools import find_tool, nix_environment
-from plasmatui.operations.install.nix_calls import Nix
+from plasmatui.operations.install.nix_calls import NixRunner
 
 
-async def left_to_the_node(nix: Nix, toplevel: str) -> Built | None:
+async def defer_build_to_node(nix: NixRunner, toplevel: str) -> BuildResult | None:
     """Return the system that the node's installer will build. Return None if this host builds it."""
     inventory = nix.site.inventory()
     if inventory.profile_of(nix.node).build != "node":
         return None
-    finder = Finder(str(find_tool("nix", inventory)), nix_environment(inventory))
-    at = await finder.find(flake.location(inventory, nix.node))
+    finder = ConfigurationFinder(str(find_tool("nix", inventory)), nix_environment(inventory))
+    at = await finder.find(flake.configuration_location(inventory, nix.node))
     if at is None or not _suits_nixos_anywhere(at):
         nix.listener.log(
             "The system is built on this host. To build on the node, the system must be in the flake's "
@@ -24,9 +24,9 @@ async def left_to_the_node(nix: Nix, toplevel: str) -> Built | None:
         )
         return None
     nix.listener.log(f"The installer will build {toplevel}.")
-    return Built(toplevel, from_flake=("--flake", f"{at.source}#{at.attribute[-1]}", *at.options))
+    return BuildResult(toplevel, from_flake=("--flake", f"{at.source}#{at.attribute[-1]}", *at.nix_options))
 
 
-def _suits_nixos_anywhere(at: flake.Location) -> bool:
-    options = {word for word in at.options if word.startswith("--")}
-    return not at.file and at.attribute[:-1] == flake.HOLDERS[0] and options <= {"--option"}
+def _suits_nixos_anywhere(at: flake.ConfigurationLocation) -> bool:
+    options = {word for word in at.nix_options if word.startswith("--")}
+    return not at.is_file and at.attribute[:-1] == flake.CONFIGURATION_SETS[0] and options <= {"--option"}

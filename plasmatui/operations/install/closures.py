@@ -10,39 +10,39 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Stage
 from plasmatui.nix import flake
-from plasmatui.nix.copying import Pace, of_log
-from plasmatui.nix.derivations import SYSTEM, were_collected
+from plasmatui.nix.copying import CopyRateMeter, copy_progress_of
+from plasmatui.nix.derivations import SYSTEM_BUILD_ATTRIBUTES, were_garbage_collected
 from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.tools import find_tool, tool_path
-from plasmatui.operations.install.copy_retry import with_retry
-from plasmatui.operations.install.flake import BUILD_LIMIT, environment, where
-from plasmatui.operations.install.nix_calls import Nix
-from plasmatui.operations.runner.errors import NodeFailedError, explained
-from plasmatui.operations.runner.local_jobs import JobRun
+from plasmatui.operations.install.copy_retry import copy_with_retry
+from plasmatui.operations.install.flake import BUILD_TIMEOUT, describe_installable, tool_environment
+from plasmatui.operations.install.nix_calls import NixRunner
+from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_output
+from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-COPY_LIMIT = 6 * 3600.0
-STALL = 600.0
+COPY_TIMEOUT = 6 * 3600.0
+STALL_TIMEOUT = 600.0
 """Seconds without output from nix after which a copy counts as stuck."""
 
-LEAVES = "what was copied stays in the node's store, and a retry continues from there"
+STATE_IF_INTERRUPTED = "what was copied stays in the node's store, and a retry continues from there"
 
 
-def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[Step, ...]:
+def closure_steps(node: str, site: SiteAccess, *, substitute: bool = False) -> tuple[Step, ...]:
     """Return the steps: build, copy. With `substitute`, the node fetches what its binary caches have."""
-    there = builds_itself(node, site.inventory())
+    there = builds_on_node(node, site.inventory())
     return (
         Step(
             "build",
             f"Build its system on {'the node' if there else 'this host'}",
-            f"nix build {where(site.inventory(), node)}.config.system.build.toplevel"
+            f"nix build {describe_installable(site.inventory(), node)}.config.system.build.toplevel"
             + (f" --store ssh-ng://root@{node}" if there else ""),
-            BUILD_LIMIT,
+            BUILD_TIMEOUT,
             proof="nix prints its store path",
             phase=Phase.BUILD,
         ),
@@ -50,7 +50,7 @@ def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[S
             "copy",
             "Copy the system to the node's store, without activating it",
             f"nix copy {'--substitute-on-destination ' * substitute}--to ssh://root@{node} TOPLEVEL",
-            COPY_LIMIT,
+            COPY_TIMEOUT,
             proof="nix copy exits with 0",
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
@@ -70,80 +70,86 @@ async def build_closure(work: NodeWork, wanted: Sequence[str]) -> tuple[str, dic
 
     async def build() -> str:
         nonlocal options
-        nix = Nix.of(work) if work.is_planned("copy") else Nix.of(work, *await _reach(work))
-        built, options = await nix.build(SYSTEM, wanted)
+        nix = NixRunner.of(work) if work.is_planned("copy") else NixRunner.of(work, *await _nix_target_and_env(work))
+        built, options = await nix.build(SYSTEM_BUILD_ATTRIBUTES, wanted)
         return built.toplevel
 
-    return await work.remember("build", build, str), options
+    return await work.run_cached_read_step("build", build, str), options
 
 
-def builds_itself(node: str, inventory: Inventory) -> bool:
+def builds_on_node(node: str, inventory: Inventory) -> bool:
     """Whether the node's profile builds its systems on the node itself."""
     profile = inventory.profiles.get(inventory.nodes[node].profile)
     return profile is not None and profile.build == "node"
 
 
-async def _reach(work: NodeWork) -> tuple[str, dict[str, str]]:
+async def _nix_target_and_env(work: NodeWork) -> tuple[str, dict[str, str]]:
     """Return the node as `user@address`, and the environment with which nix can reach it."""
-    host = system(work)
-    env = await pinned_ssh(work, host)
+    host = system_host(work)
+    env = await pinned_ssh_environment(work, host)
     return f"{host.target.user}@{host.target.address}", env
 
 
 async def copy_closure(work: NodeWork, toplevel: str, *, substitute: bool = False) -> None:
     """Copy the system. The copy keeps running when the engine ends."""
-    log, pace = BuildLog(work.log), Pace()
+    log, pace = BuildLog(work.log), CopyRateMeter()
     counted = False
 
     def listen(data: bytes) -> None:
         nonlocal counted
         log.feed(data)
         seen = log.progress
-        work.progress(pace.told(of_log(log)), seen.percent)
+        work.show_progress(pace.format_progress(copy_progress_of(log)), seen.percent)
         if not counted and seen.bytes_expected:
             counted = True
-            work.site.copies.spend(seen.bytes_expected, work.pace.bandwidth)
+            work.site.copy_limiter.spend_bandwidth(seen.bytes_expected, work.pace.bandwidth)
 
-    run = JobRun(work, "copy", listen, stall=STALL, leaves=LEAVES)
+    run = StepJob(work, "copy", listen, stall_timeout=STALL_TIMEOUT, left_behind=STATE_IF_INTERRUPTED)
 
     async def attempt() -> None:
         nonlocal log
         log = BuildLog(work.log)  # an earlier attempt's errors must not explain this one
-        await _copy(work, run, log, toplevel, substitute)
+        await _run_nix_copy(work, run, log, toplevel, substitute)
 
-    await work.act(
-        "copy", lambda: with_retry(work, "copy", system(work), attempt), seen=lambda: _copied(run), stop=run.stop
+    await work.run_change_step(
+        "copy",
+        lambda: copy_with_retry(work, "copy", system_host(work), attempt),
+        took_effect=lambda: _did_earlier_copy_succeed(run),
+        stop=run.stop,
     )
 
 
-async def _copied(run: JobRun) -> bool:
+async def _did_earlier_copy_succeed(run: StepJob) -> bool:
     """Follow a copy that was started before the engine restarted. If there is none, a new one copies only what is
     missing."""
     ending = await run.attach()
     return ending is not None and ending.code == 0
 
 
-async def _copy(work: NodeWork, run: JobRun, log: BuildLog, toplevel: str, substitute: bool) -> None:
+async def _run_nix_copy(work: NodeWork, run: StepJob, log: BuildLog, toplevel: str, substitute: bool) -> None:
     nix = str(find_tool("nix", work.site.inventory()))
-    host, env = await _reach(work)
+    host, env = await _nix_target_and_env(work)
     argv = flake.copy_argv(nix, (toplevel,), host, substitute=substitute)
-    work.progress("waiting for other copies")
-    async with work.site.copies.slot(max(1, work.pace.parallel)):
+    work.show_progress("waiting for other copies")
+    async with work.site.copy_limiter.slot(max(1, work.pace.parallel)):
         ending = await run.start(argv, env)
-        if ending.code != 0 and were_collected((toplevel,), log.printed):
+        if ending.code != 0 and were_garbage_collected((toplevel,), log.plain_text):
             work.log("the garbage collector of this host has deleted the system, so it is built again")
-            await Nix.of(work).build(SYSTEM)
+            await NixRunner.of(work).build(SYSTEM_BUILD_ATTRIBUTES)
             ending = await run.start(argv, env)
     log.finish()
     if ending.uncertain:
         raise NodeFailedError("uncertain", f"{work.node}: nix copy was killed by another process on this host")
     if ending.code != 0:
-        raise await explained(work.node, ending.code, log.printed, Stage.CLOSURE_COPY)
+        raise await error_from_nix_output(work.node, ending.code, log.plain_text, Stage.CLOSURE_COPY)
 
 
-async def pinned_ssh(work: NodeWork, host: Host, later_port: int | None = None) -> dict[str, str]:
+async def pinned_ssh_environment(work: NodeWork, host: Host, later_port: int | None = None) -> dict[str, str]:
     """Connect, and return the environment for programs that call ssh. Their ssh takes the same route, and accepts only
     the host key that was checked here. `later_port`: see `write_wrapper`."""
-    directory, path = work.site.jobs / str(work.number) / work.node / "ssh", tool_path(work.site.inventory())
-    await host.wrapper(directory, path, later_port)
-    return flake.copy_environment(environment(work.site.inventory()), front=str(directory), path=path)
+    directory, path = (
+        work.site.jobs_dir / str(work.operation_number) / work.node / "ssh",
+        tool_path(work.site.inventory()),
+    )
+    await host.write_ssh_wrapper(directory, path, later_port)
+    return flake.copy_environment(tool_environment(work.site.inventory()), wrapper_dir=str(directory), path=path)

@@ -11,18 +11,23 @@ from plasmatui.flake.deployed import layouts_in, text_of
 from plasmatui.flake.edits import State, conflict_text, state_of
 from plasmatui.flake.generated import files_of, is_generated
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.nix.hardware import MARK
-from plasmatui.operations.install.hardware import FILE
+from plasmatui.nix.hardware import GENERATED_FILE_MARKER
+from plasmatui.operations.install.hardware import HARDWARE_FILE
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.flake_locking import as_checkout, copy_flake, reference_to, with_source
-from plasmatui.operations.runner.flake_regeneration import refresh_flake
-from plasmatui.operations.runner.local_jobs import last_argv
+from plasmatui.operations.runner.flake_locking import (
+    copy_flake,
+    flake_reference_to,
+    site_with_flake,
+    turn_into_git_checkout,
+)
+from plasmatui.operations.runner.flake_regeneration import regenerate_flake
+from plasmatui.operations.runner.local_jobs import last_job_argv
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import SiteError
 
 
-async def add_hardware(work: NodeWork, *, written: bool) -> bool:
+async def add_node_files_to_source(work: NodeWork, *, written: bool) -> bool:
     """Build from now on with the files that plasmatui wrote for the node: its hardware, and the configuration of a
     generated flake. Return whether that changes the source. Locking the flake again would also pick up what others have
     saved since, so the locked one is copied.
@@ -33,29 +38,29 @@ async def add_hardware(work: NodeWork, *, written: bool) -> bool:
     directory, flake = work.site.inventory().flake_directory, work.flake
     if flake is None or directory is None:
         return written
-    copy = work.site.jobs / str(work.number) / work.node / "flake"
-    source = copy if work.site.inventory().locked_flake == reference_to(copy, flake) else Path(flake.path)
-    inventory = (work.site.latest or work.site.inventory)()
-    files = await asyncio.to_thread(_newer_files, work.node, inventory, directory, source / flake.directory)
+    copy = work.site.jobs_dir / str(work.operation_number) / work.node / "flake"
+    source = copy if work.site.inventory().locked_flake == flake_reference_to(copy, flake) else Path(flake.path)
+    inventory = (work.site.latest_inventory or work.site.inventory)()
+    files = await asyncio.to_thread(_changed_node_files, work.node, inventory, directory, source / flake.directory)
     if not files:
         return False
     names = " and ".join(files)
     try:
         await asyncio.to_thread(copy_flake, flake, source, copy, files)
-        await as_checkout(copy, flake, inventory)
+        await turn_into_git_checkout(copy, flake, inventory)
     except OSError as error:
         text = f"{work.node}: the locked flake cannot be copied to add {names}: {error}. Nothing was wiped."
         raise NodeFailedError("install-failed", text) from error
     work.log(f"builds from the locked flake, with {names} as it was written")
-    work.site = with_source(work.site, reference := reference_to(copy, flake))
-    work.site.evaluated.pop(reference, None)  # the copy may have been evaluated before this change
+    work.site = site_with_flake(work.site, reference := flake_reference_to(copy, flake))
+    work.site.evaluation_cache.pop(reference, None)  # the copy may have been evaluated before this change
     return True
 
 
-def _newer_files(node: str, inventory: Inventory, directory: Path, locked: Path) -> dict[str, str]:
+def _changed_node_files(node: str, inventory: Inventory, directory: Path, locked: Path) -> dict[str, str]:
     """Return our files of a node that differ in the locked flake. Its configuration is for the confirmed layout."""
-    hardware, configuration = f"nodes/{node}/{FILE}", f"nodes/{node}/configuration.nix"
-    files = {hardware: text} if (text := text_of(directory / hardware)).startswith(MARK) else {}
+    hardware, configuration = f"nodes/{node}/{HARDWARE_FILE}", f"nodes/{node}/configuration.nix"
+    files = {hardware: text} if (text := text_of(directory / hardware)).startswith(GENERATED_FILE_MARKER) else {}
     if is_generated(inventory):
         with contextlib.suppress(SiteError, RefusedError, KeyError):  # then the locked one stays
             wanted = files_of(inventory, layouts_in(locked, [node]))[configuration]
@@ -68,23 +73,23 @@ def _newer_files(node: str, inventory: Inventory, directory: Path, locked: Path)
     return {path: text for path, text in files.items() if text != text_of(locked / path)}
 
 
-async def record_layout(work: NodeWork) -> None:
+async def record_installed_layout(work: NodeWork) -> None:
     """Write into a generated flake the layout with which the node's disks were just formatted. The flake keeps that
     layout from then on."""
     flake = work.flake
     source = Path(flake.path, flake.directory) if flake else work.site.inventory().flake_directory
     installed = await asyncio.to_thread(layouts_in, source, [work.node])
-    done, notes = await refresh_flake(work.site, installed={work.node: "", **installed})
+    done, notes = await regenerate_flake(work.site, installed={work.node: "", **installed})
     if notes:
         work.log(notes if done else f"{notes}. Before an update, check the layout in nodes/{work.node}/disko.nix.")
 
 
-def installed_system(work: NodeWork, built: str) -> str:
+def record_installed_system(work: NodeWork, built: str) -> str:
     """Return and record the system that the step `install` has put on the disk. An earlier engine or an earlier try
     may have built another one than `built`."""
-    if (recorded := work.recall("install", str)) is not None:
+    if (recorded := work.saved_step_value("install", str)) is not None:
         return recorded
-    argv = last_argv(work, "install")
+    argv = last_job_argv(work, "install")
     system = argv[argv.index("--store-paths") + 2] if "--store-paths" in argv[:-2] else built
-    work.keep("install", system, message=system)
+    work.save_step_value("install", system, message=system)
     return system

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.nix.disks.blank import Occupancy, blanking_command, occupancy_of
-from plasmatui.nix.disks.disks import Device, Disk, find_disk, lasting_name
-from plasmatui.nix.disks.kept_disks import objection, to_format
+from plasmatui.nix.disks.disks import BlockDevice, Disk, find_disk, stable_name
+from plasmatui.nix.disks.kept_disks import devices_to_format, why_data_at_risk
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.remote.retrying import ask
+from plasmatui.remote.retrying import run_with_retries
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -21,17 +21,17 @@ if TYPE_CHECKING:
 READ_TIMEOUT: Final = 60.0
 """Seconds to read one end of a disk. A hard disk in standby takes up to 30 s to spin up."""
 
-FORMAT: Final = "format"
+FORMAT_ANSWER: Final = "format"
 """Answer that allows formatting a data disk which is not known to be blank."""
 
 
 @dataclass(frozen=True)
-class Formatted:
+class DeviceToFormat:
     """A data disk, or a partition of it, that disko would format. `name` is a stable path, if it has one."""
 
     name: str
     disk: Disk
-    device: Device
+    device: BlockDevice
     is_blank: bool
 
     @property
@@ -39,52 +39,54 @@ class Formatted:
         return f"{self.name} ({self.disk.title})"
 
 
-async def read_occupancy(host: Host, device: Device) -> Occupancy:
+async def read_occupancy(host: Host, device: BlockDevice) -> Occupancy:
     """Find out whether a device is blank. Raises CommandError."""
 
     async def succeeds(argv: Sequence[str]) -> bool:
-        return (await ask(host, argv, limit=READ_TIMEOUT, sudo=True)).status == 0
+        return (await run_with_retries(host, argv, timeout=READ_TIMEOUT, sudo=True)).status == 0
 
     return await occupancy_of(device, succeeds)
 
 
-def kept_disks(node: str, layout: Layout, there: Sequence[Disk]) -> dict[str, Disk]:
+def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -> dict[str, Disk]:
     """Return the disks that the layout does not wipe, by its device names.
 
     Raises:
         NodeFailedError: "data-disk-differs": data on a disk might be lost.
     """
-    wiped = {disk.path for device in layout.devices if device.destroy for disk in find_disk(device.device, there)}
+    wiped = {
+        disk.path for device in layout.devices if device.destroy for disk in find_disk(device.device, present_disks)
+    }
     kept: dict[str, Disk] = {}
     for device in layout.devices:
-        found = () if device.destroy else find_disk(device.device, there)
+        found = () if device.destroy else find_disk(device.device, present_disks)
         for disk in found:
             problem = "the disk layout would wipe it under another name" if disk.path in wiped else ""
-            if problem := problem or objection(device.name, layout.disk[device.name], disk):
+            if problem := problem or why_data_at_risk(device.name, layout.disk[device.name], disk):
                 text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}. Nothing was wiped."
                 raise NodeFailedError("data-disk-differs", text)
             kept[device.device] = disk
     return kept
 
 
-async def read_formatted(host: Host, layout: Layout, there: Sequence[Disk]) -> list[Formatted]:
+async def read_devices_to_format(host: Host, layout: Layout, present_disks: Sequence[Disk]) -> list[DeviceToFormat]:
     """Return what disko would format on the disks that the layout keeps. Raises CommandError."""
 
-    async def read(disk: Disk, device: Device) -> Formatted:
+    async def read(disk: Disk, device: BlockDevice) -> DeviceToFormat:
         is_blank = await read_occupancy(host, device) is Occupancy.BLANK
-        return Formatted(_path_of(disk, device), disk, device, is_blank)
+        return DeviceToFormat(_stable_path_of(disk, device), disk, device, is_blank)
 
     kept = [(name, part) for name, part in layout.disk.items() if not part.destroy]
     found = [
         (disk, device)
         for name, part in kept
-        for disk in find_disk(part.device, there)
-        for device in to_format(name, part, disk)
+        for disk in find_disk(part.device, present_disks)
+        for device in devices_to_format(name, part, disk)
     ]
     return list(await asyncio.gather(*(read(disk, device) for disk, device in found)))
 
 
-async def confirm_formatting(work: NodeWork, formatted: Sequence[Formatted]) -> None:
+async def confirm_formatting(work: NodeWork, formatted: Sequence[DeviceToFormat]) -> None:
     """Ask a person about each device that is not known to be blank.
 
     Raises:
@@ -92,14 +94,16 @@ async def confirm_formatting(work: NodeWork, formatted: Sequence[Formatted]) -> 
     """
     for each in formatted:
         if not each.is_blank:
-            question = f"{work.node}: {doubt_about(each)}"
-            answer = await work.ask(question, {FORMAT: "format it, and lose its data", **LEAVE}, destroying=(FORMAT,))
-            if answer == STOP:
-                raise NodeLeftError(f"nothing was wiped, because {doubt_about(each)}")
+            question = f"{work.node}: {explain_not_blank(each)}"
+            answer = await work.ask_operator(
+                question, {FORMAT_ANSWER: "format it, and lose its data", **STOP_CHOICE}, destroying=(FORMAT_ANSWER,)
+            )
+            if answer == ANSWER_STOP:
+                raise NodeCancelledError(f"nothing was wiped, because {explain_not_blank(each)}")
         work.log(f"formats: {each.title}, which {'is blank' if each.is_blank else 'the operator confirmed'}")
 
 
-def doubt_about(formatted: Formatted) -> str:
+def explain_not_blank(formatted: DeviceToFormat) -> str:
     return (
         f"the data disk {formatted.title} has no signature, but is not known to be blank. It may hold encrypted data "
         "or a damaged file system. To format it without a question, first run "
@@ -107,8 +111,8 @@ def doubt_about(formatted: Formatted) -> str:
     )
 
 
-def _path_of(disk: Disk, device: Device) -> str:
-    name = lasting_name(disk)
+def _stable_path_of(disk: Disk, device: BlockDevice) -> str:
+    name = stable_name(disk)
     if not name:
         return device.path
     number = device.path.removeprefix(disk.path).lstrip("p")

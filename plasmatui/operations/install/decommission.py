@@ -18,75 +18,83 @@ from plasmatui.model.step import Effect
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.drain import drain
-from plasmatui.operations.drain.restart_services import out_or_running
-from plasmatui.operations.install.erase import STEP as ERASE
-from plasmatui.operations.install.erase import account_of, erase, erase_steps, runs_idle_installer, with_erased_disks
-from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
-from plasmatui.operations.kind import Leaves, does
-from plasmatui.operations.members.membership_checks import CHECK_LIMIT
+from plasmatui.operations.drain.restart_services import restart_services_on_failure
+from plasmatui.operations.install.erase import ERASE_STEP as ERASE
+from plasmatui.operations.install.erase import (
+    erase,
+    erase_steps,
+    erase_summary_of,
+    runs_idle_installer,
+    with_disks_to_erase,
+)
+from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
+from plasmatui.operations.kind import FinalState, implements
+from plasmatui.operations.members.membership_checks import CHECK_TIMEOUT
 from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
 from plasmatui.operations.power.preflight import check_network_boot
-from plasmatui.operations.power.shutdown import off_steps, switch_off
+from plasmatui.operations.power.shutdown import switch_off, switch_off_steps
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.interfaces import Absence
+from plasmatui.operations.runner.interfaces import RaftAbsence
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Change, Site
+from plasmatui.operations.runner.site_access import InventoryEdit, SiteAccess
 
-FORGET_KEY = Step(
+FORGET_HOST_KEY_STEP = Step(
     "forget-key",
     "Forget its SSH host key",
     "the engine's file of host keys",
-    CHECK_LIMIT,
+    CHECK_TIMEOUT,
     effect=Effect.HARMLESS,
     repeatable=True,
 )
 
 
-def steps(order: DecommissionOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: DecommissionOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: drain, leave the groups, erase, power off, remove from the inventory. If an earlier run
     already removed the node from the inventory, only that last step is left."""
-    last = amend_step("Remove it from the inventory")
+    last = edit_inventory_step("Remove it from the inventory")
     if node not in site.inventory().nodes:
         return (last,)
     return (
-        *_leaving_steps(node, site),
+        *_leave_cluster_steps(node, site),
         *(erase_steps(node, site) if order.erase else ()),
-        *off_steps(node, site, soft=True),
-        FORGET_KEY,
-        Step("see-leftovers", "List what remains of it elsewhere: DNS, monitoring, certificates", "-", CHECK_LIMIT),
+        *switch_off_steps(node, site, soft=True),
+        FORGET_HOST_KEY_STEP,
+        Step("see-leftovers", "List what remains of it elsewhere: DNS, monitoring, certificates", "-", CHECK_TIMEOUT),
         last,
     )
 
 
-def _leaving_steps(node: str, site: Site) -> tuple[Step, ...]:
+def _leave_cluster_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     return (
-        Step("see-state", "Check whether there is anything to drain", f"power of {node}", CHECK_LIMIT),
+        Step("see-state", "Check whether there is anything to drain", f"power of {node}", CHECK_TIMEOUT),
         *drain.drain_steps(DrainOrder(), node, site),
         *leave_steps(node, site),
     )
 
 
-async def look(order: DecommissionOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
+async def complete_plans(
+    order: DecommissionOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan where VMs would move, how the inventory would change, and what must be removed by hand
     elsewhere."""
-    plans = await drain.with_vms(plans, site)
+    plans = await drain.with_drain_preview(plans, site)
     if order.erase:
         seen: dict[str, tuple[Disk, ...]] = {}
-        plans = tuple(await asyncio.gather(*(with_erased_disks(plan, site, seen) for plan in plans)))
+        plans = tuple(await asyncio.gather(*(with_disks_to_erase(plan, site, seen) for plan in plans)))
         disks = (NodeDisks(plan.node, plan.disks, seen.get(plan.node, ())) for plan in plans if plan.disks)
         order = replace(order, disks=tuple(disks))
-    return order, tuple(await asyncio.gather(*(_look(plan, site) for plan in plans)))
+    return order, tuple(await asyncio.gather(*(_with_leftovers_and_diff(plan, site) for plan in plans)))
 
 
-async def _look(plan: NodePlan, site: Site) -> NodePlan:
+async def _with_leftovers_and_diff(plan: NodePlan, site: SiteAccess) -> NodePlan:
     if plan.skipped:
         return plan
-    chores = await asyncio.to_thread(leftovers, site.inventory(), plan.node)
+    chores = await asyncio.to_thread(manual_cleanup_tasks, site.inventory(), plan.node)
     plan = replace(plan, details=(*plan.details, *(f"To do by hand: {chore}" for chore in chores)))
-    return await previewed(plan, _removal(plan.node), site)
+    return await with_inventory_diff(plan, _removal_edit(plan.node), site)
 
 
-def _removal(node: str) -> Change:
+def _removal_edit(node: str) -> InventoryEdit:
     def change(editor: Editor) -> None:
         if node in editor.nodes:
             editor.remove_node(node)
@@ -94,7 +102,7 @@ def _removal(node: str) -> Change:
     return change
 
 
-def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
+def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
     """Return what still names the node outside the inventory and must be removed by hand, with commands. Reads
     files."""
     entry = inventory.nodes[node]
@@ -125,15 +133,21 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
     return tuple(found)
 
 
-@does(
+@implements(
     DecommissionOrder,
-    steps,
-    bmc=False,
-    look=look,
-    absence=Absence.RETIRES,
-    leaves=lambda _: Leaves.OFF,
-    varies=lambda order: (
-        {"bmc": True, "powers": True, "downloads": True, "preflight": check_network_boot, "verb": "erase"}
+    plan_steps,
+    needs_bmc=False,
+    complete_plans=complete_plans,
+    absence=RaftAbsence.RETIRES,
+    final_state=lambda _: FinalState.POWERED_OFF,
+    overrides_for_options=lambda order: (
+        {
+            "needs_bmc": True,
+            "powers_on": True,
+            "downloads_image": True,
+            "preflight": check_network_boot,
+            "verb": "erase",
+        }
         if order.erase
         else {}
     ),
@@ -141,7 +155,7 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
 async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     """Remove the node."""
     node, site = work.node, work.site
-    await work.check_records()
+    await work.check_records_writable()
     if node in site.inventory().nodes:
         confirmed = next((each for each in order.disks if each.node == node), NodeDisks(node, ()))
         if order.erase and not confirmed.disks:
@@ -150,42 +164,44 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
             )
         await _leave_cluster(work)
         if order.erase:
-            work.tell(LifecycleChanged(Lifecycle.RETIRED))  # even if the erase fails, it is no longer in service
+            # Even if the erase fails, it is no longer in service.
+            work.record_event(LifecycleChanged(Lifecycle.RETIRED))
             await erase(work, confirmed)
         await switch_off(work, soft=True)
-        await work.act(FORGET_KEY.id, lambda: site.hosts().keys.remove(node))
-        await work.remember("see-leftovers", lambda: _leftovers(work), str)
-        work.tell(LifecycleChanged(Lifecycle.RETIRED))
-    await amend(work, _removal(node))
-    seen = work.history.last("see-leftovers")
-    account = account_of(work)
+        await work.run_change_step(FORGET_HOST_KEY_STEP.id, lambda: site.hosts().host_key_file.remove(node))
+        await work.run_cached_read_step("see-leftovers", lambda: _log_cleanup_tasks(work), str)
+        work.record_event(LifecycleChanged(Lifecycle.RETIRED))
+    await run_inventory_edit(work, _removal_edit(node))
+    seen = work.history.last_record("see-leftovers")
+    account = erase_summary_of(work)
     chores = f"To do by hand: {seen.message}." if seen is not None and seen.message else ""
     message = f"{account if order.erase else order.danger()} {chores}".strip()
-    work.update(after=account.outcome if order.erase else "retired", message=message, remedy=chores)
+    work.update_record(after=account.outcome if order.erase else "retired", message=message, remedy=chores)
 
 
 async def _leave_cluster(work: NodeWork) -> None:
-    if work.history.was_begun("power-up") or work.history.was_begun(ERASE):  # its system no longer runs
-        for step in _leaving_steps(work.node, work.site):
+    # Its system no longer runs.
+    if work.history.was_started_earlier("power-up") or work.history.was_started_earlier(ERASE):
+        for step in _leave_cluster_steps(work.node, work.site):
             if step.effect is not Effect.STARTS_SERVICE:
-                work.done_before(step.id)
-    elif idle := await work.look("see-state", lambda: _why_idle(work)):
+                work.record_as_done_earlier(step.id)
+    elif idle := await work.run_read_step("see-state", lambda: _why_no_drain_needed(work)):
         _skip_drain(work, idle)
         await leave_groups(work)
     else:
-        async with out_or_running(work):
-            await drain.take_out(work)
+        async with restart_services_on_failure(work):
+            await drain.take_out_of_service(work)
             await leave_groups(work)
 
 
-async def _leftovers(work: NodeWork) -> str:
-    found = await asyncio.to_thread(leftovers, work.site.inventory(), work.node)
+async def _log_cleanup_tasks(work: NodeWork) -> str:
+    found = await asyncio.to_thread(manual_cleanup_tasks, work.site.inventory(), work.node)
     for line in found:
         work.log(line)
     return "; ".join(found)
 
 
-async def _why_idle(work: NodeWork) -> str:
+async def _why_no_drain_needed(work: NodeWork) -> str:
     """Return why the machine's services and VMs are gone and need no drain, or "" if they may run."""
     try:
         off = await work.controller().power() is Power.OFF
@@ -201,4 +217,4 @@ async def _why_idle(work: NodeWork) -> str:
 def _skip_drain(work: NodeWork, why: str) -> None:
     for step in drain.drain_steps(DrainOrder(), work.node, work.site):
         if step.effect is not Effect.STARTS_SERVICE:
-            work.skip(step.id, f"the machine {why}")
+            work.skip_step(step.id, f"the machine {why}")

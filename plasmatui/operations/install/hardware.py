@@ -19,26 +19,34 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks import disks as nix_disks
-from plasmatui.nix.hardware import GENERATED_ARGV, HARDWARE_ARGV, MARK, Hardware, module, obstacles, parse_hardware
-from plasmatui.operations.install.reachable_nic import check_card
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeLeftError
+from plasmatui.nix.hardware import (
+    GENERATE_CONFIG_ARGV,
+    GENERATED_FILE_MARKER,
+    READ_HARDWARE_ARGV,
+    Hardware,
+    boot_obstacles,
+    parse_hardware,
+    render_hardware_module,
+)
+from plasmatui.operations.install.reachable_nic import check_login_nic
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import installer
-from plasmatui.remote.retrying import ask
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import running_installer_host
+from plasmatui.remote.retrying import run_with_retries
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-LIMIT = 60.0
-RUNNING_LIMIT = 10.0
+COMMAND_TIMEOUT = 60.0
+PLAN_READ_TIMEOUT = 10.0
 """Seconds for a running system to report its hardware for a plan."""
-GO_ON = "install"
+INSTALL_ANYWAY_ANSWER = "install"
 """Answer that installs a system although it may not boot on the machine."""
-FILE = "hardware.nix"
+HARDWARE_FILE = "hardware.nix"
 
 
-class Seen(msgspec.Struct, frozen=True):
+class HardwareReading(msgspec.Struct, frozen=True):
     """Hardware reported by the installer. `file`: the file to write in the flake; None if the flake imports no such
     file, or has a custom one."""
 
@@ -47,95 +55,104 @@ class Seen(msgspec.Struct, frozen=True):
     file: Path | None
 
 
-async def look_at(node: str, host: Host, inventory: Inventory) -> Seen:
+async def read_hardware(node: str, host: Host, inventory: Inventory) -> HardwareReading:
     """Read the machine's hardware. Raises CommandError."""
-    shown = await ask(host, HARDWARE_ARGV, limit=LIMIT)
-    generated = await ask(host, GENERATED_ARGV, limit=LIMIT)
-    place = await asyncio.to_thread(_place, node, inventory)
-    return Seen(
+    shown = await run_with_retries(host, READ_HARDWARE_ARGV, timeout=COMMAND_TIMEOUT)
+    generated = await run_with_retries(host, GENERATE_CONFIG_ARGV, timeout=COMMAND_TIMEOUT)
+    place = await asyncio.to_thread(_hardware_file_to_write, node, inventory)
+    return HardwareReading(
         parse_hardware(shown.out.decode(errors="replace")), generated.out.decode("utf-8", errors="replace"), place
     )
 
 
-def _place(node: str, inventory: Inventory) -> Path | None:
+def _hardware_file_to_write(node: str, inventory: Inventory) -> Path | None:
     directory = inventory.flake_directory
     if directory is None:
         return None
     own = directory / "nodes" / node
     for reader in (own / "configuration.nix", directory / "flake.nix"):
         try:
-            if FILE in reader.read_text("utf-8", "replace"):
-                return own / FILE if _is_ours(own / FILE) else None
+            if HARDWARE_FILE in reader.read_text("utf-8", "replace"):
+                return own / HARDWARE_FILE if _is_generated_or_missing(own / HARDWARE_FILE) else None
         except OSError:
             continue
     return None
 
 
-def _is_ours(path: Path) -> bool:
+def _is_generated_or_missing(path: Path) -> bool:
     try:
-        return path.read_text("utf-8", "replace").startswith(MARK)
+        return path.read_text("utf-8", "replace").startswith(GENERATED_FILE_MARKER)
     except FileNotFoundError:
         return True
 
 
-def note(seen: Seen, disks: Collection[str], macs: Collection[str]) -> str:
+def hardware_note(reading: HardwareReading, disks: Collection[str], macs: Collection[str]) -> str:
     """Return a note about the hardware for a plan. `disks` are the kernel names of the disks to install on, and `macs`
     the addresses of the NICs in the inventory."""
-    there = {card.mac for card in seen.hardware.cards}
+    there = {card.mac for card in reading.hardware.cards}
     missing = ", ".join(mac for mac in macs if there and mac not in there)
-    where = f"; it goes into nodes/{seen.file.parent.name}/{FILE} of the flake" if seen.file is not None else ""
+    where = (
+        f"; it goes into nodes/{reading.file.parent.name}/{HARDWARE_FILE} of the flake"
+        if reading.file is not None
+        else ""
+    )
     lacks = f"; the inventory's {missing} is not among them, so the new system will not use it" if missing else ""
-    return f"hardware: {seen.hardware.title(disks)}{lacks}{where}"
+    return f"hardware: {reading.hardware.describe(disks)}{lacks}{where}"
 
 
-async def running_hardware(node: str, site: Site, disks: Iterable[Disk]) -> str:
+async def running_hardware_note(node: str, site: SiteAccess, disks: Iterable[Disk]) -> str:
     """Return for a plan the hardware reported by the node's running system, or "" if it does not answer in time."""
     inventory = site.inventory()
     try:
-        async with asyncio.timeout(RUNNING_LIMIT):
-            seen = await look_at(node, site.hosts().system(node), inventory)
+        async with asyncio.timeout(PLAN_READ_TIMEOUT):
+            seen = await read_hardware(node, site.hosts().system(node), inventory)
     except (CommandError, TimeoutError):
         return ""
-    return note(seen, [disk.path.rpartition("/")[2] for disk in disks], inventory.nodes[node].macs)
+    return hardware_note(seen, [disk.path.rpartition("/")[2] for disk in disks], inventory.nodes[node].macs)
 
 
-def doubts(
-    node: str, configuration: Configuration, seen: Seen, disks: Collection[str], there: Sequence[nix_disks.Disk] = ()
+def boot_warnings(
+    node: str,
+    configuration: Configuration,
+    reading: HardwareReading,
+    disks: Collection[str],
+    present_disks: Sequence[nix_disks.Disk] = (),
 ) -> tuple[str, ...]:
     """Return for a plan why the machine might not boot the system that will be built."""
-    if seen.file is not None:
-        configuration = _with(configuration, seen)
+    if reading.file is not None:
+        configuration = _with_detected_drivers(configuration, reading)
     return tuple(
-        f"{node} would not boot the new system: {why}" for why in obstacles(configuration, seen.hardware, disks, there)
+        f"{node} would not boot the new system: {why}"
+        for why in boot_obstacles(configuration, reading.hardware, disks, present_disks)
     )
 
 
-def _with(configuration: Configuration, seen: Seen) -> Configuration:
+def _with_detected_drivers(configuration: Configuration, seen: HardwareReading) -> Configuration:
     return msgspec.structs.replace(configuration, modules=(*configuration.modules, *seen.hardware.drivers))
 
 
-async def take_in(work: NodeWork, seen: Seen) -> bool:
+async def write_hardware_file(work: NodeWork, reading: HardwareReading) -> bool:
     """Write the hardware into the node's configuration. Return whether that changed it."""
-    if seen.file is None:
+    if reading.file is None:
         work.log(
             "its hardware configuration is not written, because nodes/NODE/hardware.nix was edited or is not "
             "imported by the flake"
         )
         return False
     try:
-        text = module(work.node, seen.generated, seen.hardware)
-        async with work.site.writing:
-            changed = await asyncio.to_thread(_write, seen.file, text)
+        text = render_hardware_module(work.node, reading.generated, reading.hardware)
+        async with work.site.flake_write_lock:
+            changed = await asyncio.to_thread(_write_if_changed, reading.file, text)
             if changed:
-                await asyncio.to_thread(tell_git, seen.file.parent, [FILE])
+                await asyncio.to_thread(tell_git, reading.file.parent, [HARDWARE_FILE])
     except (OSError, ValueError, CommandError) as error:
         work.log(f"its hardware configuration is not written into the flake: {error}")
         return False
-    work.log(f"{seen.file}: {'written' if changed else 'stays as it is'}")
+    work.log(f"{reading.file}: {'written' if changed else 'stays as it is'}")
     return changed
 
 
-def _write(path: Path, text: str) -> bool:
+def _write_if_changed(path: Path, text: str) -> bool:
     """Write the file atomically. Return False if the content is unchanged."""
     try:
         before = path.read_text("utf-8", "replace")
@@ -148,10 +165,12 @@ def _write(path: Path, text: str) -> bool:
     return True
 
 
-async def before_build(work: NodeWork) -> None:
+async def write_hardware_before_build(work: NodeWork) -> None:
     """Write the hardware of a node whose installer is already running. Later steps report any problems."""
     try:
-        await take_in(work, await look_at(work.node, installer(work), work.site.inventory()))
+        await write_hardware_file(
+            work, await read_hardware(work.node, running_installer_host(work), work.site.inventory())
+        )
     except CommandError as error:
         work.log(f"its hardware cannot be read yet: {error.message}")
 
@@ -160,8 +179,8 @@ async def check_hardware(
     work: NodeWork,
     configuration: Configuration,
     disks: Collection[str],
-    seen: Seen,
-    there: Sequence[nix_disks.Disk] = (),
+    reading: HardwareReading,
+    present_disks: Sequence[nix_disks.Disk] = (),
 ) -> None:
     """Check that the system can boot on the hardware, and can then be reached.
 
@@ -169,14 +188,14 @@ async def check_hardware(
         NodeFailedError: it could not be reached.
         NodeLeftError: a person declined.
     """
-    if not work.history.was_begun("disko"):
-        check_card(work.site.inventory().nodes[work.node], configuration, seen.hardware)
-    found = tuple(obstacles(configuration, seen.hardware, disks, there))
-    if found and not work.history.was_begun("disko"):
-        answer = await work.ask(
+    if not work.history.was_started_earlier("disko"):
+        check_login_nic(work.site.inventory().nodes[work.node], configuration, reading.hardware)
+    found = tuple(boot_obstacles(configuration, reading.hardware, disks, present_disks))
+    if found and not work.history.was_started_earlier("disko"):
+        answer = await work.ask_operator(
             f"{work.node}: the new system would not boot: {'; '.join(found)}. Nothing was wiped",
-            {GO_ON: "wipe the disks and install it anyway", **LEAVE},
-            destroying=(GO_ON,),
+            {INSTALL_ANYWAY_ANSWER: "wipe the disks and install it anyway", **STOP_CHOICE},
+            destroying=(INSTALL_ANYWAY_ANSWER,),
         )
-        if answer == STOP:
-            raise NodeLeftError("nothing was wiped, because the answer was stop")
+        if answer == ANSWER_STOP:
+            raise NodeCancelledError("nothing was wiped, because the answer was stop")

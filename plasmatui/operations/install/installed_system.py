@@ -7,65 +7,69 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.operation import Step
 from plasmatui.model.words import Stage
-from plasmatui.operations.disk_unlock.passphrase import answers_while as answers_while  # released under this module
-from plasmatui.operations.install.boot_order import arranged
-from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.disk_unlock.passphrase import wait_while_checking_boot as answers_while  # noqa: F401 - released here
+from plasmatui.operations.install.boot_order import boot_order_outcome
+from plasmatui.operations.power.boot_goals import SystemSshGoal
 from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
-from plasmatui.remote.retrying import ask
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.retrying import run_with_retries
 
-BACK_LIMIT = 1800.0
+FIRST_BOOT_TIMEOUT = 1800.0
 """Seconds from the reboot to the new system's SSH. Memory tests and a first boot are slow."""
 
-ASK_LIMIT = 30.0
+COMMAND_TIMEOUT = 30.0
 
 
-def system_steps(node: str, site: Site) -> tuple[Step, ...]:
+def verify_system_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that watch the machine come up with its new system."""
     return (
         Step(
             "wait-system",
             "Wait until the new system answers on SSH with its own host key",
             f"ssh {node} cat /proc/sys/kernel/random/boot_id",
-            BACK_LIMIT,
+            FIRST_BOOT_TIMEOUT,
         ),
         Step(
             "check-system",
             "Check that it is running the system that was built",
             f"ssh {node} readlink -f /run/current-system",
-            ASK_LIMIT,
+            COMMAND_TIMEOUT,
         ),
     )
 
 
-async def wait_system(work: NodeWork, toplevel: str) -> None:
-    """Run the steps of `system_steps`.
+async def wait_for_new_system(work: NodeWork, toplevel: str) -> None:
+    """Run the steps of `verify_system_steps`.
 
     Raises:
         NodeFailedError: "rebooted-to-network": the installer came up again; a boot's finding if the boot stopped.
     """
-    goal = System(toplevel=toplevel, is_new=True)
+    goal = SystemSshGoal(toplevel=toplevel, is_new=True)
     try:
-        await work.look("wait-system", lambda: wait_for_boot(work, goal, "reboot", "power-up"))
-        await work.look("check-system", lambda: _check(work, toplevel))
+        await work.run_read_step("wait-system", lambda: wait_for_boot(work, goal, "reboot", "power-up"))
+        await work.run_read_step("check-system", lambda: _check_current_system(work, toplevel))
     except NodeFailedError as error:
-        if problems := arranged(work).problems:
+        if problems := boot_order_outcome(work).problems:
             error.message = f"{error.message.removesuffix('.')}. {problems}"
         raise
-    work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
+    work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
 
 
-async def _check(work: NodeWork, toplevel: str) -> None:
+async def _check_current_system(work: NodeWork, toplevel: str) -> None:
     try:
-        ran = await ask(system(work), ("readlink", "-f", "/run/current-system"), limit=ASK_LIMIT, check=True)
+        ran = await run_with_retries(
+            system_host(work), ("readlink", "-f", "/run/current-system"), timeout=COMMAND_TIMEOUT, check=True
+        )
     except CommandError as error:
         raise NodeFailedError(error.id, error.message) from error
     found = ran.out.decode(errors="replace").strip()
     if found != toplevel:
-        work.site.boots.stage(work.node, Stage.DISK_BOOT, "failed", "A system other than the installed one has booted.")
+        work.site.boots.record_stage(
+            work.node, Stage.DISK_BOOT, "failed", "A system other than the installed one has booted."
+        )
         raise NodeFailedError(
             "generation-drift",
             f"{work.node} is running a different system from the one that was installed",

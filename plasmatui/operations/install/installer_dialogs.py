@@ -10,23 +10,23 @@ from typing import Final
 from plasmatui.text import clean_line
 from plasmatui.watch.console.screen import SerialScreen
 
-_WIDTH: Final = 240
-_HEIGHT: Final = 120
+_MAX_LINE_CHARS: Final = 240
+_MAX_DIALOG_LINES: Final = 120
 """Maximum number of pieces of text between a dialog's title and its end."""
-_BELOW: Final = 6
+_MAX_LINES_AFTER_BUTTONS: Final = 6
 """Maximum number of distinct lines after a dialog's buttons: the border, a line of help, a status line."""
 
 # With the DEC line-drawing set, which newt and dialog use on serial lines, "lqqu" shows as "┌──┤" and "tqqk" as "├──┐".
-_BORDER: Final = re.compile(
+_TITLE_BORDER_RE: Final = re.compile(
     r"(?:lq+u?|[┌╭╔]?[─═]{2,}[┤╡]?|\+-+[+|]?) *(.*?[A-Za-z]{2}.*?) *(?:t?q+k|[├╞]?[─═]{2,}|[+|]?-+\+)"
 )
-_RULE: Final = re.compile(r"\s*[=▀]{20,}\s*")
-_BUTTON: Final = re.compile(
+_HORIZONTAL_RULE_RE: Final = re.compile(r"\s*[=▀]{20,}\s*")
+_BUTTON_RE: Final = re.compile(
     r"< ?(?!Cancel|Tab|Space|Enter)[A-Z][A-Za-z ]{1,20}>|\[ (?!OK |Help |View )[A-Z][a-z][\w ]{1,30} \]"
 )
-_PROMPT: Final = re.compile(r"[A-Za-z]{2}.*(?:[:?]|\? *[(\[][\w|/]+[)\]]) *$")
-_QUESTION: Final = re.compile(r"\? *[(\[]\w+[|/]\w+[)\]]|\b[Pp]ress (?i:enter|return|any key) to\b")
-_LOGIN: Final = re.compile(r"(?:login|Password): *$")
+_PROMPT_RE: Final = re.compile(r"[A-Za-z]{2}.*(?:[:?]|\? *[(\[][\w|/]+[)\]]) *$")
+_QUESTION_RE: Final = re.compile(r"\? *[(\[]\w+[|/]\w+[)\]]|\b[Pp]ress (?i:enter|return|any key) to\b")
+_LOGIN_PROMPT_RE: Final = re.compile(r"(?:login|Password): *$")
 
 
 @dataclass(frozen=True)
@@ -34,24 +34,27 @@ class Screen:
     """The end of a console's output.
 
     Attributes:
-        title: the title of the dialog that it ends with; "" for none.
-        texts: its lines without digits, so that a clock in a status line is no change.
+        dialog_title: the title of the dialog that it ends with; "" for none.
+        lines_without_digits: its lines without digits, so that a clock in a status line is no change.
     """
 
-    title: str = ""
-    texts: frozenset[str] = frozenset()
+    dialog_title: str = ""
+    lines_without_digits: frozenset[str] = frozenset()
 
-    def has_moved_since(self, earlier: Screen) -> bool:
-        return not self.texts <= earlier.texts or self.title not in ("", earlier.title)
+    def has_changed_since(self, earlier: Screen) -> bool:
+        return not self.lines_without_digits <= earlier.lines_without_digits or self.dialog_title not in (
+            "",
+            earlier.dialog_title,
+        )
 
 
-class _Lines:
+class _LineCollector:
     def __init__(self) -> None:
         self.lines: list[str] = []
-        self.unfinished = ""
+        self.unfinished_line = ""
 
     def on_line(self, raw: bytes, line: int) -> None:
-        self.lines.append(raw[: _WIDTH * 3].decode(errors="replace"))
+        self.lines.append(raw[: _MAX_LINE_CHARS * 3].decode(errors="replace"))
 
     def on_lines(self, lines: bytes, first: int) -> None:
         for raw in lines.splitlines():
@@ -61,12 +64,12 @@ class _Lines:
         pass
 
     def on_pause(self, raw: bytes, line: int) -> None:
-        self.unfinished = raw[:_WIDTH].decode(errors="replace").strip()
+        self.unfinished_line = raw[:_MAX_LINE_CHARS].decode(errors="replace").strip()
 
 
-def read_screen(output: bytes) -> Screen:
+def parse_screen(output: bytes) -> Screen:
     """Return what the last bytes of a console show."""
-    sink = _Lines()
+    sink = _LineCollector()
     serial = SerialScreen(sink)
     serial.feed(output)
     serial.finish()
@@ -78,22 +81,29 @@ def read_screen(output: bytes) -> Screen:
             lines.append(line)
             texts.append(text)
     # The first line may have lost its beginning.
-    return Screen(clean_line(_title(lines[-_HEIGHT:], sink.unfinished), 100).strip(), frozenset(texts[1:]))
+    return Screen(
+        clean_line(_find_dialog_title(lines[-_MAX_DIALOG_LINES:], sink.unfinished_line), 100).strip(),
+        frozenset(texts[1:]),
+    )
 
 
-def _title(lines: list[str], unfinished: str) -> str:
+def _find_dialog_title(lines: list[str], unfinished: str) -> str:
     start, title = 0, ""
     for index, line in enumerate(lines):
-        if border := _BORDER.search(line):
+        if border := _TITLE_BORDER_RE.search(line):
             start, title = index, border[1]
         elif title and start == index - 2:
             continue  # a rule between them closes the heading
-        elif index and _RULE.fullmatch(lines[index - 1]) and not _RULE.fullmatch(line):
+        elif index and _HORIZONTAL_RULE_RE.fullmatch(lines[index - 1]) and not _HORIZONTAL_RULE_RE.fullmatch(line):
             start, title = index, re.split(r"\s{3}", line.strip())[0]
     shown = lines[start:]
-    buttons = [index for index, line in enumerate(shown) if _BUTTON.search(line)]
-    if title and buttons and len({re.sub(r"[\d\s]+", "", line) for line in shown[buttons[-1] + 1 :]}) <= _BELOW:
+    buttons = [index for index, line in enumerate(shown) if _BUTTON_RE.search(line)]
+    if (
+        title
+        and buttons
+        and len({re.sub(r"[\d\s]+", "", line) for line in shown[buttons[-1] + 1 :]}) <= _MAX_LINES_AFTER_BUTTONS
+    ):
         return title
-    if _PROMPT.search(unfinished) and not _LOGIN.search(unfinished):
+    if _PROMPT_RE.search(unfinished) and not _LOGIN_PROMPT_RE.search(unfinished):
         return title or unfinished
-    return lines[-1].strip() if lines and _QUESTION.search(lines[-1]) else ""
+    return lines[-1].strip() if lines and _QUESTION_RE.search(lines[-1]) else ""

@@ -5,16 +5,22 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.nix.configuration import Configuration
-from plasmatui.nix.installer_programs import EFIBOOTMGR, PROGRAMS_ARGV, REQUIRED, SMARTCTL, parse_missing
+from plasmatui.nix.installer_programs import (
+    EFIBOOTMGR,
+    FIND_PROGRAMS_ARGV,
+    REQUIRED_PROGRAMS,
+    SMARTCTL,
+    parse_missing_programs,
+)
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.remote.retrying import ask
+from plasmatui.remote.retrying import run_with_retries
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-TIMEOUT: Final = 30.0
+COMMAND_TIMEOUT: Final = 30.0
 
-_NO_BOOT_ORDER: Final = (
+_NO_BOOT_ORDER_WARNING: Final = (
     "its UEFI boot order cannot be set, so another disk may boot: {} efibootmgr. To set it, add pkgs.efibootmgr to the "
     "new system's environment.systemPackages"
 )
@@ -22,7 +28,7 @@ _NO_BOOT_ORDER: Final = (
 
 async def missing_programs(host: Host) -> frozenset[str]:
     """Return the programs that the installer lacks. Raises CommandError."""
-    return parse_missing((await ask(host, PROGRAMS_ARGV, limit=TIMEOUT)).out)
+    return parse_missing_programs((await run_with_retries(host, FIND_PROGRAMS_ARGV, timeout=COMMAND_TIMEOUT)).out)
 
 
 def check_programs(node: str, missing: frozenset[str], configuration: Configuration, *, uefi: bool | None) -> list[str]:
@@ -31,14 +37,14 @@ def check_programs(node: str, missing: frozenset[str], configuration: Configurat
     Raises:
         NodeFailedError: "install-failed": the installation would break off after the wipe.
     """
-    if needed := [name for name in REQUIRED if name in missing]:
+    if needed := [name for name in REQUIRED_PROGRAMS if name in missing]:
         text = f"The installer lacks {', '.join(needed)}, so the installation could not finish. Nothing was wiped."
         raise NodeFailedError(
             "install-failed", f"{node}: {text} Use an image with nixpkgs' installation-device profile."
         )
     warnings = []
     if EFIBOOTMGR in missing and uefi is not False and not configuration.has_efibootmgr:
-        warnings.append(_NO_BOOT_ORDER.format("neither the installer nor the new system has"))
+        warnings.append(_NO_BOOT_ORDER_WARNING.format("neither the installer nor the new system has"))
     if SMARTCTL in missing:
         warnings.append("the installer has no smartctl, so it cannot read the health of the disks")
     return warnings
@@ -52,4 +58,4 @@ def kexec_warnings(configuration: Configuration, *, uefi: bool | None, image: st
     who = (
         "the new system lacks, and its installer may lack," if image else "neither the installer nor the new system has"
     )
-    return [_NO_BOOT_ORDER.format(who)]
+    return [_NO_BOOT_ORDER_WARNING.format(who)]

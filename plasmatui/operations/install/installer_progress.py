@@ -10,29 +10,29 @@ from typing import Final
 
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Power
-from plasmatui.operations.install.installer_dialogs import Screen, read_screen
-from plasmatui.operations.power.boot_goals import iso_still_tries
-from plasmatui.operations.power.boot_wait import why_stopped
-from plasmatui.operations.runner.errors import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.install.installer_dialogs import Screen, parse_screen
+from plasmatui.operations.power.boot_goals import is_iso_still_trying
+from plasmatui.operations.power.boot_wait import stopped_boot_error
+from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.polling import PollLoop
 
-STILL: Final = 45.0
+DIALOG_IDLE_TIMEOUT: Final = 45.0
 """Seconds after which an unchanged dialog counts as waiting for input. The longest prompt known to continue by itself
 is GRUB's menu after a failed boot: 30 s (GRUB_RECORDFAIL_TIMEOUT in Debian's and Ubuntu's /etc/grub.d/00_header). The
 rest is for the readings of the console. A hold that comes too early ends when the console changes."""
 
-DEAD: Final = 2 * STILL
+DEAD_INSTALLER_TIMEOUT: Final = 2 * DIALOG_IDLE_TIMEOUT
 """Seconds without output after which an installer that has stopped or lost power counts as dead. A dialog is detected
 sooner, because a person can still answer it."""
 
-INTERVAL: Final = 5.0
+CONSOLE_READ_INTERVAL: Final = 5.0
 """Seconds between two readings of the console."""
 
-TAIL: Final = 32768
+CONSOLE_TAIL_BYTES: Final = 32768
 """Bytes of a console that are read: some whole screens with their colours."""
 
-WAIT: Final = "wait"
+WAIT_ANSWER: Final = "wait"
 """Answer that lets the operation keep waiting at a dialog."""
 
 
@@ -44,31 +44,31 @@ def switched_off_error(work: NodeWork) -> NodeFailedError:
     return NodeFailedError("installer-failed", text)
 
 
-class Follower:
+class InstallerMonitor:
     """Monitors an unattended installer during one step.
 
     Args:
-        if_left: the state of the node if a person gives up at a dialog.
+        state_if_cancelled: the state of the node if a person gives up at a dialog.
     """
 
-    def __init__(self, work: NodeWork, if_left: str) -> None:
+    def __init__(self, work: NodeWork, state_if_cancelled: str) -> None:
         self._work = work
-        self._if_left = if_left
+        self._state_if_cancelled = state_if_cancelled
         self._screen = Screen()
         self._output = b""
-        self._asked = False
-        self._read = 0.0
-        self._moved = self._alive = time.monotonic()
+        self._has_asked_operator = False
+        self._console_read_at = 0.0
+        self._screen_changed_at = self._last_alive_at = time.monotonic()
 
-    async def follow(
-        self, boot: BootTimeline | None, doing: str, *, installing: bool = False, over: Callable[[], bool] = bool
+    async def poll(
+        self, boot: BootTimeline | None, doing: str, *, installing: bool = False, is_done: Callable[[], bool] = bool
     ) -> None:
         """Check the node once, then wait a moment.
 
         Args:
             doing: what is known besides the boot.
             installing: errors of the boot count only if they halt it, since an installer prints and overcomes many.
-            over: whether the step's goal is reached, which ends a hold.
+            is_done: whether the step's goal is reached, which ends a hold.
 
         Raises:
             NodeFailedError: the boot has stopped, or the machine is off.
@@ -77,58 +77,64 @@ class Follower:
         work = self._work
         span = boot.stages[-1] if boot is not None and boot.stages else None
         stage = span.stage.words if span else ""
-        work.progress("; ".join(filter(None, (doing, stage))), span.percent if span else None)
-        await self.hold_at_dialog(over)
+        work.show_progress("; ".join(filter(None, (doing, stage))), span.percent if span else None)
+        await self.hold_at_dialog(is_done)
         off = work.site.state(work.node).power.value is Power.OFF
         stopped = boot is not None and (boot.halted if installing else boot.outcome == "stopped")
-        if not off and (boot is None or not stopped or self._screen.title or iso_still_tries(work, boot)):
-            self._alive = time.monotonic()
-        elif time.monotonic() - self._alive >= DEAD:
+        if not off and (boot is None or not stopped or self._screen.dialog_title or is_iso_still_trying(work, boot)):
+            self._last_alive_at = time.monotonic()
+        elif time.monotonic() - self._last_alive_at >= DEAD_INSTALLER_TIMEOUT:
             if off or boot is None:
                 raise switched_off_error(work)
-            raise why_stopped(work, boot)
-        await work.site.boots.news(work.node, 1.0)
+            raise stopped_boot_error(work, boot)
+        await work.site.boots.wait_for_change(work.node, 1.0)
 
-    async def hold_at_dialog(self, over: Callable[[], bool]) -> None:
-        """Hold the node if its console is waiting at a dialog. For `over` and the error, see `follow`."""
-        if time.monotonic() - self._read >= INTERVAL:
+    async def hold_at_dialog(self, is_done: Callable[[], bool]) -> None:
+        """Hold the node if its console is waiting at a dialog. For `is_done` and the error, see `poll`."""
+        if time.monotonic() - self._console_read_at >= CONSOLE_READ_INTERVAL:
             await self._read_console()
-        if self._screen.title and not self._asked and time.monotonic() - self._moved >= STILL:
-            await self._hold(over)
-            self._alive = time.monotonic()
+        if (
+            self._screen.dialog_title
+            and not self._has_asked_operator
+            and time.monotonic() - self._screen_changed_at >= DIALOG_IDLE_TIMEOUT
+        ):
+            await self._ask_operator(is_done)
+            self._last_alive_at = time.monotonic()
 
     async def _read_console(self) -> bool:
         """Return whether the console shows something new."""
-        self._read = time.monotonic()
-        output = await self._work.site.console(self._work.node, self._work.history.begun("power-up"), TAIL)
+        self._console_read_at = time.monotonic()
+        output = await self._work.site.console_since(
+            self._work.node, self._work.history.started_at("power-up"), CONSOLE_TAIL_BYTES
+        )
         if output == self._output:
             return False
-        self._alive = time.monotonic()
-        self._output, screen = output, await asyncio.to_thread(read_screen, output)
-        if moved := screen.has_moved_since(self._screen):
-            self._screen, self._moved, self._asked = screen, time.monotonic(), False
+        self._last_alive_at = time.monotonic()
+        self._output, screen = output, await asyncio.to_thread(parse_screen, output)
+        if moved := screen.has_changed_since(self._screen):
+            self._screen, self._screen_changed_at, self._has_asked_operator = screen, time.monotonic(), False
         return moved
 
-    async def _hold(self, over: Callable[[], bool]) -> None:
-        work, self._asked = self._work, True
-        title = self._screen.title
-        watching = asyncio.create_task(self._end_hold(over), name=f"dialog of {work.node}")
+    async def _ask_operator(self, is_done: Callable[[], bool]) -> None:
+        work, self._has_asked_operator = self._work, True
+        title = self._screen.dialog_title
+        watching = asyncio.create_task(self._end_hold_on_progress(is_done), name=f"dialog of {work.node}")
         try:
-            answer = await work.ask(
+            answer = await work.ask_operator(
                 f'{work.node}: its installer is waiting for input at "{title}". Answer it there (plasmatui console '
                 f"{work.node}), and the operation will continue automatically",
-                {WAIT: "keep waiting", STOP: "give up"},
+                {WAIT_ANSWER: "keep waiting", ANSWER_STOP: "give up"},
             )
         finally:
             watching.cancel()
             await asyncio.gather(watching, return_exceptions=True)
-        if answer == STOP:
-            raise NodeLeftError(f'left at "{title}"; {self._if_left}')
+        if answer == ANSWER_STOP:
+            raise NodeCancelledError(f'left at "{title}"; {self._state_if_cancelled}')
 
-    async def _end_hold(self, over: Callable[[], bool]) -> None:
+    async def _end_hold_on_progress(self, is_done: Callable[[], bool]) -> None:
         try:
-            async for _ in Polls(INTERVAL):
-                if over() or await self._read_console():
+            async for _ in PollLoop(CONSOLE_READ_INTERVAL):
+                if is_done() or await self._read_console():
                     return
         finally:  # also after an error, which the step then meets itself
-            self._work.answer(WAIT)
+            self._work.answer(WAIT_ANSWER)

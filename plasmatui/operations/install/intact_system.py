@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.node import NodeState
 from plasmatui.model.step import Effect
-from plasmatui.operations.drain.drain import CORDONED
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.drain.drain import CORDONED_FLAG
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 
 
@@ -19,31 +19,31 @@ def intact_until_wiped(work: NodeWork) -> Iterator[None]:
     found = work.site.state(work.node)
     try:
         yield
-    except (NodeFailedError, NodeLeftError) as error:
+    except (NodeFailedError, NodeCancelledError) as error:
         if _has_begun(work, Effect.DESTROYS) or not found.holds_system:
             raise
         _restore_lifecycle(work, found)
         if not _has_begun(work, Effect.STOPS_MACHINE):
             raise
-        if isinstance(error, NodeLeftError):
-            raise NodeLeftError(f"{error}. {_way_back(work)}") from None
-        error.message = f"{error.message.removesuffix('.')}. {_way_back(work)}"
+        if isinstance(error, NodeCancelledError):
+            raise NodeCancelledError(f"{error}. {_recovery_hint(work)}") from None
+        error.message = f"{error.message.removesuffix('.')}. {_recovery_hint(work)}"
         raise
 
 
 def _has_begun(work: NodeWork, *effects: Effect) -> bool:
-    return any(work.history.begun(step.id) for step in work.history.having(*effects))
+    return any(work.history.started_at(step.id) for step in work.history.steps_with_effect(*effects))
 
 
-def _restore_lifecycle(work: NodeWork, found: NodeState) -> None:
+def _restore_lifecycle(work: NodeWork, earlier_state: NodeState) -> None:
     """Restore the lifecycle from before the operation, unless the drain has moved or stopped something. A drain that
     had nothing to move or to stop needs no `undrain`."""
     if not _has_begun(work, Effect.MOVES_WORK, Effect.STOPS_SERVICE):
-        flags = (CORDONED,) if CORDONED in found.flags else ()
-        work.tell(LifecycleChanged(found.lifecycle, flags))
+        flags = (CORDONED_FLAG,) if CORDONED_FLAG in earlier_state.flags else ()
+        work.record_event(LifecycleChanged(earlier_state.lifecycle, flags))
 
 
-def _way_back(work: NodeWork) -> str:
+def _recovery_hint(work: NodeWork) -> str:
     node = work.node
     text = f"Its old system is intact, and `plasmatui boot {node} --disk` starts it."
     if _has_begun(work, Effect.LEAVES_GROUP):

@@ -12,27 +12,27 @@ from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.step import Effect
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Change, Site
+from plasmatui.operations.runner.site_access import InventoryEdit, SiteAccess
 
-LIMIT = 60.0
+EDIT_TIMEOUT = 60.0
 
-STEP = "edit-inventory"
+EDIT_INVENTORY_STEP = "edit-inventory"
 
 
-def amend_step(text: str) -> Step:
+def edit_inventory_step(text: str) -> Step:
     """Return the step that writes the change."""
     return Step(
-        STEP,
+        EDIT_INVENTORY_STEP,
         text,
         "the inventory file, comments kept; the engine reads it again",
-        LIMIT,
+        EDIT_TIMEOUT,
         proof="the file",
         effect=Effect.EDITS_INVENTORY,
         repeatable=True,
     )
 
 
-async def previewed(plan: NodePlan, change: Change, site: Site) -> NodePlan:
+async def with_inventory_diff(plan: NodePlan, change: InventoryEdit, site: SiteAccess) -> NodePlan:
     """Return the plan with the change as a diff. Skip the node if the change cannot be made."""
     try:
         diff = await asyncio.to_thread(_diff, change, site)
@@ -41,25 +41,25 @@ async def previewed(plan: NodePlan, change: Change, site: Site) -> NodePlan:
     return msgspec.structs.replace(plan, diff=diff)
 
 
-def _diff(change: Change, site: Site) -> str:
+def _diff(change: InventoryEdit, site: SiteAccess) -> str:
     editor = Editor(site.inventory().path)
     change(editor)
     return editor.edit().diff()
 
 
-async def amend(work: NodeWork, change: Change) -> None:
+async def run_inventory_edit(work: NodeWork, change: InventoryEdit) -> None:
     """Run the step. The change is applied to the file as it is now; parts that are already there are not written
     again.
 
     Raises:
         NodeFailedError: "inventory".
     """
-    await work.act(STEP, lambda: _amend(work, change))
+    await work.run_change_step(EDIT_INVENTORY_STEP, lambda: _apply_edit(work, change))
 
 
-async def _amend(work: NodeWork, change: Change) -> None:
+async def _apply_edit(work: NodeWork, change: InventoryEdit) -> None:
     try:
-        diff = await work.site.amend(change)
+        diff = await work.site.edit_inventory(change)
     except EditError as error:
         raise NodeFailedError("inventory", f"{work.node}: {error}. Edit the inventory by hand.") from error
     for line in diff.splitlines() or ["the inventory is already up to date"]:

@@ -16,39 +16,39 @@ from plasmatui.operations.etcd import joining as etcd
 from plasmatui.operations.health_gate import wait_for_services
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.roles import groups_in as groups_in
-from plasmatui.operations.runner.roles import groups_of as groups_of
-from plasmatui.operations.runner.roles import left_by as left_by
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.roles import cluster_raft_groups as cluster_raft_groups
+from plasmatui.operations.runner.roles import raft_groups_that_may_list as raft_groups_that_may_list
 from plasmatui.operations.runner.roles import services_of as services_of
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
-from plasmatui.remote.retrying import ask
+from plasmatui.operations.runner.roles import voting_groups_of as voting_groups_of
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.retrying import run_with_retries
 
 if TYPE_CHECKING:
     from plasmatui.cluster.join import JoinProgress
 
-FIRST_BOOT_LIMIT = 900.0
+FIRST_BOOT_TIMEOUT = 900.0
 """Seconds for the join units. Their own health check gives up after 120."""
 
-JOIN_LIMIT = 600.0
-READ_LIMIT = 30.0
-JOIN_TRIES = 3
+JOIN_TIMEOUT = 600.0
+COMMAND_TIMEOUT = 30.0
+NON_VOTER_JOIN_RETRIES = 3
 """Number of retries for a node without a vote."""
 
-PACE = 1.0
+POLL_INTERVAL = 1.0
 
-MAX_LINES = 500
+MAX_JOURNAL_LINES = 500
 """Maximum number of journal lines to read from a join unit."""
 
 
-def join_steps(node: str, site: Site) -> tuple[Step, ...]:
+def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that watch the first boot of a node with this profile; none for a profile without services."""
     from plasmatui.cluster.join import UNITS
 
-    services, groups = services_of(node, site), groups_of(node, site)
+    services, groups = services_of(node, site), voting_groups_of(node, site)
     found: list[Step] = []
-    joins = _with_unit(groups) or (_with_unit(groups_in(site)) if services else ())
+    joins = _groups_with_join_unit(groups) or (_groups_with_join_unit(cluster_raft_groups(site)) if services else ())
     units = " ".join(UNITS[group] for group in joins)
     if joins:
         text = "Restart join units that failed before"
@@ -57,20 +57,20 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
                 "start-join",
                 text,
                 f"ssh {node} systemctl restart {units}",
-                READ_LIMIT,
+                COMMAND_TIMEOUT,
                 effect=Effect.HARMLESS,
                 phase=Phase.JOIN,
                 repeatable=True,
             )
         )
-    if _with_unit(groups):
+    if _groups_with_join_unit(groups):
         text = "Watch the join units of the first boot"
         found.append(
             Step(
                 "wait-first-boot",
                 text,
                 f"ssh {node} journalctl -o json -u ... ({units})",
-                FIRST_BOOT_LIMIT,
+                FIRST_BOOT_TIMEOUT,
                 phase=Phase.JOIN,
             )
         )
@@ -81,72 +81,72 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
                 "see-health",
                 "Wait until its services are healthy",
                 "GET /health of each",
-                wait_for_services.LIMIT,
+                wait_for_services.HEALTHY_TIMEOUT,
                 phase=Phase.JOIN,
             )
         )
     if groups:
         text = f"Wait until it is a healthy voter of {' and '.join(groups)}"
-        found.append(Step("see-joined", text, members_call(site.inventory(), groups), JOIN_LIMIT))
+        found.append(Step("see-joined", text, members_call(site.inventory(), groups), JOIN_TIMEOUT))
     elif joins:
         text = "If it has a join unit, wait until it is a healthy member that does not vote"
-        found.append(Step("see-listed", text, members_call(site.inventory(), joins), JOIN_LIMIT))
+        found.append(Step("see-listed", text, members_call(site.inventory(), joins), JOIN_TIMEOUT))
     return tuple(found)
 
 
-def _with_unit(groups: Iterable[str]) -> tuple[str, ...]:
+def _groups_with_join_unit(groups: Iterable[str]) -> tuple[str, ...]:
     """Return the groups that a unit of the first boot joins."""
     from plasmatui.cluster.join import UNITS
 
     return tuple(group for group in groups if group in UNITS)
 
 
-async def see_join(work: NodeWork) -> None:
+async def wait_for_join(work: NodeWork) -> None:
     """Run the steps of `join_steps`."""
     node, boots = work.node, work.site.boots
-    services, groups = services_of(node, work.site), groups_of(node, work.site)
-    units = _with_unit(groups)
-    joins = units or (_with_unit(groups_in(work.site)) if services else ())
-    work.tell(LifecycleChanged(Lifecycle.JOINING))
-    if joins and work.again:
-        await work.act("start-join", lambda: _start_again(work, joins))
+    services, groups = services_of(node, work.site), voting_groups_of(node, work.site)
+    units = _groups_with_join_unit(groups)
+    joins = units or (_groups_with_join_unit(cluster_raft_groups(work.site)) if services else ())
+    work.record_event(LifecycleChanged(Lifecycle.JOINING))
+    if joins and work.is_retry:
+        await work.run_change_step("start-join", lambda: _restart_failed_join_units(work, joins))
     elif joins:
-        work.skip("start-join", "it is their first start")
+        work.skip_step("start-join", "it is their first start")
     if units:
-        boots.stage(node, Stage.FIRST_BOOT, "running", "the join units of the first boot")
-        await work.look("wait-first-boot", lambda: _first_boot(work, units))
-        boots.stage(node, Stage.FIRST_BOOT, "done", "the join units have finished")
+        boots.record_stage(node, Stage.FIRST_BOOT, "running", "the join units of the first boot")
+        await work.run_read_step("wait-first-boot", lambda: _wait_for_join_units(work, units))
+        boots.record_stage(node, Stage.FIRST_BOOT, "done", "the join units have finished")
     await etcd.join(work)
     if services:
-        boots.stage(node, Stage.SERVICES_UP, "running", "the services of its profile")
-        seen = await work.look("see-health", lambda: wait_for_services.wait_healthy(work))
-        boots.stage(node, Stage.SERVICES_UP, "done", seen)
+        boots.record_stage(node, Stage.SERVICES_UP, "running", "the services of its profile")
+        seen = await work.run_read_step("see-health", lambda: wait_for_services.wait_for_healthy_services(work))
+        boots.record_stage(node, Stage.SERVICES_UP, "done", seen)
     if groups:
-        boots.stage(node, Stage.JOINING, "running", " and ".join(groups))
-        text = await work.look("see-joined", lambda: _joined(work, groups))
-        boots.stage(node, Stage.JOINING, "done", text)
-        boots.stage(node, Stage.VOTER, "done", text)
+        boots.record_stage(node, Stage.JOINING, "running", " and ".join(groups))
+        text = await work.run_read_step("see-joined", lambda: _wait_for_membership(work, groups))
+        boots.record_stage(node, Stage.JOINING, "done", text)
+        boots.record_stage(node, Stage.VOTER, "done", text)
     elif joins:
-        boots.stage(node, Stage.JOINING, "running", "as a member without a vote")
-        text = await work.look("see-listed", lambda: _listed(work, joins))
-        boots.stage(node, Stage.JOINING, "done", text)
-    boots.stage(node, Stage.HEALTHY, "done", "in service")
-    work.tell(LifecycleChanged(Lifecycle.ACTIVE))
+        boots.record_stage(node, Stage.JOINING, "running", "as a member without a vote")
+        text = await work.run_read_step("see-listed", lambda: _wait_for_non_voter_join(work, joins))
+        boots.record_stage(node, Stage.JOINING, "done", text)
+    boots.record_stage(node, Stage.HEALTHY, "done", "in service")
+    work.record_event(LifecycleChanged(Lifecycle.ACTIVE))
 
 
-async def _start_again(work: NodeWork, groups: tuple[str, ...]) -> None:
+async def _restart_failed_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
     """Start the failed join units again, and leave the others alone."""
     from plasmatui.cluster.join import UNITS
 
-    host = system(work)
+    host = system_host(work)
     for group in groups:
-        state = await ask(host, ("systemctl", "is-active", UNITS[group]), limit=READ_LIMIT)
+        state = await run_with_retries(host, ("systemctl", "is-active", UNITS[group]), timeout=COMMAND_TIMEOUT)
         if state.out.strip() == b"failed":
             work.log(f"{UNITS[group]} failed before; restarting it")
-            await host.run(("systemctl", "restart", UNITS[group]), limit=READ_LIMIT)
+            await host.run(("systemctl", "restart", UNITS[group]), timeout=COMMAND_TIMEOUT)
 
 
-async def _first_boot(work: NodeWork, groups: tuple[str, ...]) -> None:
+async def _wait_for_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
     """Follow the join units until each has joined its group.
 
     Raises:
@@ -154,22 +154,22 @@ async def _first_boot(work: NodeWork, groups: tuple[str, ...]) -> None:
     """
     from plasmatui.cluster.join import JoinState
 
-    async for _ in Polls(PACE):
-        found = [await _progress(work, group) for group in groups]
+    async for _ in PollLoop(POLL_INTERVAL):
+        found = [await _read_join_progress(work, group) for group in groups]
         refused = [each for each in found if each.state is JoinState.REFUSED]
         if refused:
-            raise _refused(work, refused[0])
+            raise _report_refusal(work, refused[0])
         if all(each.state in (JoinState.JOINED, JoinState.VOTER) or each.bootstrap for each in found):
             return
-        work.progress("; ".join(f"{each.group}: {each.message or each.state}" for each in found))
+        work.show_progress("; ".join(f"{each.group}: {each.message or each.state}" for each in found))
 
 
-async def _progress(work: NodeWork, group: str) -> JoinProgress:
+async def _read_join_progress(work: NodeWork, group: str) -> JoinProgress:
     from plasmatui.cluster.join import UNITS, JoinProgress, progress
 
-    argv = ("journalctl", "--output=json", f"--lines={MAX_LINES}", "--no-pager", f"--unit={UNITS[group]}")
+    argv = ("journalctl", "--output=json", f"--lines={MAX_JOURNAL_LINES}", "--no-pager", f"--unit={UNITS[group]}")
     try:
-        ran = await system(work).run(argv, limit=READ_LIMIT)
+        ran = await system_host(work).run(argv, timeout=COMMAND_TIMEOUT)
     except CommandError as error:
         if error.lasting:
             raise
@@ -177,35 +177,35 @@ async def _progress(work: NodeWork, group: str) -> JoinProgress:
     return progress(group, ran.out.decode(errors="replace").splitlines())
 
 
-def _refused(work: NodeWork, found: JoinProgress) -> NodeFailedError:
-    work.site.boots.stage(work.node, Stage.FIRST_BOOT, "failed", found.message)
+def _report_refusal(work: NodeWork, found: JoinProgress) -> NodeFailedError:
+    work.site.boots.record_stage(work.node, Stage.FIRST_BOOT, "failed", found.message)
     text = f"{work.node}: {found.group}: {found.reason}"
     return NodeFailedError(found.finding, text, (found.message,), found.remedy)
 
 
-async def _listed(work: NodeWork, groups: tuple[str, ...]) -> str:
+async def _wait_for_non_voter_join(work: NodeWork, groups: tuple[str, ...]) -> str:
     """Wait until a node without a vote is a healthy member, and return what was seen. Only groups whose join unit on
     the node prints something count."""
     from plasmatui.cluster.join import JoinState
 
-    found = [await _progress(work, group) for group in groups]
+    found = [await _read_join_progress(work, group) for group in groups]
     joins = tuple(each.group for each in found if each.state is not JoinState.UNKNOWN)
     if not joins:
         return "no join unit of the node has printed anything"
-    for again in range(JOIN_TRIES, -1, -1):
+    for again in range(NON_VOTER_JOIN_RETRIES, -1, -1):
         try:
-            await _first_boot(work, joins)
+            await _wait_for_join_units(work, joins)
             break
         except NodeFailedError as error:
             if not again:
                 raise
-            await _led(work, joins, error)
-            await _start_again(work, joins)
-            await asyncio.sleep(PACE)  # until the unit prints something again
-    return await _joined(work, joins)
+            await _wait_for_leaders(work, joins, error)
+            await _restart_failed_join_units(work, joins)
+            await asyncio.sleep(POLL_INTERVAL)  # until the unit prints something again
+    return await _wait_for_membership(work, joins)
 
 
-async def _led(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) -> None:
+async def _wait_for_leaders(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) -> None:
     """Wait until the groups have leaders. A node that started before the voters installed with it was refused for
     lack of one.
 
@@ -216,17 +216,17 @@ async def _led(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) 
 
     work.log(f"{error.message}; it will be retried when {' and '.join(groups)} have a leader")
     try:
-        async with asyncio.timeout(JOIN_LIMIT / 2):
+        async with asyncio.timeout(JOIN_TIMEOUT / 2):
             for group in groups:
-                async for _ in Polls(PACE):
+                async for _ in PollLoop(POLL_INTERVAL):
                     if (await read_group(work.site.cluster(), group)).leader:
                         break
-                    work.progress(f"{group} has no leader yet")
+                    work.show_progress(f"{group} has no leader yet")
     except TimeoutError:
         raise error from None
 
 
-async def _joined(work: NodeWork, groups: tuple[str, ...]) -> str:
+async def _wait_for_membership(work: NodeWork, groups: tuple[str, ...]) -> str:
     """Wait until every group lists the node as a healthy voter, or as a healthy member if it has no vote. Return
     what was seen.
 
@@ -236,8 +236,8 @@ async def _joined(work: NodeWork, groups: tuple[str, ...]) -> str:
     from plasmatui.cluster.members import read_group
     from plasmatui.cluster.services import joined
 
-    votes = groups_of(work.node, work.site)
-    async for _ in Polls(PACE, JOIN_LIMIT * 0.95):
+    votes = voting_groups_of(work.node, work.site)
+    async for _ in PollLoop(POLL_INTERVAL, JOIN_TIMEOUT * 0.95):
         seen = []
         for group in groups:
             group_state = await read_group(work.site.cluster(), group)
@@ -247,5 +247,5 @@ async def _joined(work: NodeWork, groups: tuple[str, ...]) -> str:
         text = "; ".join(message for _, message in seen)
         if all(ok for ok, _ in seen):
             return text
-        work.progress(text)
+        work.show_progress(text)
     raise NodeFailedError("join-refused", f"{work.node}: {text}", tuple(message for _, message in seen))

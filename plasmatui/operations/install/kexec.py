@@ -18,31 +18,31 @@ from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Stage
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.failures import explain
-from plasmatui.nix.flake import Built
-from plasmatui.nix.lines import LineSplitter, shown
-from plasmatui.nix.nixos_anywhere import INSTALLER_ARGV, Installation, Phase, parse_installer, phase_argv
-from plasmatui.operations.install.closures import pinned_ssh
-from plasmatui.operations.install.disks import read_disks, running_disks
-from plasmatui.operations.install.flake import Tools
-from plasmatui.operations.install.lockout_check import Connection, check_reachable, kexec_notes, read_connection
-from plasmatui.operations.install.nixos_anywhere import STALL
-from plasmatui.operations.runner.errors import NodeFailedError, failed
-from plasmatui.operations.runner.facts import observe_system
-from plasmatui.operations.runner.local_jobs import JobRun
+from plasmatui.nix.failures import explain_failure
+from plasmatui.nix.flake import BuildResult
+from plasmatui.nix.lines import LineSplitter, display_line
+from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, InstallPhase, InstallSettings, is_nixos_installer, phase_argv
+from plasmatui.operations.install.closures import pinned_ssh_environment
+from plasmatui.operations.install.disks import disks_from_running_system, read_disks
+from plasmatui.operations.install.flake import InstallTools
+from plasmatui.operations.install.lockout_check import CurrentConnection, check_reachable, kexec_notes, read_connection
+from plasmatui.operations.install.nixos_anywhere import STALL_TIMEOUT
+from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_failure
+from plasmatui.operations.runner.facts import read_system_facts
+from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import installer, system
-from plasmatui.remote.retrying import ask
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import running_installer_host, system_host
+from plasmatui.remote.retrying import run_with_retries
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-ASK_LIMIT = 60.0
-KEXEC_LIMIT = 1800.0
+COMMAND_TIMEOUT = 60.0
+KEXEC_TIMEOUT = 1800.0
 """Seconds to download the image, of about 400 MB, and to start it."""
 
-_LEAVES = "no disk was changed. If the node is running the installer, a reboot brings its old system back"
+_STATE_IF_INTERRUPTED = "no disk was changed. If the node is running the installer, a reboot brings its old system back"
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ class RunningSystem:
     """What a plan has read from the running system. For a rented server, whose rescue system may have assembled old
     arrays, `disks` lists all disks."""
 
-    connection: Connection
+    connection: CurrentConnection
     disks: tuple[Disk, ...]
 
 
@@ -61,35 +61,35 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
             "check-running",
             "Check that the new system would be reachable, and that the installer would keep the host key",
             f"ssh {node} ip -json address; cat /etc/ssh/ssh_host_TYPE_key.pub",
-            ASK_LIMIT,
+            COMMAND_TIMEOUT,
             phase=StepPhase.BOOT,
         ),
         Step(
             "kexec",
             "Replace the running system with the installer, in memory",
             f"nixos-anywhere --store-paths DISKO TOPLEVEL --phases kexec --target-host {node}",
-            KEXEC_LIMIT,
+            KEXEC_TIMEOUT,
             proof="the installer answers with the host key of the old system",
             effect=Effect.STOPS_MACHINE,
         ),
     )
 
 
-async def look_at_running(plan: NodePlan, site: Site, seen: dict[str, RunningSystem]) -> NodePlan:
+async def with_running_system(plan: NodePlan, site: SiteAccess, seen: dict[str, RunningSystem]) -> NodePlan:
     """Return a node's plan with the system that it runs, and with the disks that this system sees. Add what else was
     read to `seen`."""
     if plan.skipped:
         return plan
     try:
-        running = await observe_system(plan.node, site)
+        running = await read_system_facts(plan.node, site)
         host = site.hosts().system(plan.node)
-        await _host_key(host)
+        await _read_checked_host_key(host)
         connection = await read_connection(plan.node, host, site)
         all_disks = await read_disks(plan.node, host) if site.inventory().is_ssh_only(plan.node) else ()
         seen[plan.node] = RunningSystem(connection, all_disks)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
-    disks = await running_disks(plan.node, site)
+    disks = await disks_from_running_system(plan.node, site)
     missing = [disk.name for disk in disks if not disk.path]
     if missing or not disks:
         why = f"its running system has no disk {missing[0]}" if missing else "the inventory names none of its `disks`"
@@ -98,16 +98,16 @@ async def look_at_running(plan: NodePlan, site: Site, seen: dict[str, RunningSys
     return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, note, *kexec_notes(connection)))
 
 
-async def _host_key(host: Host) -> str:
+async def _read_checked_host_key(host: Host) -> str:
     """Return the host key of a running system, which its installer will have, too.
 
     Raises:
         NodeFailedError: "kexec-failed": the installer would not get it. CommandError: no login, or no root.
     """
-    await host.run(("true",), limit=ASK_LIMIT, sudo=True)
+    await host.run(("true",), timeout=COMMAND_TIMEOUT, sudo=True)
     kind = host.host_key.removeprefix("ssh-").partition(" ")[0].partition("-")[0]
     file = f"/etc/ssh/ssh_host_{kind}_key"
-    ran = await host.run(("cat", f"{file}.pub"), limit=ASK_LIMIT, sudo=False)
+    ran = await host.run(("cat", f"{file}.pub"), timeout=COMMAND_TIMEOUT, sudo=False)
     if host.host_key not in ran.out.decode(errors="replace"):
         text = (
             f"its host key is not in {file} and {file}.pub, so the installer could not be verified. Copy the key there"
@@ -116,40 +116,47 @@ async def _host_key(host: Host) -> str:
     return host.host_key
 
 
-async def start_installer(work: NodeWork, tools: Tools, built: Built, configuration: Configuration) -> None:
+async def start_installer(
+    work: NodeWork, tools: InstallTools, built: BuildResult, configuration: Configuration
+) -> None:
     """Run the steps of `kexec_steps`."""
 
     async def check_running() -> str:
-        await check_reachable(work, system(work), configuration, has_trial=True)
-        return await _host_key(system(work))
+        await check_reachable(work, system_host(work), configuration, has_trial=True)
+        return await _read_checked_host_key(system_host(work))
 
-    await work.remember("check-running", check_running, str)
+    await work.run_cached_read_step("check-running", check_running, str)
     lines = LineSplitter()
 
     def listen(data: bytes) -> None:
         for line in lines.feed(data):
-            work.log(shown(line))
-            work.progress(shown(line).strip("# "))
+            work.log(display_line(line))
+            work.show_progress(display_line(line).strip("# "))
 
-    run = JobRun(work, "kexec", listen, stall=STALL, leaves=_LEAVES)
-    await work.act("kexec", lambda: _kexec(work, run, tools, built), seen=lambda: _seen(work, run), stop=run.stop)
+    run = StepJob(work, "kexec", listen, stall_timeout=STALL_TIMEOUT, left_behind=_STATE_IF_INTERRUPTED)
+    await work.run_change_step(
+        "kexec",
+        lambda: _run_kexec(work, run, tools, built),
+        took_effect=lambda: _did_earlier_kexec_succeed(work, run),
+        stop=run.stop,
+    )
 
 
-async def _kexec(work: NodeWork, run: JobRun, tools: Tools, built: Built) -> None:
-    host, settings = system(work), work.site.inventory().install
-    env = await pinned_ssh(work, host, later_port=settings.kexec_port)
+async def _run_kexec(work: NodeWork, run: StepJob, tools: InstallTools, built: BuildResult) -> None:
+    host, settings = system_host(work), work.site.inventory().install
+    env = await pinned_ssh_environment(work, host, later_port=settings.kexec_port)
     target = host.target
-    installation = Installation(
-        tools.anywhere, tools.features, target.address, built.script, built.toplevel, user=target.user,
+    installation = InstallSettings(
+        tools.nixos_anywhere, tools.features, target.address, built.script, built.toplevel, user=target.user,
         port=target.port, kexec_image=settings.kexec, kexec_port=settings.kexec_port, from_flake=built.from_flake,
     )  # fmt: skip
-    ending = await run.start(phase_argv(installation, Phase.KEXEC), env)
-    await host.drop()
+    ending = await run.start(phase_argv(installation, InstallPhase.KEXEC), env)
+    await host.abort_connection()
     if ending.code != 0 and not (ending.uncertain and await _runs_installer(work)):
-        raise failed(work.node, explain(ending.code, run.tail(), Stage.KEXEC))
+        raise error_from_nix_failure(work.node, explain_failure(ending.code, run.tail(), Stage.KEXEC))
 
 
-async def _seen(work: NodeWork, run: JobRun) -> bool:
+async def _did_earlier_kexec_succeed(work: NodeWork, run: StepJob) -> bool:
     """Follow a call from before the engine restarted. If it did not get there, it can safely be made again."""
     await run.attach()
     return await _runs_installer(work)
@@ -157,7 +164,7 @@ async def _seen(work: NodeWork, run: JobRun) -> bool:
 
 async def _runs_installer(work: NodeWork) -> bool:
     try:
-        ran = await ask(installer(work), INSTALLER_ARGV, limit=ASK_LIMIT)
+        ran = await run_with_retries(running_installer_host(work), OS_RELEASE_ARGV, timeout=COMMAND_TIMEOUT)
     except CommandError:
         return False
-    return parse_installer(ran.out.decode(errors="replace"))
+    return is_nixos_installer(ran.out.decode(errors="replace"))

@@ -17,69 +17,69 @@ from plasmatui import units
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix import reachability
 from plasmatui.nix.configuration import Configuration
-from plasmatui.nix.reachability import Obstacle
-from plasmatui.nix.reproduced_network import reproduce
-from plasmatui.nix.running_network import NETWORK_ARGV, Link, RunningNetwork, parse_network
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.nix.reachability import LoginObstacle
+from plasmatui.nix.reproduced_network import reproduce_network
+from plasmatui.nix.running_network import READ_NETWORK_ARGV, Link, RunningNetwork, parse_network
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.remote.retrying import ask
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.remote.retrying import run_with_retries
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-UNREACHABLE = "install-unreachable"
-GO_ON = "install"
-LIMIT = 30.0
-LEAST_MEMORY = 1_400_000_000
+UNREACHABLE_FINDING = "install-unreachable"
+INSTALL_ANYWAY_ANSWER = "install"
+COMMAND_TIMEOUT = 30.0
+MIN_MEMORY_BYTES = 1_400_000_000
 """Bytes that Linux shows of the 1.5 GB which nixos-anywhere requires for its installer."""
 
 
 @dataclass(frozen=True)
-class Connection:
+class CurrentConnection:
     """How a node is reached now.
 
     Attributes:
-        network: None if it cannot be read, and then `problem` says why.
+        network: None if it cannot be read, and then `network_problem` says why.
         user, public_keys: of the login to the new system. No key is known if they all come from an agent.
-        is_by_name: a host name leads to the node, so the new system may be found at another of its addresses.
-        is_strict: the node is a rented server with a generated system.
+        uses_host_name: a host name leads to the node, so the new system may be found at another of its addresses.
+        refuses_on_doubt: the node is a rented server with a generated system.
     """
 
     network: RunningNetwork | None
-    problem: str
+    network_problem: str
     user: str
     public_keys: tuple[str, ...]
-    is_by_name: bool
-    is_strict: bool
+    uses_host_name: bool
+    refuses_on_doubt: bool
 
 
-async def read_connection(node: str, host: Host, site: Site) -> Connection:
+async def read_connection(node: str, host: Host, site: SiteAccess) -> CurrentConnection:
     """Read the network from the system or the installer that runs now. Raises CommandError."""
     from plasmatui.certs.sshkeys import public_half
     from plasmatui.remote.target import Role
 
-    output = (await ask(host, NETWORK_ARGV, limit=LIMIT, sudo=False)).out
+    output = (await run_with_retries(host, READ_NETWORK_ARGV, timeout=COMMAND_TIMEOUT, sudo=False)).out
     network, problem = None, ""
     try:
         network = parse_network(output)
-        reproduce(network)
+        reproduce_network(network)
     except ValueError as error:
         network, problem = None, str(error)
-    target = await site.hosts().target(node, Role.SYSTEM)
-    files = (target.key,) if target.key else target.settings.keys
+    target = await site.hosts().resolve_target(node, Role.SYSTEM)
+    files = (target.key,) if target.key else target.settings.identity_files
     keys = await asyncio.to_thread(lambda: tuple(filter(None, map(public_half, files))))
-    is_strict = await asyncio.to_thread(_is_strict, node, site.inventory())
-    return Connection(network, problem, target.user, keys, not _is_ip(target.address), is_strict)
+    is_strict = await asyncio.to_thread(_is_generated_rented_server, node, site.inventory())
+    return CurrentConnection(network, problem, target.user, keys, not _is_ip(target.address), is_strict)
 
 
-def plan_notes(node: str, configuration: Configuration, connection: Connection) -> tuple[str, ...]:
+def lockout_notes(node: str, configuration: Configuration, connection: CurrentConnection) -> tuple[str, ...]:
     """Return the warnings for a plan.
 
     Raises:
         NodeFailedError: "install-unreachable".
     """
-    if reason := why_not_tried(configuration, connection):
+    if reason := why_trial_impossible(configuration, connection):
         notes = [f"its new network will not be tested before the wipe, because {reason}"]
     else:
         notes = ["its new network will be tested in the installer before the wipe, unless that lacks systemd-networkd"]
@@ -89,39 +89,39 @@ def plan_notes(node: str, configuration: Configuration, connection: Connection) 
     if connection.network is not None and configuration.access is not None:
         notes += [
             f"the new system is exposed: {text}"
-            for text in reachability.exposures(configuration.access, connection.network)
+            for text in reachability.public_exposure_warnings(configuration.access, connection.network)
         ]
-        if connection.is_strict:
-            notes += _losses(configuration.access, connection.network)
+        if connection.refuses_on_doubt:
+            notes += _describe_lost_settings(configuration.access, connection.network)
     return tuple(notes)
 
 
-def kexec_notes(connection: Connection) -> tuple[str, ...]:
+def kexec_notes(connection: CurrentConnection) -> tuple[str, ...]:
     """Warn of a machine on which the installer may not answer."""
     if connection.network is None:
         return ()
     outcome = "If the installer does not answer, nothing is wiped, and a reset brings the old system back"
-    return tuple(f"{text}. {outcome}" for text in _installer_doubts(connection.network))
+    return tuple(f"{text}. {outcome}" for text in _kexec_installer_risks(connection.network))
 
 
-def _installer_doubts(network: RunningNetwork) -> Iterator[str]:
+def _kexec_installer_risks(network: RunningNetwork) -> Iterator[str]:
     """Yield the reasons why the kexec installer may not answer. The installer sets addresses only on NICs, each from
     the first interface by name that had its MAC address (nixos-images, restore_routes.py)."""
-    if network.memory is not None and network.memory < LEAST_MEMORY:
-        yield f"it has {units.size(network.memory)} of memory, and the installer of nixos-images needs 1.5 GB"
-    found = network.find(network.login.address)
+    if network.memory_bytes is not None and network.memory_bytes < MIN_MEMORY_BYTES:
+        yield f"it has {units.size(network.memory_bytes)} of memory, and the installer of nixos-images needs 1.5 GB"
+    found = network.find_address(network.login.server_address)
     if found is None:
         return
     link, address = found
     for layer in network.layers_of(link):
-        is_lost_bridge = layer.kind == "bridge" and not address.dynamic and not _is_taken_for_nic(layer, network)
+        is_lost_bridge = layer.kind == "bridge" and not address.dynamic and not _is_mistaken_for_nic(layer, network)
         if is_lost_bridge or layer.kind == "vlan" or layer.linkinfo.info_data.get("mode") == "802.3ad":
             needed = f"the {layer.kind} {layer.ifname}"
             yield f"this login needs {needed}, which the installer of nixos-images does not set up"
             return
 
 
-def _is_taken_for_nic(bridge: Link, network: RunningNetwork) -> bool:
+def _is_mistaken_for_nic(bridge: Link, network: RunningNetwork) -> bool:
     namesakes = [link.ifname for link in network.links if link.address == bridge.address]
     return len(namesakes) > 1 and min(namesakes) == bridge.ifname
 
@@ -143,17 +143,17 @@ async def check_reachable(work: NodeWork, host: Host, configuration: Configurati
 
 
 async def confirm_wipe(work: NodeWork, risk: str) -> None:
-    """Ask a person whether to install in spite of a risk. Raises `NodeLeftError` if they decline."""
-    answer = await work.ask(
+    """Ask a person whether to install in spite of a risk. Raises `NodeCancelledError` if they decline."""
+    answer = await work.ask_operator(
         f"{work.node}: {risk}. Nothing was wiped",
-        {GO_ON: "wipe the disks and install it anyway", **LEAVE},
-        destroying=(GO_ON,),
+        {INSTALL_ANYWAY_ANSWER: "wipe the disks and install it anyway", **STOP_CHOICE},
+        destroying=(INSTALL_ANYWAY_ANSWER,),
     )
-    if answer == STOP:
-        raise NodeLeftError("nothing was wiped, because the answer was stop")
+    if answer == ANSWER_STOP:
+        raise NodeCancelledError("nothing was wiped, because the answer was stop")
 
 
-def check_untried(node: str, configuration: Configuration, connection: Connection) -> None:
+def check_without_trial(node: str, configuration: Configuration, connection: CurrentConnection) -> None:
     """Apply the checks that were left to a trial which has not taken place.
 
     Raises:
@@ -162,24 +162,24 @@ def check_untried(node: str, configuration: Configuration, connection: Connectio
     _checked_obstacles(node, configuration, connection, has_trial=False)
 
 
-def why_not_tried(configuration: Configuration, connection: Connection) -> str:
+def why_trial_impossible(configuration: Configuration, connection: CurrentConnection) -> str:
     """Return why the installer cannot stand in for the new system's network, or "" if it can."""
     if configuration.access is None:
         return "its configuration does not show that network"
     if connection.network is None:
         return "its current network cannot be read"
-    return reachability.why_not_triable(configuration.access, connection.network)
+    return reachability.why_trial_unrepresentative(configuration.access, connection.network)
 
 
 def _checked_obstacles(
-    node: str, configuration: Configuration, connection: Connection, *, has_trial: bool
-) -> list[Obstacle]:
-    obstacles = list(_obstacles(configuration, connection))
-    is_tried = has_trial and not why_not_tried(configuration, connection)
-    unsettled = [each for each in obstacles if not (is_tried and each.is_of_network)]
-    if unsettled and connection.is_strict:
+    node: str, configuration: Configuration, connection: CurrentConnection, *, has_trial: bool
+) -> list[LoginObstacle]:
+    obstacles = list(_find_obstacles(configuration, connection))
+    is_tried = has_trial and not why_trial_impossible(configuration, connection)
+    unsettled = [each for each in obstacles if not (is_tried and each.is_network_problem)]
+    if unsettled and connection.refuses_on_doubt:
         raise NodeFailedError(
-            UNREACHABLE,
+            UNREACHABLE_FINDING,
             f"{node}: The new system could be unreachable: {'; '.join(each.text for each in unsettled)}. Nothing was "
             "wiped. Correct its `interfaces` or the flake. To move the node to another network, install it with the "
             "one that works now, and then run an update, which rolls back automatically.",
@@ -187,35 +187,35 @@ def _checked_obstacles(
     return obstacles
 
 
-def _obstacles(configuration: Configuration, connection: Connection) -> Iterator[Obstacle]:
+def _find_obstacles(configuration: Configuration, connection: CurrentConnection) -> Iterator[LoginObstacle]:
     from plasmatui.certs.authorized import has_key
 
     if configuration.access is None:
         return
     if connection.network is None:
-        yield Obstacle(f"its current network cannot be read ({connection.problem})", is_certain=False)
+        yield LoginObstacle(f"its current network cannot be read ({connection.network_problem})", is_certain=False)
     else:
-        for obstacle in reachability.obstacles(configuration.access, connection.network, connection.user):
-            yield replace(obstacle, is_certain=False) if connection.is_by_name else obstacle
-    accepted = configuration.lets_in(connection.user)
+        for obstacle in reachability.login_obstacles(configuration.access, connection.network, connection.user):
+            yield replace(obstacle, is_certain=False) if connection.uses_host_name else obstacle
+    accepted = configuration.authorized_keys_for(connection.user)
     if accepted is None:
-        if connection.is_strict and not configuration.keys.get(connection.user):
-            yield Obstacle(f"it accepts no key for {connection.user}", is_certain=False)
+        if connection.refuses_on_doubt and not configuration.keys.get(connection.user):
+            yield LoginObstacle(f"it accepts no key for {connection.user}", is_certain=False)
     elif connection.public_keys and not any(has_key(accepted, key) for key in connection.public_keys):
         text = f"it accepts none of our key files for {connection.user} (add one to the flake's authorized_keys)"
-        yield Obstacle(text, is_certain=False)
+        yield LoginObstacle(text, is_certain=False)
 
 
-def _losses(access: reachability.Access, network: RunningNetwork) -> Iterator[str]:
+def _describe_lost_settings(access: reachability.AccessSettings, network: RunningNetwork) -> Iterator[str]:
     """Describe what works now, and will not in the new system."""
-    reproduced, kept = reproduce(network), reachability.static_addresses(access)
+    reproduced, kept = reproduce_network(network), reachability.static_addresses(access)
     yield from (text.removesuffix(".") for text in reproduced.omissions)
     lost = [str(own.ip) for each in reproduced.interfaces for own in each.addresses if own.ip not in kept]
     if lost:
         yield f"the new system will not have these addresses of the running one: {', '.join(lost)}"
 
 
-def _is_strict(node: str, inventory: Inventory) -> bool:
+def _is_generated_rented_server(node: str, inventory: Inventory) -> bool:
     from plasmatui.flake.generated import is_generated
 
     return inventory.is_ssh_only(node) and node not in inventory.configurations and is_generated(inventory)

@@ -18,19 +18,19 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.nix import network_trial
 from plasmatui.nix.configuration import Configuration
-from plasmatui.nix.network_trial import DURATION, TrialState, trial_argv
-from plasmatui.nix.reachability import Access
+from plasmatui.nix.network_trial import TRIAL_SECONDS, TrialState, trial_argv
+from plasmatui.nix.reachability import AccessSettings
 from plasmatui.operations.install.lockout_check import (
-    UNREACHABLE,
-    check_untried,
+    UNREACHABLE_FINDING,
+    check_without_trial,
     confirm_wipe,
     read_connection,
-    why_not_tried,
+    why_trial_impossible,
 )
-from plasmatui.operations.runner.errors import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.ssh import installer
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.ssh import running_installer_host
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -38,26 +38,28 @@ if TYPE_CHECKING:
 
 COMMAND_TIMEOUT: Final = 30.0
 POLL_INTERVAL: Final = 1.0
-SETTLE_TIME: Final = 5.0
+SECOND_LOGIN_DELAY: Final = 5.0
 """Seconds between two logins that must both succeed. A lease may still bring a route that breaks the first one."""
-RETURN_TIMEOUT: Final = 2.0 * DURATION
+RESTORE_TIMEOUT: Final = 2.0 * TRIAL_SECONDS
 """Seconds for the timer to end, and for the installer's own network to come up, which may be as slow as the new one."""
 
-STEP: Final = Step(
+TRY_NETWORK_STEP: Final = Step(
     "try-network",
     "Try the new system's network in the installer, under a timer that restores the installer's own",
     "systemd-run in the installer: systemd-networkd with the new system's files",
-    4 * RETURN_TIMEOUT,
+    4 * RESTORE_TIMEOUT,
     proof="a new SSH login succeeds through that network",
     effect=Effect.HARMLESS,
     repeatable=True,
 )
 
-_INTACT: Final = "Nothing was wiped. To start the old system, run `reboot` in the installer, or reset the server."
+_NOTHING_WIPED_TEXT: Final = (
+    "Nothing was wiped. To start the old system, run `reboot` in the installer, or reset the server."
+)
 
 
-class Outcome(msgspec.Struct, frozen=True):
-    """What `STEP` has found.
+class TrialOutcome(msgspec.Struct, frozen=True):
+    """What `TRY_NETWORK_STEP` has found.
 
     Attributes:
         untried: why there was no trial. is_aborted: one has begun, and proved nothing.
@@ -84,26 +86,26 @@ class NoLoginError(NodeFailedError):
     """The trial has run, and has failed. The installer answers again."""
 
     def __init__(self, node: str, finding: str) -> None:
-        super().__init__(UNREACHABLE, f"{node}: {finding} {_INTACT}")
+        super().__init__(UNREACHABLE_FINDING, f"{node}: {finding} {_NOTHING_WIPED_TEXT}")
         self.finding = finding
 
 
-_UNSUPPORTED: Final = Outcome(untried="the installer does not use systemd-networkd")
+_UNSUPPORTED_OUTCOME: Final = TrialOutcome(untried="the installer does not use systemd-networkd")
 
 
 @dataclass
-class Trial:
-    """One trial in an installer. `progress` gets a line for the user, and `cancelled` ends the trial early."""
+class NetworkTrial:
+    """One trial in an installer. `show_progress` gets a line for the user, and `cancelled` ends the trial early."""
 
     host: Host
-    progress: Callable[[str], None]
-    duration: int = DURATION
+    show_progress: Callable[[str], None]
+    duration: int = TRIAL_SECONDS
     cancelled: bool = False
 
     def cancel(self) -> None:
         self.cancelled = True
 
-    async def run(self, access: Access) -> Outcome:
+    async def run(self, access: AccessSettings) -> TrialOutcome:
         """Return what the trial has proven.
 
         Raises:
@@ -111,28 +113,30 @@ class Trial:
         """
         await self.end()
         try:
-            started = await self._call(network_trial.start_argv(network_trial.files_of(access), self.duration))
+            started = await self._run_script(
+                network_trial.start_argv(network_trial.trial_files_of(access), self.duration)
+            )
         except CommandError as error:
             if error.id not in ("ssh-lost", "ssh-timeout"):  # the trial itself may have cut the connection
                 raise
         else:
-            if network_trial.parse_state(started) is TrialState.UNSUPPORTED:
-                return _UNSUPPORTED
-        is_proven = await self._logs_in()
-        silent = await self._silent_resolvers(access.name_servers) if is_proven else []
+            if network_trial.parse_trial_state(started) is TrialState.UNSUPPORTED:
+                return _UNSUPPORTED_OUTCOME
+        is_proven = await self._wait_for_login()
+        silent = await self._unresponsive_resolvers(access.name_servers) if is_proven else []
         state = await self.end()
         if state is TrialState.ABORTED:
-            return Outcome(untried="systemd-networkd did not start with its files", is_aborted=True)
+            return TrialOutcome(untried="systemd-networkd did not start with its files", is_aborted=True)
         if state is TrialState.NONE:  # the old system has the installer's host key, so it may be what answers now
             text = "The trial of the new network did not start, or the machine restarted during it."
             raise NodeFailedError(
                 "install-failed", f"{self.host.node}: {text} Nothing was wiped. Run the command again."
             )
         if not is_proven:
-            difference = network_trial.describe_difference(await self._call(trial_argv("report")))
+            difference = network_trial.describe_difference(await self._run_script(trial_argv("report")))
             text = f"No login got through the new system's network in {self.duration} s."
             raise NoLoginError(self.host.node, f"{text} {difference}")
-        return Outcome(silent_resolvers=tuple(silent))
+        return TrialOutcome(silent_resolvers=tuple(silent))
 
     async def end(self) -> TrialState:
         """End a trial if one runs, and wait until the installer answers through its own network.
@@ -140,107 +144,121 @@ class Trial:
         Raises:
             NodeFailedError: "install-unreachable". NodeLeftError: it was cancelled.
         """
-        async for _ in Polls(POLL_INTERVAL, RETURN_TIMEOUT):
-            state = await self._state()
+        async for _ in PollLoop(POLL_INTERVAL, RESTORE_TIMEOUT):
+            state = await self._read_state()
             if state is not None and state.is_over:
                 return state
-            self.progress("waiting for the installer's own network")
+            self.show_progress("waiting for the installer's own network")
             if state is TrialState.TRYING:
                 with contextlib.suppress(CommandError):  # the timer ends it too
-                    await self._call(trial_argv("stop"))
+                    await self._run_script(trial_argv("stop"))
         text = "The installer does not answer after the trial of the new network. Nothing was wiped."
-        raise NodeFailedError(UNREACHABLE, f"{self.host.node}: {text} To start the old system, reset the server.")
+        raise NodeFailedError(
+            UNREACHABLE_FINDING, f"{self.host.node}: {text} To start the old system, reset the server."
+        )
 
-    async def _logs_in(self) -> bool:
-        async for poll in Polls(POLL_INTERVAL, self.duration):
-            self.progress(f"waiting for a login through the new network, {poll.elapsed:.0f} of {self.duration} s")
-            state = await self._state()
+    async def _wait_for_login(self) -> bool:
+        async for poll in PollLoop(POLL_INTERVAL, self.duration):
+            self.show_progress(f"waiting for a login through the new network, {poll.elapsed:.0f} of {self.duration} s")
+            state = await self._read_state()
             if state is TrialState.TRYING:
-                await asyncio.sleep(SETTLE_TIME)
-                if await self._state() is TrialState.TRYING:
+                await asyncio.sleep(SECOND_LOGIN_DELAY)
+                if await self._read_state() is TrialState.TRYING:
                     return True
             elif state is not None and state.is_over:
                 break
         return False
 
-    async def _state(self) -> TrialState | None:
+    async def _read_state(self) -> TrialState | None:
         """Read the trial's state over a new connection. Return None if no login succeeds."""
         if self.cancelled:
-            raise NodeLeftError(f"The timer restores the installer's network within {self.duration} s. {_INTACT}")
-        await self.host.drop()
+            raise NodeCancelledError(
+                f"The timer restores the installer's network within {self.duration} s. {_NOTHING_WIPED_TEXT}"
+            )
+        await self.host.abort_connection()
         try:
-            return network_trial.parse_state(await self._call(trial_argv("state")))
+            return network_trial.parse_trial_state(await self._run_script(trial_argv("state")))
         except CommandError:
             return None
 
-    async def _silent_resolvers(self, name_servers: Sequence[str]) -> list[str]:
+    async def _unresponsive_resolvers(self, name_servers: Sequence[str]) -> list[str]:
         try:
-            output = await self._call(trial_argv("resolvers", *name_servers))
+            output = await self._run_script(trial_argv("resolvers", *name_servers))
         except CommandError:  # the timer has ended the trial
             return []
         return sorted({clean_line(word, 60) for word in output.decode(errors="replace").split()})
 
-    async def _call(self, argv: Sequence[str]) -> bytes:
-        return (await self.host.run(argv, input=network_trial.script(), limit=COMMAND_TIMEOUT, check=True)).out
+    async def _run_script(self, argv: Sequence[str]) -> bytes:
+        return (
+            await self.host.run(argv, input=network_trial.read_trial_script(), timeout=COMMAND_TIMEOUT, check=True)
+        ).out
 
 
 async def try_network(work: NodeWork, configuration: Configuration) -> None:
-    """Run `STEP`, if it is planned.
+    """Run `TRY_NETWORK_STEP`, if it is planned.
 
     Raises:
         NodeFailedError: "install-unreachable". NodeLeftError: the operation was cancelled.
     """
-    if not work.is_planned(STEP.id):
+    if not work.is_planned(TRY_NETWORK_STEP.id):
         return
-    if work.history.was_begun("disko"):
-        if work.history.was_done(STEP.id):
-            work.done_before(STEP.id)
+    if work.history.was_started_earlier("disko"):
+        if work.history.was_done_earlier(TRY_NETWORK_STEP.id):
+            work.record_as_done_earlier(TRY_NETWORK_STEP.id)
         else:
-            work.skip(STEP.id, "the wipe has already started")
+            work.skip_step(TRY_NETWORK_STEP.id, "the wipe has already started")
         return
-    trial = Trial(installer(work), work.progress)
+    trial = NetworkTrial(running_installer_host(work), work.show_progress)
 
     async def run() -> None:
         connection = await read_connection(work.node, trial.host, work.site)
-        reason = why_not_tried(configuration, connection)
+        reason = why_trial_impossible(configuration, connection)
         try:
-            outcome = await trial.run(configuration.access) if configuration.access and not reason else Outcome(reason)
+            outcome = (
+                await trial.run(configuration.access) if configuration.access and not reason else TrialOutcome(reason)
+            )
         except NoLoginError as error:
-            outcome = await _overruled(work, error)
+            outcome = await _ask_to_overrule(work, error)
         if outcome.untried:
-            check_untried(work.node, configuration, connection)
+            check_without_trial(work.node, configuration, connection)
         work.log(outcome.warning or "A new login has succeeded through the new system's network.")
-        work.keep(STEP.id, outcome)
+        work.save_step_value(TRY_NETWORK_STEP.id, outcome)
 
     def stop() -> None:
         trial.cancel()
-        work.answer(STOP)
+        work.answer(ANSWER_STOP)
 
-    await work.act(STEP.id, run, stop=stop)
-    if (outcome := work.recall(STEP.id, Outcome)) and outcome.is_aborted:  # the plan has promised a trial
+    await work.run_change_step(TRY_NETWORK_STEP.id, run, stop=stop)
+    # The plan has promised a trial.
+    if (outcome := work.saved_step_value(TRY_NETWORK_STEP.id, TrialOutcome)) and outcome.is_aborted:
         await confirm_wipe(work, f"its new network could not be tried, because {outcome.untried}")
 
 
-async def _overruled(work: NodeWork, error: NoLoginError) -> Outcome:
+async def _ask_to_overrule(work: NodeWork, error: NoLoginError) -> TrialOutcome:
     """Let a person continue after a failed trial. Otherwise raise its error."""
     if work.unattended:
         way = "If you know that the trial is wrong, run the command without --confirm, and answer its question."
-        raise NodeFailedError(UNREACHABLE, f"{error.message} {way}")
+        raise NodeFailedError(UNREACHABLE_FINDING, f"{error.message} {way}")
     try:
         await confirm_wipe(work, f"{error.finding} If the trial is right, the server will not answer after the wipe")
-    except NodeLeftError:
+    except NodeCancelledError:
         raise error from None
-    return Outcome(is_overruled=True)
+    return TrialOutcome(is_overruled=True)
 
 
-def add_warning(work: NodeWork) -> None:
-    """Add to the node's result what `STEP` has not proven, in this run or an earlier one."""
-    if work.is_planned(STEP.id) and (outcome := work.recall(STEP.id, Outcome)) and outcome.warning:
-        work.update(message=f"{work.record.message} {outcome.warning}".strip())
+def add_trial_warning(work: NodeWork) -> None:
+    """Add to the node's result what `TRY_NETWORK_STEP` has not proven, in this run or an earlier one."""
+    if (
+        work.is_planned(TRY_NETWORK_STEP.id)
+        and (outcome := work.saved_step_value(TRY_NETWORK_STEP.id, TrialOutcome))
+        and outcome.warning
+    ):
+        work.update_record(message=f"{work.record.message} {outcome.warning}".strip())
 
 
 async def end_interrupted_trial(work: NodeWork) -> None:
-    """Wait for the installer if an engine has ended during `STEP`. The trial may have left it without a network."""
-    if work.history.was_begun(STEP.id) and not work.history.was_done(STEP.id):
-        with work.unlimited():
-            await Trial(installer(work), work.progress).end()
+    """Wait for the installer if an engine has ended during `TRY_NETWORK_STEP`. The trial may have left it without a
+    network."""
+    if work.history.was_started_earlier(TRY_NETWORK_STEP.id) and not work.history.was_done_earlier(TRY_NETWORK_STEP.id):
+        with work.pause_timeout():
+            await NetworkTrial(running_installer_host(work), work.show_progress).end()

@@ -14,20 +14,20 @@ from typing import Any, Final, Protocol, TypeVar
 
 from plasmatui.model.system import LockedFlake
 from plasmatui.nix import derivations, flake
-from plasmatui.nix.evaluation import run_at
-from plasmatui.nix.evaluation_queue import evaluations
-from plasmatui.nix.flake import Built, Location
+from plasmatui.nix.evaluation import run_with_location_fallback
+from plasmatui.nix.evaluation_queue import evaluation_queue
+from plasmatui.nix.flake import BuildResult, ConfigurationLocation
 from plasmatui.nix.json_log import BuildLog
-from plasmatui.nix.programs import Ran, run_local
+from plasmatui.nix.programs import ProgramResult, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
-from plasmatui.operations.runner.errors import NodeFailedError, explained
+from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_output
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.text import clean_line
 
 T = TypeVar("T")
 
-BUILD_LIMIT: Final = 3 * 3600.0
+BUILD_TIMEOUT: Final = 3 * 3600.0
 """Seconds for one call of nix. An evaluation may have to download inputs, or to build."""
 
 MAX_LIVE_LINES: Final = 5000
@@ -35,122 +35,139 @@ MAX_LIVE_LINES: Final = 5000
 for later steps."""
 
 PROGRESS_INTERVAL: Final = 0.25
-KEPT_FLAKES: Final = 2
+MAX_CACHED_FLAKES: Final = 2
 """Number of locked flakes whose evaluations are cached."""
 
-_IMPURE: Final = ("--impure", "--override-", "--update-input", "--recreate-lock-file", "--no-pure-eval", "pure-eval")
+_IMPURE_OPTION_PREFIXES: Final = (
+    "--impure",
+    "--override-",
+    "--update-input",
+    "--recreate-lock-file",
+    "--no-pure-eval",
+    "pure-eval",
+)
 """Beginnings of nix's options with which the same locked flake may give another result."""
 
-Argv = Callable[[str, Location], tuple[str, ...]]
+ArgvBuilder = Callable[[str, ConfigurationLocation], tuple[str, ...]]
 """Returns a command for the path of nix and the location of a configuration."""
 
 
-class Listener(Protocol):
+class NixListener(Protocol):
     """Receives the output of nix: one node's part of an operation, or a plan."""
 
-    def progress(self, text: str, percent: float | None = None) -> None: ...
+    def show_progress(self, text: str, percent: float | None = None) -> None: ...
 
     def log(self, text: str) -> None: ...
 
-    def unlimited(self) -> AbstractContextManager[None]:
+    def pause_timeout(self) -> AbstractContextManager[None]:
         """Suspend the listener's own timeout while nix waits in a queue."""
 
 
 class PlanProgress:
     """Shows in one line what nix does for a plan, or beside a node's steps. `systems`: how many are built."""
 
-    def __init__(self, site: Site, systems: int = 0) -> None:
-        self.built = 0
-        self._systems = systems
-        self._show = site.progress
-        self._output = site.output
-        self._shown = float("-inf")
+    def __init__(self, site: SiteAccess, systems: int = 0) -> None:
+        self.built_count = 0
+        self._system_count = systems
+        self._show = site.show_plan_progress
+        self._output = site.show_plan_output
+        self._shown_at = float("-inf")
 
-    def progress(self, text: str, percent: float | None = None) -> None:
-        if self._show is not None and text and time.monotonic() - self._shown >= PROGRESS_INTERVAL:
-            self._shown = time.monotonic()
-            self._show(clean_line(f"{self.built} of {self._systems} systems built; {text}" if self._systems else text))
+    def show_progress(self, text: str, percent: float | None = None) -> None:
+        if self._show is not None and text and time.monotonic() - self._shown_at >= PROGRESS_INTERVAL:
+            self._shown_at = time.monotonic()
+            self._show(
+                clean_line(
+                    f"{self.built_count} of {self._system_count} systems built; {text}" if self._system_count else text
+                )
+            )
 
     def log(self, text: str) -> None:
         self._output(text)
 
-    def unlimited(self) -> AbstractContextManager[None]:
+    def pause_timeout(self) -> AbstractContextManager[None]:
         return contextlib.nullcontext()
 
 
 @dataclass(frozen=True)
-class Nix:
+class NixRunner:
     """Runs nix for one node. Its methods raise `NodeFailedError` with the finding that explains a failure,
     `CommandError` if nix is missing, and `TimeoutError`.
 
     Attributes:
-        locked: the operation's flake, if it could be locked.
-        host, env: `user@address` of the node and the environment that reaches it, if it builds its system itself.
-        roots: the directory for the garbage collector roots of what is built on this host. A plan makes none.
+        locked_flake: the operation's flake, if it could be locked.
+        build_host, env: `user@address` of the node and the environment that reaches it, if it builds its system itself.
+        gc_roots_dir: the directory for the garbage collector roots of what is built on this host. A plan makes none.
     """
 
     node: str
-    site: Site
-    listener: Listener
-    locked: LockedFlake | None = None
-    host: str = ""
+    site: SiteAccess
+    listener: NixListener
+    locked_flake: LockedFlake | None = None
+    build_host: str = ""
     env: dict[str, str] | None = None
-    roots: Path | None = None
+    gc_roots_dir: Path | None = None
 
     @classmethod
-    def of(cls, work: NodeWork, host: str = "", env: dict[str, str] | None = None) -> Nix:
-        return cls(work.node, work.site, work, work.flake, host, env, None if host else work.roots)
+    def of(cls, work: NodeWork, host: str = "", env: dict[str, str] | None = None) -> NixRunner:
+        return cls(work.node, work.site, work, work.flake, host, env, None if host else work.gc_roots_dir)
 
     async def build(
         self, parts: Sequence[str], options: Sequence[str] = (), known: tuple[str, ...] = ()
-    ) -> tuple[Built, dict[str, Any]]:
+    ) -> tuple[BuildResult, dict[str, Any]]:
         """Build attributes of `system.build`. Return them, and options of the configuration from the same evaluation.
 
         The build holds no turn of an evaluation, so no node's evaluation waits for another node's compiler.
         `known`: the derivations of `parts`, if they have been evaluated already.
         """
-        early = () if await asyncio.to_thread(derivations.has_settings, self._location(), self.locked) else parts
+        early = (
+            ()
+            if await asyncio.to_thread(derivations.may_have_nix_config, self._location(), self.locked_flake)
+            else parts
+        )
         unknown = options or (early and not known)
-        found = await self.read(early, options) if unknown else derivations.Evaluated(known, {})
-        named = flake.parts_argv(self._program(), self._location(), parts)
-        if not early and (built := await asyncio.to_thread(self._still_built, named)):
+        found = await self.evaluate_derivations(early, options) if unknown else derivations.EvaluatedSystem(known, {})
+        named = flake.build_attributes_argv(self._nix_path(), self._location(), parts)
+        if not early and (built := await asyncio.to_thread(self._cached_build, named)):
             return built, found.options
-        link = await asyncio.to_thread(self._link)
-        self.listener.progress("waiting for other builds")
-        async with self._after(self.site.building):
+        link = await asyncio.to_thread(self._prepare_out_link)
+        self.listener.show_progress("waiting for other builds")
+        async with self._acquire_slot(self.site.build_slots):
             if early:
-                argv = derivations.realise_argv(self._program(), self._location(), found.derivations, link)
+                argv = derivations.realise_argv(self._nix_path(), self._location(), found.derivations, link)
                 ran, log = await self._run(argv)
-            if not early or (ran.code != 0 and derivations.were_collected(found.derivations, log.printed)):
-                ran, log = await self._evaluate(lambda program, at: flake.parts_argv(program, at, parts, link))
-        output = await self._output(ran, log)
-        if not early and not self.host:
-            self._keep(named, output)
-        return self.parsed(flake.parse_built, output), found.options
+            if not early or (ran.code != 0 and derivations.were_garbage_collected(found.derivations, log.plain_text)):
+                ran, log = await self._run_queued_evaluation(
+                    lambda program, at: flake.build_attributes_argv(program, at, parts, link)
+                )
+        output = await self._output_or_raise(ran, log)
+        if not early and not self.build_host:
+            self._cache_output(named, output)
+        return self.parse_output(flake.parse_build_result, output), found.options
 
-    def _link(self) -> Path | None:
-        if self.roots is None:
+    def _prepare_out_link(self) -> Path | None:
+        if self.gc_roots_dir is None:
             return None
-        self.roots.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self.roots.mkdir(mode=0o700, exist_ok=True)
-        return self.roots / "result"
+        self.gc_roots_dir.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self.gc_roots_dir.mkdir(mode=0o700, exist_ok=True)
+        return self.gc_roots_dir / "result"
 
-    def _still_built(self, command: tuple[str, ...]) -> Built | None:
+    def _cached_build(self, command: tuple[str, ...]) -> BuildResult | None:
         """Return the result of an earlier build that evaluated the flake, if this host's store still has it."""
-        if self.host or (output := self._kept(command)) is None:
+        if self.build_host or (output := self._cached_output(command)) is None:
             return None
-        built = self.parsed(flake.parse_built, output)
+        built = self.parse_output(flake.parse_build_result, output)
         return built if all(map(os.path.exists, filter(None, (built.toplevel, built.script)))) else None
 
-    async def read(self, parts: Sequence[str], options: Sequence[str]) -> derivations.Evaluated:
+    async def evaluate_derivations(self, parts: Sequence[str], options: Sequence[str]) -> derivations.EvaluatedSystem:
         """Evaluate the derivations of attributes of `system.build`, and options."""
         output = await self.evaluate(
             lambda program, at: derivations.evaluate_argv(program, at, parts, options),
             lambda program, at: derivations.evaluate_argv(program, at, parts, ()),
         )
-        return self.parsed(derivations.parse_evaluated, output)
+        return self.parse_output(derivations.parse_evaluated, output)
 
-    async def evaluate(self, argv: Argv, essential: Argv) -> bytes:
+    async def evaluate(self, argv: ArgvBuilder, essential: ArgvBuilder) -> bytes:
         """Return the output of an evaluation. For a locked flake, it is cached.
 
         Args:
@@ -158,41 +175,43 @@ class Nix:
                 reading of some renamed options makes it do; Nix cannot catch that.
         """
         at = self._location()
-        command = argv(self._program(), at)
-        if (kept := self._kept(command)) is not None:
+        command = argv(self._nix_path(), at)
+        if (kept := self._cached_output(command)) is not None:
             return kept
-        ran, log = await self._evaluate(argv)
-        if ran.code != 0 and "evaluation aborted" in log.printed and essential(self._program(), at) != command:
+        ran, log = await self._run_queued_evaluation(argv)
+        if ran.code != 0 and "evaluation aborted" in log.plain_text and essential(self._nix_path(), at) != command:
             self.listener.log("the evaluation aborted, and is repeated without the options that plasmatui reads")
-            ran, log = await self._evaluate(essential)
-        output = await self._output(ran, log)
-        self._keep(command, output)
+            ran, log = await self._run_queued_evaluation(essential)
+        output = await self._output_or_raise(ran, log)
+        self._cache_output(command, output)
         return output
 
-    def parsed(self, parse: Callable[[bytes], T], output: bytes) -> T:
+    def parse_output(self, parse: Callable[[bytes], T], output: bytes) -> T:
         try:
             return parse(output)
         except OutputError as error:
             raise NodeFailedError("build-failed", f"{self.node}: nix on this host: {error}") from error
 
-    def _kept(self, command: tuple[str, ...]) -> bytes | None:
-        return self.site.evaluated.get(self._location().source, {}).get(command)
+    def _cached_output(self, command: tuple[str, ...]) -> bytes | None:
+        return self.site.evaluation_cache.get(self._location().source, {}).get(command)
 
-    def _keep(self, command: tuple[str, ...], output: bytes) -> None:
+    def _cache_output(self, command: tuple[str, ...], output: bytes) -> None:
         """Cache the output of a command, if it cannot change."""
-        at, evaluated = self._location(), self.site.evaluated
-        if at.source == self.site.inventory().locked_flake and not any(each.startswith(_IMPURE) for each in at.options):
+        at, evaluated = self._location(), self.site.evaluation_cache
+        if at.source == self.site.inventory().locked_flake and not any(
+            each.startswith(_IMPURE_OPTION_PREFIXES) for each in at.nix_options
+        ):
             evaluated[at.source] = evaluated.pop(at.source, {})  # the one that was used last stays longest
             evaluated[at.source][command] = output
-            for source in list(evaluated)[:-KEPT_FLAKES]:
+            for source in list(evaluated)[:-MAX_CACHED_FLAKES]:
                 del evaluated[source]
 
-    def _program(self) -> str:
+    def _nix_path(self) -> str:
         return str(find_tool("nix", self.site.inventory()))
 
-    def _location(self) -> Location:
+    def _location(self) -> ConfigurationLocation:
         try:
-            return flake.location(self.site.inventory(), self.node)
+            return flake.configuration_location(self.site.inventory(), self.node)
         except ValueError as error:
             raise NodeFailedError("install-flake-missing", f"{self.node}: {error}") from error
 
@@ -200,32 +219,32 @@ class Nix:
         return self.env or nix_environment(self.site.inventory())
 
     @contextlib.asynccontextmanager
-    async def _after(self, queue: AbstractAsyncContextManager[None]) -> AsyncIterator[None]:
+    async def _acquire_slot(self, queue: AbstractAsyncContextManager[None]) -> AsyncIterator[None]:
         async with contextlib.AsyncExitStack() as held:
-            with self.listener.unlimited():
+            with self.listener.pause_timeout():
                 await held.enter_async_context(queue)
             yield
 
-    async def _evaluate(self, argv: Argv) -> tuple[Ran, BuildLog]:
-        location, program = self._location(), self._program()
+    async def _run_queued_evaluation(self, argv: ArgvBuilder) -> tuple[ProgramResult, BuildLog]:
+        location, program = self._location(), self._nix_path()
         logs: list[BuildLog] = []
 
-        async def attempt(at: Location) -> Ran:
+        async def attempt(at: ConfigurationLocation) -> ProgramResult:
             if at != location:
                 self.listener.log(f"its configuration is {at}")
             ran, log = await self._run(argv(program, at))
             logs.append(log)
             return ran
 
-        ran = await evaluations().run(
-            lambda: run_at(location, program, self._environment(), attempt),
-            show=self.listener.progress,
+        ran = await evaluation_queue().run(
+            lambda: run_with_location_fallback(location, program, self._environment(), attempt),
+            show=self.listener.show_progress,
             log=self.listener.log,
-            waiting=self.listener.unlimited,
+            waiting=self.listener.pause_timeout,
         )
         return ran, logs[-1]
 
-    async def _run(self, argv: tuple[str, ...]) -> tuple[Ran, BuildLog]:
+    async def _run(self, argv: tuple[str, ...]) -> tuple[ProgramResult, BuildLog]:
         lines = 0
 
         def on_line(line: str) -> None:
@@ -240,17 +259,17 @@ class Nix:
         def take(data: bytes) -> None:
             log.feed(data)
             if (progress := log.progress).text:
-                self.listener.progress(progress.text, progress.percent)
+                self.listener.show_progress(progress.text, progress.percent)
 
-        store = derivations.store_arguments(self.host) if self.host else ()
-        async with asyncio.timeout(BUILD_LIMIT):
+        store = derivations.remote_store_arguments(self.build_host) if self.build_host else ()
+        async with asyncio.timeout(BUILD_TIMEOUT):
             ran = await run_local((*argv, *store), self._environment(), take)
         log.finish()
         for line in log.tail if lines >= MAX_LIVE_LINES else ():
             self.listener.log(line)
         return ran, log
 
-    async def _output(self, ran: Ran, log: BuildLog) -> bytes:
+    async def _output_or_raise(self, ran: ProgramResult, log: BuildLog) -> bytes:
         if ran.code != 0:
-            raise await explained(self.node, ran.code, log.printed)
+            raise await error_from_nix_output(self.node, ran.code, log.plain_text)
         return ran.out

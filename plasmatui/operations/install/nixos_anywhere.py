@@ -18,65 +18,65 @@ from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Power, Stage
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.failures import Failure, explain, find_ignored, lines_of
-from plasmatui.nix.flake import Built
-from plasmatui.nix.job import Ending
-from plasmatui.nix.lines import LineSplitter, shown
+from plasmatui.nix.failures import Failure, explain_failure, find_ignored_boot_loader_failure, last_clean_lines
+from plasmatui.nix.flake import BuildResult
+from plasmatui.nix.job import JobResult
+from plasmatui.nix.lines import LineSplitter, display_line
 from plasmatui.nix.nixos_anywhere import (
-    CACHES_ARGV,
-    MOUNTED_ARGV,
-    Installation,
-    Phase,
-    parse_caches,
-    parse_mounted,
+    FIND_ROOT_MOUNT_ARGV,
+    PROBE_CACHES_ARGV,
+    InstallPhase,
+    InstallSettings,
+    can_reach_caches,
+    parse_root_mount,
     phase_argv,
 )
-from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.nix.progress import NixosAnywhereParser
 from plasmatui.operations.install import boot_order
-from plasmatui.operations.install.bootstrap_or_join import fitted
-from plasmatui.operations.install.closures import pinned_ssh
-from plasmatui.operations.install.copy_retry import with_retry
+from plasmatui.operations.install.bootstrap_or_join import secrets_adapted_for_join
+from plasmatui.operations.install.closures import pinned_ssh_environment
+from plasmatui.operations.install.copy_retry import copy_with_retry
 from plasmatui.operations.install.disks import clear_disks
-from plasmatui.operations.install.flake import Tools, build, read_configuration
-from plasmatui.operations.install.nix_calls import Nix
-from plasmatui.operations.install.system_copy import SystemCopy
-from plasmatui.operations.power.power import restart
-from plasmatui.operations.power.started_boot import remember_boot
-from plasmatui.operations.runner.errors import NodeFailedError, failed
-from plasmatui.operations.runner.local_jobs import JobRun
+from plasmatui.operations.install.flake import InstallTools, build_for_install, read_configuration
+from plasmatui.operations.install.nix_calls import NixRunner
+from plasmatui.operations.install.system_copy import SystemCopyMonitor
+from plasmatui.operations.power.power import cycle_or_power_on
+from plasmatui.operations.power.started_boot import remember_current_boot
+from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_failure
+from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.ssh import installer
+from plasmatui.operations.runner.ssh import running_installer_host
 from plasmatui.operations.update.generation_marks import forget_generations
-from plasmatui.remote.retrying import ask
+from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import LINE_LIMIT
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
-    from plasmatui.nix.extra_files import Source
+    from plasmatui.nix.extra_files import NodeSecrets
 
-LOOK_LIMIT = 60.0
-DISKO_LIMIT = 1800.0
-INSTALL_LIMIT = 3 * 3600.0
-REBOOT_LIMIT = 300.0
-STALL = 600.0
+COMMAND_TIMEOUT = 60.0
+DISKO_TIMEOUT = 1800.0
+INSTALL_TIMEOUT = 3 * 3600.0
+REBOOT_TIMEOUT = 300.0
+STALL_TIMEOUT = 600.0
 """Seconds without output after which nixos-anywhere counts as stuck: its own waits have no timeout."""
 
-_LEAVES = {
-    Phase.DISKO: "the installer may still be formatting, so treat the old data on the disks as lost",
-    Phase.MOUNT: "nothing was changed",
-    Phase.INSTALL: "the new system is incomplete. A retry continues without wiping again",
-    Phase.REBOOT: "the machine may still reboot",
+_STATE_IF_INTERRUPTED = {
+    InstallPhase.DISKO: "the installer may still be formatting, so treat the old data on the disks as lost",
+    InstallPhase.MOUNT: "nothing was changed",
+    InstallPhase.INSTALL: "the new system is incomplete. A retry continues without wiping again",
+    InstallPhase.REBOOT: "the machine may still reboot",
 }
 
-_STAGES = {
-    Phase.DISKO: Stage.DISKO,
-    Phase.MOUNT: Stage.DISKO,
-    Phase.INSTALL: Stage.CLOSURE_COPY,
-    Phase.REBOOT: Stage.REBOOT,
+_FIRST_STAGE_BY_PHASE = {
+    InstallPhase.DISKO: Stage.DISKO,
+    InstallPhase.MOUNT: Stage.DISKO,
+    InstallPhase.INSTALL: Stage.CLOSURE_COPY,
+    InstallPhase.REBOOT: Stage.REBOOT,
 }
 """The stage in which a call starts, before it prints one."""
 
 
-def call_steps(node: str) -> tuple[Step, ...]:
+def nixos_anywhere_steps(node: str) -> tuple[Step, ...]:
     """Return the steps: wipe, mount, install, set the boot order, reboot."""
     call = f"nixos-anywhere --store-paths DISKO TOPLEVEL --phases {{}} --target-host root@{node}"
     return (
@@ -84,7 +84,7 @@ def call_steps(node: str) -> tuple[Step, ...]:
             "disko",
             "Wipe and format the disks",
             call.format("disko"),
-            DISKO_LIMIT,
+            DISKO_TIMEOUT,
             precondition="the disks are those that were confirmed",
             proof="nixos-anywhere reports that this phase has finished",
             effect=Effect.DESTROYS,
@@ -94,26 +94,26 @@ def call_steps(node: str) -> tuple[Step, ...]:
             "mount",
             "Mount the new root again, without wiping",
             call.format("disko (mountScript)"),
-            DISKO_LIMIT,
+            DISKO_TIMEOUT,
             effect=Effect.HARMLESS,
         ),
         Step(
             "install",
             "Copy the system and the extra files, install the boot loader",
             call.format("install") + " --extra-files TREE",
-            INSTALL_LIMIT,
+            INSTALL_TIMEOUT,
             precondition="the new root is mounted at /mnt",
             proof="nixos-anywhere reports that this phase has finished",
             effect=Effect.HARMLESS,
             phase=StepPhase.INSTALL,
             retries=1,
         ),
-        boot_order.STEP,
+        boot_order.BOOT_ORDER_STEP,
         Step(
             "reboot",
             "Reboot into the new system; power-cycle it if its BMC had to be set to the disk",
             call.format("reboot"),
-            REBOOT_LIMIT,
+            REBOOT_TIMEOUT,
             settles=True,
             proof="the installer no longer answers",
             effect=Effect.STOPS_MACHINE,
@@ -124,187 +124,212 @@ def call_steps(node: str) -> tuple[Step, ...]:
 
 
 @dataclass
-class Calls:
+class NixosAnywhereRunner:
     """Runs the phases of nixos-anywhere for one node."""
 
     work: NodeWork
-    tools: Tools
-    built: Built
-    source: Source
+    tools: InstallTools
+    built: BuildResult
+    secrets: NodeSecrets
 
     def __post_init__(self) -> None:
-        log = self.work.site.jobs / str(self.work.number) / self.work.node / "copy.json"
-        self._copy = SystemCopy(self.tools, self.built.toplevel, log, self.work.progress)
-        self._failed_in: Stage | None = None
+        log = self.work.site.jobs_dir / str(self.work.operation_number) / self.work.node / "copy.json"
+        self._copy_monitor = SystemCopyMonitor(self.tools, self.built.toplevel, log, self.work.show_progress)
+        self._failed_stage: Stage | None = None
 
     async def wipe(self, layout: Layout, confirmed: tuple[Disk, ...]) -> None:
-        run = self._run(Phase.DISKO)
+        run = self._make_job(InstallPhase.DISKO)
 
         async def call() -> None:
-            self.work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
+            self.work.record_event(LifecycleChanged(Lifecycle.DEPLOYING))
             forget_generations(self.work.node, self.work.site.memory)
-            self.work.progress("removing old signatures")
-            await clear_disks(installer(self.work), layout, confirmed)
-            await self._call(run, Phase.DISKO)
+            self.work.show_progress("removing old signatures")
+            await clear_disks(running_installer_host(self.work), layout, confirmed)
+            await self._run_phase(run, InstallPhase.DISKO)
 
-        await self.work.act("disko", call, seen=lambda: self._seen(run, Phase.DISKO), stop=run.stop)
+        await self.work.run_change_step(
+            "disko", call, took_effect=lambda: self._did_earlier_call_succeed(run, InstallPhase.DISKO), stop=run.stop
+        )
 
     async def mount(self) -> None:
         """Mount the new root again after a restart of the installer."""
         work = self.work
-        if work.history.was_begun("reboot") or work.history.was_done("install") or not work.history.was_done("disko"):
-            work.skip("mount", "the new root is mounted")
+        if (
+            work.history.was_started_earlier("reboot")
+            or work.history.was_done_earlier("install")
+            or not work.history.was_done_earlier("disko")
+        ):
+            work.skip_step("mount", "the new root is mounted")
             return
-        if await self._mounted():
-            work.skip("mount", "the new root is still mounted")
+        if await self._read_root_mount():
+            work.skip_step("mount", "the new root is still mounted")
             return
-        run = self._run(Phase.MOUNT)
-        await work.act("mount", lambda: self._mount(run), stop=run.stop)
+        run = self._make_job(InstallPhase.MOUNT)
+        await work.run_change_step("mount", lambda: self._mount(run), stop=run.stop)
 
     async def install(self) -> None:
-        run = self._run(Phase.INSTALL)
-        attempt = partial(self._call, run, Phase.INSTALL)
+        run = self._make_job(InstallPhase.INSTALL)
+        attempt = partial(self._run_phase, run, InstallPhase.INSTALL)
 
         async def has_only_copied() -> bool:
             """Whether it broke off before it activated anything, and the new root is as it was left."""
-            return self._failed_in is Stage.CLOSURE_COPY and bool(await self._mounted())
+            return self._failed_stage is Stage.CLOSURE_COPY and bool(await self._read_root_mount())
 
-        await self.work.act(
+        await self.work.run_change_step(
             "install",
-            lambda: with_retry(self.work, "install", installer(self.work), attempt, has_only_copied),
-            seen=lambda: self._seen(run, Phase.INSTALL),
+            lambda: copy_with_retry(self.work, "install", running_installer_host(self.work), attempt, has_only_copied),
+            took_effect=lambda: self._did_earlier_call_succeed(run, InstallPhase.INSTALL),
             stop=run.stop,
         )
 
     async def reboot(self) -> None:
-        run = self._run(Phase.REBOOT)
+        run = self._make_job(InstallPhase.REBOOT)
 
         async def call() -> None:
-            if cold := boot_order.arranged(self.work).cold:
-                await ask(installer(self.work), ("sync",), limit=LOOK_LIMIT, check=True)  # the shutdown is cut short
-            remember_boot(self.work)
-            await self._call(run, Phase.REBOOT)
+            if cold := boot_order.boot_order_outcome(self.work).cold:
+                # The shutdown is cut short.
+                await run_with_retries(
+                    running_installer_host(self.work), ("sync",), timeout=COMMAND_TIMEOUT, check=True
+                )
+            remember_current_boot(self.work)
+            await self._run_phase(run, InstallPhase.REBOOT)
             if cold:
-                await restart(self.work, Power.ON)
+                await cycle_or_power_on(self.work, Power.ON)
 
-        await self.work.act("reboot", call, seen=lambda: self._seen(run, Phase.REBOOT), stop=run.stop)
+        await self.work.run_change_step(
+            "reboot", call, took_effect=lambda: self._did_earlier_call_succeed(run, InstallPhase.REBOOT), stop=run.stop
+        )
 
-    async def _mounted(self) -> str:
-        ran = await ask(installer(self.work), MOUNTED_ARGV, limit=LOOK_LIMIT)
-        return parse_mounted(ran.out.decode(errors="replace"))
+    async def _read_root_mount(self) -> str:
+        ran = await run_with_retries(running_installer_host(self.work), FIND_ROOT_MOUNT_ARGV, timeout=COMMAND_TIMEOUT)
+        return parse_root_mount(ran.out.decode(errors="replace"))
 
     async def _uses_caches(self) -> bool:
         """Whether the node fetches from binary caches. A node that booted from our servers is near this host, which
         has the whole system. For caches that a node does not reach, nix would wait at each path before it uses ours."""
-        host, boot = installer(self.work), self.work.site.boots.current(self.work.node)
+        host, boot = running_installer_host(self.work), self.work.site.boots.current_boot(self.work.node)
         served = boot is not None and any(span.stage is Stage.HTTP_INITRD and not span.inferred for span in boot.stages)
         if served and not host.target.jump and not self.built.from_flake:
             return False
-        ran = await ask(host, CACHES_ARGV, limit=LOOK_LIMIT)
-        return parse_caches(ran.out.decode(errors="replace"))
+        ran = await run_with_retries(host, PROBE_CACHES_ARGV, timeout=COMMAND_TIMEOUT)
+        return can_reach_caches(ran.out.decode(errors="replace"))
 
-    async def _mount(self, run: JobRun) -> None:
-        script = (await build(Nix.of(self.work), await read_configuration(Nix.of(self.work)), wipe=False)).script
-        await self._call(run, Phase.MOUNT, mount=script)
+    async def _mount(self, run: StepJob) -> None:
+        script = (
+            await build_for_install(
+                NixRunner.of(self.work), await read_configuration(NixRunner.of(self.work)), wipe=False
+            )
+        ).script
+        await self._run_phase(run, InstallPhase.MOUNT, mount=script)
 
-    def _run(self, phase: Phase) -> JobRun:
-        return JobRun(self.work, phase.value, self._listen(phase), stall=STALL, leaves=_LEAVES[phase])
+    def _make_job(self, phase: InstallPhase) -> StepJob:
+        return StepJob(
+            self.work,
+            phase.value,
+            self._make_output_handler(phase),
+            stall_timeout=STALL_TIMEOUT,
+            left_behind=_STATE_IF_INTERRUPTED[phase],
+        )
 
-    def _listen(self, phase: Phase) -> Callable[[bytes], None]:
-        progress = AnywhereProgress()
+    def _make_output_handler(self, phase: InstallPhase) -> Callable[[bytes], None]:
+        progress = NixosAnywhereParser()
         lines = LineSplitter()
         stages: list[Stage] = []
 
         def take(data: bytes) -> None:
             state = progress.feed(data)
-            self._copy.feed(data)
+            self._copy_monitor.feed(data)
             for line in lines.feed(data):
-                self.work.log(shown(line, LINE_LIMIT))
-            copied = self._copy.told() if state.stage is Stage.CLOSURE_COPY else None
-            self.work.progress(*(copied or (state.text, state.percent)))
+                self.work.log(display_line(line, LINE_LIMIT))
+            copied = self._copy_monitor.current_progress() if state.stage is Stage.CLOSURE_COPY else None
+            self.work.show_progress(*(copied or (state.text, state.percent)))
             if state.stage is not None and state.stage not in stages and state.stage is not Stage.FACTS:
-                self._stage_ends(stages)
+                self._finish_last_stage(stages)
                 stages.append(state.stage)
-                self.work.site.boots.stage(self.work.node, state.stage, "running", f"### {state.text} ###")
+                self.work.site.boots.record_stage(self.work.node, state.stage, "running", f"### {state.text} ###")
             if state.done:
-                self._stage_ends(stages)
+                self._finish_last_stage(stages)
 
         return take
 
-    def _followed(self, phase: Phase) -> contextlib.AbstractAsyncContextManager[None]:
+    def _monitor_copy(self, phase: InstallPhase) -> contextlib.AbstractAsyncContextManager[None]:
         """Show the progress of the system's copy while the program that makes it runs."""
-        return self._copy.follow() if phase is Phase.INSTALL else contextlib.nullcontext()
+        return self._copy_monitor.monitoring() if phase is InstallPhase.INSTALL else contextlib.nullcontext()
 
-    def _stage_ends(self, stages: list[Stage]) -> None:
+    def _finish_last_stage(self, stages: list[Stage]) -> None:
         if stages:
-            self.work.site.boots.stage(self.work.node, stages[-1], "done", "nixos-anywhere continued")
+            self.work.site.boots.record_stage(self.work.node, stages[-1], "done", "nixos-anywhere continued")
 
-    async def _call(self, run: JobRun, phase: Phase, *, mount: str = "") -> None:
-        from plasmatui.nix.extra_files import build as build_tree
+    async def _run_phase(self, run: StepJob, phase: InstallPhase, *, mount: str = "") -> None:
+        from plasmatui.nix.extra_files import build_extra_files_tree as build_tree
 
         work = self.work
-        host = installer(work)
-        env = await pinned_ssh(work, host)
+        host = running_installer_host(work)
+        env = await pinned_ssh_environment(work, host)
         tree = None
-        if phase is Phase.INSTALL:
-            instead = await fitted(work, self.source)
+        if phase is InstallPhase.INSTALL:
+            instead = await secrets_adapted_for_join(work, self.secrets)
             # Now, not after the call: a key that is kept nowhere else is another one after a restart of the engine.
-            await work.site.hosts().keys.replace(work.node, [self.source.host_key] if self.source.host_key else [])
-            tree = await asyncio.to_thread(partial(build_tree, self.source, instead=instead))
-        installation = Installation(
-            self.tools.anywhere,
+            await work.site.hosts().host_key_file.replace(
+                work.node, [self.secrets.host_key] if self.secrets.host_key else []
+            )
+            tree = await asyncio.to_thread(partial(build_tree, self.secrets, replacements=instead))
+        installation = InstallSettings(
+            self.tools.nixos_anywhere,
             self.tools.features,
             host.target.address,
             self.built.script,
             self.built.toplevel,
             mount,
             port=host.target.port,
-            key=_expanded(host.target.key),
-            keys=self.source.keys,
-            substitute=phase is Phase.REBOOT or await self._uses_caches(),
-            json_log=str(self._copy.log) if phase is Phase.INSTALL and self.tools.json_log else "",
+            key=_expand_user_path(host.target.key),
+            keys=self.secrets.keys,
+            substitute=phase is InstallPhase.REBOOT or await self._uses_caches(),
+            json_log=str(self._copy_monitor.log_path)
+            if phase is InstallPhase.INSTALL and self.tools.supports_json_log
+            else "",
             from_flake=self.built.from_flake,
         )
         argv = phase_argv(installation, phase, tree.path if tree is not None else "")
-        mask = [Path(here) for _, here in self.source.keys]
-        remove = [Path(tree.path), self._copy.log] if tree is not None else []
-        async with self._followed(phase):
+        mask = [Path(here) for _, here in self.secrets.keys]
+        remove = [Path(tree.path), self._copy_monitor.log_path] if tree is not None else []
+        async with self._monitor_copy(phase):
             ending = await run.start(argv, env, remove=remove, mask=mask)
-        await self._judge(run, ending, phase)
+        await self._raise_if_failed(run, ending, phase)
 
-    async def _seen(self, run: JobRun, phase: Phase) -> bool | None:
+    async def _did_earlier_call_succeed(self, run: StepJob, phase: InstallPhase) -> bool | None:
         """Follow a call that was started before the engine restarted. A call that wipes disks is never simply
         repeated."""
-        async with self._followed(phase):
+        async with self._monitor_copy(phase):
             ending = await run.attach()
         if ending is None:
             return False
         if ending.uncertain:
-            return None if phase is Phase.DISKO else False
-        await self._judge(run, ending, phase)
+            return None if phase is InstallPhase.DISKO else False
+        await self._raise_if_failed(run, ending, phase)
         return True
 
-    async def _judge(self, run: JobRun, ending: Ending, phase: Phase) -> None:
+    async def _raise_if_failed(self, run: StepJob, ending: JobResult, phase: InstallPhase) -> None:
         if ending.uncertain:
             raise NodeFailedError(
                 "uncertain", f"{self.work.node}: nixos-anywhere was killed by another process on this host"
             )
-        found = await asyncio.to_thread(_why, ending.code, run.tail(), phase)
+        found = await asyncio.to_thread(_find_failure, ending.code, run.tail(), phase)
         if found is not None:
             stage, failure = found
-            self._failed_in = stage
-            self.work.site.boots.stage(self.work.node, stage, "failed", failure.message)
-            raise failed(self.work.node, failure)
+            self._failed_stage = stage
+            self.work.site.boots.record_stage(self.work.node, stage, "failed", failure.message)
+            raise error_from_nix_failure(self.work.node, failure)
 
 
-def _why(code: int | None, output: bytes, phase: Phase) -> tuple[Stage, Failure] | None:
+def _find_failure(code: int | None, output: bytes, phase: InstallPhase) -> tuple[Stage, Failure] | None:
     """Return in which stage a call failed, and why, or None if it did not fail."""
     if code != 0:
-        stage = AnywhereProgress().feed(output).stage or _STAGES[phase]
-        return stage, explain(code, output, stage)
-    ignored = find_ignored(lines_of(output)) if phase is Phase.INSTALL else None
+        stage = NixosAnywhereParser().feed(output).stage or _FIRST_STAGE_BY_PHASE[phase]
+        return stage, explain_failure(code, output, stage)
+    ignored = find_ignored_boot_loader_failure(last_clean_lines(output)) if phase is InstallPhase.INSTALL else None
     return None if ignored is None else (Stage.BOOTLOADER, ignored)
 
 
-def _expanded(key: str) -> str:
+def _expand_user_path(key: str) -> str:
     return str(Path(os.path.expanduser(key))) if key else ""

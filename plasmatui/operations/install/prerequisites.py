@@ -20,58 +20,70 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import DiskLayout
 from plasmatui.model.operation import NodePlan
 from plasmatui.nix.configuration import Configuration
-from plasmatui.nix.disks.disks import Disk, find_disk, is_lasting
+from plasmatui.nix.disks.disks import Disk, find_disk, is_stable_name
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.hidden_networks import hidden_warnings
-from plasmatui.operations.install.data_disks import Formatted, doubt_about, read_formatted
-from plasmatui.operations.install.disks import RUNNING_LIMIT, check_room, read_disks
+from plasmatui.nix.hidden_networks import ignored_network_warnings
+from plasmatui.operations.install.data_disks import DeviceToFormat, explain_not_blank, read_devices_to_format
+from plasmatui.operations.install.disks import PLAN_READ_TIMEOUT, check_layout_fits, read_disks
 from plasmatui.operations.install.flake import read_configuration
-from plasmatui.operations.install.nix_calls import Nix, PlanProgress
+from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import installer_host
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
-    from plasmatui.nix.extra_files import Source
+    from plasmatui.nix.extra_files import NodeSecrets
 
-LARGEST_SCRIPT = 1 << 20
-PLAN_LIMIT, WATCHED_PLAN_LIMIT = 20.0, 180.0
+MAX_SCRIPT_CHARS = 1 << 20
+PLAN_TIMEOUT, WATCHED_PLAN_TIMEOUT = 20.0, 180.0
 """Seconds that a plan waits for the configurations of all nodes together; longer if somebody sees its progress."""
 
 
-Doubts = Callable[[NodePlan, Configuration], tuple[str, ...]]
+ExtraNotes = Callable[[NodePlan, Configuration], tuple[str, ...]]
 
 
-class Running(Enum):
+class RunningOs(Enum):
     """What runs on a machine while its plan is made, and can be asked about its disks."""
 
     INSTALLER = auto()
     SYSTEM = auto()
 
 
-async def with_needs(
+async def check_prerequisites(
     plans: Iterable[NodePlan],
-    site: Site,
+    site: SiteAccess,
     *,
     boots: bool,
     system: bool = True,
-    doubts: Doubts = lambda *_: (),
-    running: Running | None = None,
+    extra_notes: ExtraNotes = lambda *_: (),
+    running: RunningOs | None = None,
 ) -> tuple[NodePlan, ...]:
     """Return the plans, and skip nodes whose installation could not succeed.
 
     Args:
-        boots: the nodes have yet to boot their installers. doubts: adds other notes about a configuration, or refuses
-            it with NodeFailedError. system: the run will build the systems as they are now, from this evaluation.
+        boots: the nodes have yet to boot their installers. extra_notes: adds other notes about a configuration, or
+            refuses it with NodeFailedError. system: the run will build the systems as they are now, from this
+            evaluation.
     """
-    end = asyncio.get_running_loop().time() + (PLAN_LIMIT if site.progress is None else WATCHED_PLAN_LIMIT)
+    end = asyncio.get_running_loop().time() + (
+        PLAN_TIMEOUT if site.show_plan_progress is None else WATCHED_PLAN_TIMEOUT
+    )
     progress = PlanProgress(site)
-    checks = (_with_needs(plan, Nix(plan.node, site, progress), end, doubts, boots, system, running) for plan in plans)
+    checks = (
+        _check_node_prerequisites(plan, NixRunner(plan.node, site, progress), end, extra_notes, boots, system, running)
+        for plan in plans
+    )
     return tuple(await asyncio.gather(*checks))
 
 
-async def _with_needs(
-    plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boots: bool, system: bool, running: Running | None
+async def _check_node_prerequisites(
+    plan: NodePlan,
+    nix: NixRunner,
+    deadline: float,
+    extra_notes: ExtraNotes,
+    boots: bool,
+    system: bool,
+    running: RunningOs | None,
 ) -> NodePlan:
     if plan.skipped:
         return plan
@@ -82,7 +94,7 @@ async def _with_needs(
         )
         return NodePlan(plan.node, skipped=text, error="unsupported")
     try:
-        async with asyncio.timeout_at(end):
+        async with asyncio.timeout_at(deadline):
             configuration = await read_configuration(nix, system=system)
     except TimeoutError:
         text = (
@@ -98,30 +110,30 @@ async def _with_needs(
         await read_secrets(plan.node, site, configuration, planning=True)
         if configuration is not None:
             sizes = {name: disk.size for disk in plan.disks for name in (disk.name, disk.path) if disk.size}
-            check_room(plan.node, configuration.layout, sizes)
+            check_layout_fits(plan.node, configuration.layout, sizes)
             plan = await _with_data_disks(plan, configuration.layout, site, running)
-            notes = (*plan.notes, *doubts(plan, configuration), *hidden_warnings(configuration.options))
+            notes = (*plan.notes, *extra_notes(plan, configuration), *ignored_network_warnings(configuration.options))
             plan = msgspec.structs.replace(plan, notes=notes)
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
-    if configuration is not None and configuration.disk_keys():
+    if configuration is not None and configuration.disk_key_files():
         text = (
             "the first boot will ask for the disk's passphrase on the console, unless the system unlocks the disk by "
             "itself"
         )
-        if initrd.HOST_KEY_PATH in configuration.places.initrd_host_keys:
+        if initrd.HOST_KEY_PATH in configuration.key_locations.initrd_host_keys:
             text = f"its disk is encrypted; the engine will unlock it over SSH, on port {initrd.PORT} of its initrd"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
     return await _with_layout(plan, site, configuration)
 
 
-async def _with_layout(plan: NodePlan, site: Site, configuration: Configuration | None) -> NodePlan:
+async def _with_layout(plan: NodePlan, site: SiteAccess, configuration: Configuration | None) -> NodePlan:
     name = await asyncio.to_thread(layout_to_install, site.inventory(), plan.node)
-    layout = DiskLayout(name, encrypted=configuration.encrypts if configuration is not None else None)
+    layout = DiskLayout(name, encrypted=configuration.encrypts_disks if configuration is not None else None)
     return msgspec.structs.replace(plan, consequences=msgspec.structs.replace(plan.consequences, layout=layout))
 
 
-async def _with_data_disks(plan: NodePlan, layout: Layout, site: Site, running: Running | None) -> NodePlan:
+async def _with_data_disks(plan: NodePlan, layout: Layout, site: SiteAccess, running: RunningOs | None) -> NodePlan:
     """Remove the disks that the layout keeps from the plan's disks to wipe, and say what becomes of each."""
     kept = {device.device: device.name for device in layout.devices if not device.destroy}
     if not kept:
@@ -130,7 +142,7 @@ async def _with_data_disks(plan: NodePlan, layout: Layout, site: Site, running: 
     changed = [each.disk for each in formatted]
     untouched = [device for device in kept if not any(disk in changed for disk in find_disk(device, there))]
     notes = [f"the blank data disk {each.title} will be formatted" for each in formatted if each.is_blank]
-    notes += [f"it will ask, because {doubt_about(each)}" for each in formatted if not each.is_blank]
+    notes += [f"it will ask, because {explain_not_blank(each)}" for each in formatted if not each.is_blank]
     if untouched:
         named = ", ".join(f"{device} ({kept[device]})" for device in untouched)
         text = (
@@ -140,30 +152,32 @@ async def _with_data_disks(plan: NodePlan, layout: Layout, site: Site, running: 
         if not all(find_disk(device, there) for device in untouched):
             text += ". Blank ones will be formatted. If in doubt, the operation will ask"
         notes.append(text)
-    asks = "; and ".join(f"for a confirmation, because {doubt_about(each)}" for each in formatted if not each.is_blank)
+    asks = "; and ".join(
+        f"for a confirmation, because {explain_not_blank(each)}" for each in formatted if not each.is_blank
+    )
     disks = tuple(disk for disk in plan.disks if disk.name not in kept and disk.path not in kept)
     return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, *notes), asks=asks)
 
 
 async def _read_data_disks(
-    node: str, layout: Layout, site: Site, running: Running | None
-) -> tuple[list[Disk], list[Formatted]]:
+    node: str, layout: Layout, site: SiteAccess, running: RunningOs | None
+) -> tuple[list[Disk], list[DeviceToFormat]]:
     """Return the disks that could be read, and what would be formatted. The installer reads them again."""
     if running is None:
         return [], []
-    host = installer_host(site, node, "plan") if running is Running.INSTALLER else site.hosts().system(node)
+    host = installer_host(site, node, "plan") if running is RunningOs.INSTALLER else site.hosts().system(node)
     try:
-        async with asyncio.timeout(RUNNING_LIMIT):
+        async with asyncio.timeout(PLAN_READ_TIMEOUT):
             there = list(await read_disks(node, host))
-            if running is Running.SYSTEM:  # other names may mean other disks in the installer
-                lasting = [device.device for device in layout.devices if is_lasting(device.device)]
+            if running is RunningOs.SYSTEM:  # other names may mean other disks in the installer
+                lasting = [device.device for device in layout.devices if is_stable_name(device.device)]
                 there = [disk for name in lasting for disk in find_disk(name, there)]
-            return there, await read_formatted(host, layout, there)
+            return there, await read_devices_to_format(host, layout, there)
     except (CommandError, NodeFailedError, TimeoutError):
         return [], []
 
 
-async def with_ignored_keys(plan: NodePlan, site: Site, *, boots: bool) -> NodePlan:
+async def with_ignored_keys(plan: NodePlan, site: SiteAccess, *, boots: bool) -> NodePlan:
     """Return the plan with a note for each key of the inventory that the new system will not follow.
 
     Raises:
@@ -176,7 +190,7 @@ async def with_ignored_keys(plan: NodePlan, site: Site, *, boots: bool) -> NodeP
     return msgspec.structs.replace(plan, notes=(*plan.notes, *map(str, ignored)))
 
 
-async def check_login(node: str, site: Site, configuration: Configuration | None, *, boots: bool) -> None:
+async def check_login(node: str, site: SiteAccess, configuration: Configuration | None, *, boots: bool) -> None:
     """Check, as far as the configuration shows, that the installation can start and that its end can be observed.
 
     Args:
@@ -186,24 +200,24 @@ async def check_login(node: str, site: Site, configuration: Configuration | None
         NodeFailedError: "ssh-refused": the login would be refused; "install-failed": disko would ask for a
             passphrase; "refused": the disks would lack the encryption that the profile asks for.
     """
-    from plasmatui.operations.credentials.login_checks import shut_out
+    from plasmatui.operations.credentials.login_checks import why_login_refused
 
-    if configuration is not None and configuration.asks:
+    if configuration is not None and configuration.asks_for_passphrase:
         text = "the disk layout asks for a passphrase while disks are formatted, where nobody can type one"
         raise NodeFailedError(
             "install-failed", f"{node}: {text}. Name a file that contains it (passwordFile, or keylocation)"
         )
-    encrypted = configuration is None or configuration.encrypts
+    encrypted = configuration is None or configuration.encrypts_disks
     if not encrypted and site.inventory().profile_of(node).disk_layout == "luks":
         text = "its profile has `disk_layout: luks`, but its configuration encrypts no disk"
         raise NodeFailedError("refused", f"{node}: {text}. Encrypt them in the flake, or remove that key.")
-    if refused := await asyncio.to_thread(shut_out, node, site.inventory(), configuration, boots=boots):
+    if refused := await asyncio.to_thread(why_login_refused, node, site.inventory(), configuration, boots=boots):
         raise NodeFailedError("ssh-refused", refused)
 
 
 async def read_secrets(
-    node: str, site: Site, configuration: Configuration | None, script: str = "", *, planning: bool = False
-) -> Source:
+    node: str, site: SiteAccess, configuration: Configuration | None, script: str = "", *, planning: bool = False
+) -> NodeSecrets:
     """Return the node's secrets, with the keys that disko reads.
 
     Args:
@@ -213,27 +227,27 @@ async def read_secrets(
     Raises:
         NodeFailedError: "secrets": a file is missing or readable by others.
     """
-    from plasmatui.nix.extra_files import SecretsError, inspect
-    from plasmatui.nix.site_files import site_files
+    from plasmatui.nix.extra_files import SecretsError, inspect_secrets
+    from plasmatui.nix.site_files import read_install_files
 
-    built = await asyncio.to_thread(script_text, script)
-    keys = configuration.disk_keys(built) if configuration is not None else ()
-    reads = configuration.secrets if configuration is not None else ()
+    built = await asyncio.to_thread(read_script_text, script)
+    keys = configuration.disk_key_files(built) if configuration is not None else ()
+    reads = configuration.required_secrets if configuration is not None else ()
     later = planning and bool(site.inventory().install.command)
-    places = configuration.places if configuration is not None and not later else None
+    places = configuration.key_locations if configuration is not None and not later else None
     try:
-        extra = {} if later else await site_files(node, site.inventory())
+        extra = {} if later else await read_install_files(node, site.inventory())
         return await asyncio.to_thread(
-            inspect, node, site.inventory(), keys, reads, places, extra, create_key=not site.read_only
+            inspect_secrets, node, site.inventory(), keys, reads, places, extra, create_key=not site.read_only
         )
     except SecretsError as error:
         raise NodeFailedError("secrets", f"{node}: {'; '.join(error.problems)}", error.problems) from error
 
 
-def script_text(script: str) -> str:
+def read_script_text(script: str) -> str:
     """Return a script's text, or "" if it cannot be read."""
     try:
         with open(script, encoding="utf-8", errors="replace") as file:
-            return file.read(LARGEST_SCRIPT)
+            return file.read(MAX_SCRIPT_CHARS)
     except OSError:
         return ""

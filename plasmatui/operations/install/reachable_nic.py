@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from plasmatui.model.node import Node
 from plasmatui.nix.configuration import Configuration
-from plasmatui.nix.hardware import Card, Hardware
+from plasmatui.nix.hardware import Hardware, Nic
 from plasmatui.operations.runner.errors import NodeFailedError
 
 
-def check_card(node: Node, configuration: Configuration, hardware: Hardware) -> None:
+def check_login_nic(node: Node, configuration: Configuration, hardware: Hardware) -> None:
     """Refuse a system that certainly leaves the NIC of this login without a network.
 
     Raises:
@@ -19,8 +19,8 @@ def check_card(node: Node, configuration: Configuration, hardware: Hardware) -> 
     if networks is None or login is None:
         return
 
-    def is_set_up(card: Card) -> bool:
-        return networks.may_set_up(card.mac, (card.name, *card.other_names))
+    def is_set_up(card: Nic) -> bool:
+        return networks.may_configure_nic(card.mac, (card.name, *card.other_names))
 
     if is_set_up(login) or (node.production_ip and any(card.link and is_set_up(card) for card in hardware.cards)):
         return

@@ -29,72 +29,72 @@ from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install import boot_order
-from plasmatui.operations.install.installed_system import BACK_LIMIT
-from plasmatui.operations.install.installer_progress import Follower, switched_off_error
+from plasmatui.operations.install.installed_system import FIRST_BOOT_TIMEOUT
+from plasmatui.operations.install.installer_progress import InstallerMonitor, switched_off_error
 from plasmatui.operations.install.prerequisites import with_ignored_keys
-from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up, wait_for_network_boot
-from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, System, poll_until
+from plasmatui.operations.power.boot import BOOT_TIMEOUT, power_up, power_up_steps, wait_for_network_boot
+from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, NetworkBootGoal, SystemSshGoal, poll_until_reached
 from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
-from plasmatui.operations.power.netboot import leave_to_disk, offers_of
-from plasmatui.operations.power.started_boot import boot_after
+from plasmatui.operations.power.netboot import boot_offers_of, send_to_disk
+from plasmatui.operations.power.started_boot import boot_started_by
 from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
-from plasmatui.operations.runner.errors import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.pxe.installers.answers import Answers, AnswersError, fill, missing_files
 from plasmatui.pxe.installers.offers import Offer, Phase
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.pxe.service.once import StateFileError
-from plasmatui.remote.console_fingerprints import MOST, fingerprint_of
+from plasmatui.remote.console_fingerprints import MAX_FINGERPRINTS, fingerprint_of
 from plasmatui.text import clean_line
 
-CHECK_LIMIT: Final = 300.0
+FILL_ANSWERS_TIMEOUT: Final = 300.0
 """Seconds for filling the answers. A command that decrypts a secret may wait for a person."""
 
-REPORT_WAIT: Final = 300.0
+REPORT_TIMEOUT: Final = 300.0
 """Seconds that a system on the disk gets to report. Ignition and cloud-init can only do that at the first boot."""
 
-_HOST_KEY: Final = re.compile(r"(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d{3}) [A-Za-z0-9+/]+=*")
-_DOING: Final = {
+_HOST_KEY_RE: Final = re.compile(r"(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d{3}) [A-Za-z0-9+/]+=*")
+_PROGRESS_TEXT_BY_PHASE: Final = {
     Phase.RELEASED: "the node has not fetched its boot script yet",
     Phase.BOOTED: "the installer is starting",
     Phase.FETCHED: "the installer has its answers",
 }
-_GOES_ON: Final = (
+_STATE_IF_CANCELLED: Final = (
     "its answer files are no longer served, but an installer that has fetched them continues. Look at its console, "
     "or run `plasmatui power off {}`"
 )
 
 
 @dataclass(frozen=True)
-class Filled:
-    """A node's answers, and the token in their URLs. `answers` is None if an earlier run has released them. `entry` is
-    the node as the inventory had it then."""
+class FilledAnswers:
+    """A node's answers, and the token in their URLs. `answers` is None if an earlier run has released them.
+    `inventory_node` is the node as the inventory had it then."""
 
     token: str = ""
     answers: Answers | None = None
-    entry: Node | None = None
+    inventory_node: Node | None = None
 
 
-def check_steps(installer: Installer) -> tuple[Step, ...]:
+def fill_answers_steps(installer: Installer) -> tuple[Step, ...]:
     """Return the step that fills the answers."""
     return (
         Step(
             "check-answers",
             "Fill in the answer files",
             " ".join(installer.answers),
-            CHECK_LIMIT,
+            FILL_ANSWERS_TIMEOUT,
             phase=StepPhase.PREPARE,
         ),
     )
 
 
-def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site) -> tuple[Step, ...]:
+def boot_and_install_steps(installer: Installer, uefi: bool | None, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps from the boot to SSH of the new system."""
     return (
-        *power_steps(BootDevice(Device.PXE, uefi=uefi), node, site),
+        *power_up_steps(BootDevice(Device.PXE, uefi=uefi), node, site),
         Step(
-            "wait-request", "Watch the boot until the node asks the boot service", "boot watch", BOOT_LIMIT, retries=1
+            "wait-request", "Watch the boot until the node asks the boot service", "boot watch", BOOT_TIMEOUT, retries=1
         ),
         Step(
             "run-installer",
@@ -107,21 +107,21 @@ def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site
             effect=Effect.DESTROYS,
             phase=StepPhase.INSTALL,
         ),
-        boot_order.STEP,
+        boot_order.BOOT_ORDER_STEP,
         Step(
             "wait-system",
             "Wait until the new system answers on SSH with the host key that the installer reported",
             f"ssh {node} cat /proc/sys/kernel/random/boot_id",
-            BACK_LIMIT,
+            FIRST_BOOT_TIMEOUT,
             phase=StepPhase.REBOOT,
         ),
     )
 
 
-async def with_answers(plan: NodePlan, site: Site) -> NodePlan:
+async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
     """Return the plan with what its answers do to the disks. Skip the node if it could not be installed."""
     try:
-        answers = await _fill(site.inventory(), plan.node, "TOKEN", trial=True)
+        answers = await _fill_and_check_answers(site.inventory(), plan.node, "TOKEN", trial=True)
         plan = await with_ignored_keys(plan, site, boots=True)
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
@@ -134,60 +134,61 @@ async def with_answers(plan: NodePlan, site: Site) -> NodePlan:
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))
 
 
-async def prepare(work: NodeWork) -> Filled:
-    """Run the step of `check_steps`."""
-    if work.history.was_done("run-installer") or _is_released(work):
-        work.done_before("check-answers")
+async def prepare(work: NodeWork) -> FilledAnswers:
+    """Run the step of `fill_answers_steps`."""
+    if work.history.was_done_earlier("run-installer") or _are_answers_released(work):
+        work.record_as_done_earlier("check-answers")
         for secret in secrets_in(work.site.inventory().installer_of(work.node)):
             with contextlib.suppress(SecretError):
                 await asyncio.to_thread(secret.reveal)  # so that it is masked in what the installer says
-        return Filled()
-    return await work.look("check-answers", lambda: _filled(work))
+        return FilledAnswers()
+    return await work.run_read_step("check-answers", lambda: _fill_with_new_token(work))
 
 
-async def _filled(work: NodeWork) -> Filled:
+async def _fill_with_new_token(work: NodeWork) -> FilledAnswers:
     token, inventory = secrets.token_hex(16), work.site.inventory()
-    return Filled(token, await _fill(inventory, work.node, token), inventory.nodes[work.node])
+    return FilledAnswers(token, await _fill_and_check_answers(inventory, work.node, token), inventory.nodes[work.node])
 
 
-async def install(work: NodeWork, filled: Filled, uefi: bool | None) -> None:
-    """Run the steps of `machine_steps`. The runner withdraws the offer when the node's part ends."""
+async def install(work: NodeWork, filled: FilledAnswers, uefi: bool | None) -> None:
+    """Run the steps of `boot_and_install_steps`. The runner withdraws the offer when the node's part ends."""
     device = BootDevice(Device.PXE, uefi=uefi)
     if filled.answers is None:
-        for id_ in (*(step.id for step in power_steps(device, work.node, work.site)), "wait-request"):
-            work.done_before(id_)
+        for id_ in (*(step.id for step in power_up_steps(device, work.node, work.site)), "wait-request"):
+            work.record_as_done_earlier(id_)
     else:
-        if work.history.was_begun("wait-request"):
-            _offer(work)  # without it, nothing shows whether the installer has run
-        if filled.entry != work.site.inventory().nodes[work.node]:  # `replace` has written the new machine's MAC
-            filled = await work.look("check-answers", lambda: _filled(work))
-        await work.before_preparing("power-up")
-        await work.check_plan()
-        await _announce(work)
+        if work.history.was_started_earlier("wait-request"):
+            _require_offer(work)  # without it, nothing shows whether the installer has run
+        # `replace` has written the new machine's MAC.
+        if filled.inventory_node != work.site.inventory().nodes[work.node]:
+            filled = await work.run_read_step("check-answers", lambda: _fill_with_new_token(work))
+        await work.wait_until_restart_allowed("power-up")
+        await work.recheck_plan()
+        await _announce_offer(work)
         await power_up(work, device)
-        while not await wait_for_network_boot(work, "wait-request", _Request()):
+        while not await wait_for_network_boot(work, "wait-request", _BootScriptRequested()):
             await power_up(work, device)
 
     def stop() -> None:
-        work.answer(STOP)
+        work.answer(ANSWER_STOP)
 
     async def run() -> None:
-        await _release(work, filled)
-        await _wait_report(work)
+        await _release_answers(work, filled)
+        await _wait_for_report(work)
 
     async def seen() -> bool:
         if filled.answers is None:
-            await _wait_report(work)
+            await _wait_for_report(work)
         return filled.answers is None
 
-    await work.act("run-installer", run, seen=seen, stop=stop)
-    await leave_to_disk(work)
-    await boot_order.boot_from(work, ())
-    await work.look("wait-system", lambda: _wait_system(work))
-    work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
+    await work.run_change_step("run-installer", run, took_effect=seen, stop=stop)
+    await send_to_disk(work)
+    await boot_order.make_disks_boot_first(work, ())
+    await work.run_read_step("wait-system", lambda: _wait_for_new_system(work))
+    work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
 
 
-async def _fill(inventory: Inventory, node: str, token: str, *, trial: bool = False) -> Answers:
+async def _fill_and_check_answers(inventory: Inventory, node: str, token: str, *, trial: bool = False) -> Answers:
     from plasmatui.certs.sshkeys import public_half
 
     def checked() -> Answers:
@@ -199,7 +200,7 @@ async def _fill(inventory: Inventory, node: str, token: str, *, trial: bool = Fa
             raise AnswersError(f"it has no `mac`, so the boot service cannot recognise it. {learn}")
         if missing := missing_files(installer, Path(os.path.expanduser(inventory.pxe.assets))):
             raise AnswersError(f"{missing[0]} is missing. Copy the installer's kernel and initrd below pxe.assets")
-        if offers_of(inventory) is None:
+        if boot_offers_of(inventory) is None:
             raise AnswersError("answer files need the boot service. Run `plasmatui serve` on this host, as this user")
         return answers
 
@@ -212,58 +213,60 @@ async def _fill(inventory: Inventory, node: str, token: str, *, trial: bool = Fa
 # --- the offer ----------------------------------------------------------------------------------------------------
 
 
-def _own_offer(work: NodeWork) -> Offer | None:
-    offers = offers_of(work.site.inventory())
+def _find_own_offer(work: NodeWork) -> Offer | None:
+    offers = boot_offers_of(work.site.inventory())
     try:
         offer = offers.get(work.node) if offers is not None else None
     except StateFileError as error:
         raise NodeFailedError("uncertain", f"{work.node}: {error}") from None
-    return offer if offer is not None and offer.owner == work.mark else None
+    return offer if offer is not None and offer.owner == work.operation_mark else None
 
 
-def _offer(work: NodeWork) -> Offer:
-    if (offer := _own_offer(work)) is None:
+def _require_offer(work: NodeWork) -> Offer:
+    if (offer := _find_own_offer(work)) is None:
         text = "the boot service's record of this installation is gone. Look at its console before you try again"
         raise NodeFailedError("uncertain", f"{work.node}: {text}")
     return offer
 
 
-def _is_released(work: NodeWork) -> bool:
-    offer = _own_offer(work)
+def _are_answers_released(work: NodeWork) -> bool:
+    offer = _find_own_offer(work)
     return offer is not None and offer.phase is not Phase.ANNOUNCED
 
 
-async def _put(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
+async def _update_offer(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
     """Change this operation's offer, or a new one. A cancel waits for that, so that nothing is written after the
     offer was withdrawn."""
 
     def changed(offer: Offer | None) -> Offer:
-        return change(offer if offer is not None and offer.owner == work.mark else Offer(work.mark, 0.0))
+        return change(
+            offer if offer is not None and offer.owner == work.operation_mark else Offer(work.operation_mark, 0.0)
+        )
 
     try:
-        if (offers := offers_of(work.site.inventory())) is None:
+        if (offers := boot_offers_of(work.site.inventory())) is None:
             raise StateFileError("the boot service's state directory is gone. Start `plasmatui serve` again")
-        with work.uncancelled():
+        with work.defer_cancel():
             await asyncio.to_thread(offers.change, work.node, changed)
     except StateFileError as error:
         raise NodeFailedError("answers-unusable", f"{work.node}: {error}") from None
 
 
-async def _announce(work: NodeWork) -> None:
-    await _put(work, lambda offer: msgspec.structs.replace(offer, until=time.time() + 2 * BOOT_LIMIT))
+async def _announce_offer(work: NodeWork) -> None:
+    await _update_offer(work, lambda offer: msgspec.structs.replace(offer, until=time.time() + 2 * BOOT_TIMEOUT))
 
 
-async def _release(work: NodeWork, filled: Filled) -> None:
-    answers, until = filled.answers, time.time() + work.limit("run-installer")
+async def _release_answers(work: NodeWork, filled: FilledAnswers) -> None:
+    answers, until = filled.answers, time.time() + work.timeout_of("run-installer")
     if answers is None:
         return
-    work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
-    await work.site.hosts().keys.remove(work.node)
+    work.record_event(LifecycleChanged(Lifecycle.DEPLOYING))
+    await work.site.hosts().host_key_file.remove(work.node)
     given = {"token": filled.token, "script": answers.script, "files": answers.files}
-    await _put(work, lambda offer: offer.entering(Phase.RELEASED, until=until, **given))
+    await _update_offer(work, lambda offer: offer.entering(Phase.RELEASED, until=until, **given))
 
 
-def _stranger(offer: Offer) -> str:
+def _refused_request_note(offer: Offer) -> str:
     return (
         f"A request for its answer file from {offer.refused} was refused, because that is not the node's address"
         if offer.refused
@@ -274,86 +277,95 @@ def _stranger(offer: Offer) -> str:
 # --- waiting ------------------------------------------------------------------------------------------------------
 
 
-class _Request(FromNetwork):
+class _BootScriptRequested(NetworkBootGoal):
     """The goal that the boot which we started asks for its boot script, and that it is this node's boot."""
 
-    async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
-        await poll_until(work, lambda: self._has_asked(work), timeout, follow)
+    async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
+        await poll_until_reached(work, lambda: self._has_requested_script(work), timeout, follow)
 
-    async def _has_asked(self, work: NodeWork) -> bool:
-        order = work.history.last("power-up")
-        assert order is not None
-        offer = _offer(work)
-        self.obstacle = _stranger(offer)
-        return boot_after(work, "power-up") is not None and offer.asked > (order.end or order.begin)
+    async def _has_requested_script(self, work: NodeWork) -> bool:
+        power_up_step = work.history.last_record("power-up")
+        assert power_up_step is not None
+        offer = _require_offer(work)
+        self.obstacle = _refused_request_note(offer)
+        return boot_started_by(work, "power-up") is not None and offer.asked > (
+            power_up_step.end or power_up_step.begin
+        )
 
-    def check(self, work: NodeWork, boot: BootTimeline) -> None:
+    def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
         if not self.obstacle:
-            super().check(work, boot)
+            super().check_boot(work, boot)
         if boot.is_up_from_disk or boot.outcome == "installer-up":
             why = self.obstacle or (
                 "Check the boot order in its firmware. Also check that the DHCP server points iPXE to `plasmatui serve`"
             )
-            raise NodeFailedError(WRONG_BOOT, f"{work.node} came up without its installer, so nothing was wiped. {why}")
+            raise NodeFailedError(
+                WRONG_BOOT_ERROR, f"{work.node} came up without its installer, so nothing was wiped. {why}"
+            )
 
 
-async def _wait_report(work: NodeWork) -> None:
+async def _wait_for_report(work: NodeWork) -> None:
     """Follow the installer until it reports, and trust the host keys in its report."""
-    follower, node = Follower(work, _GOES_ON.format(work.node)), work.node
+    follower, node = InstallerMonitor(work, _STATE_IF_CANCELLED.format(work.node)), work.node
     phase, quiet_since = Phase.RELEASED, time.monotonic()
-    while not (offer := _offer(work)).ended:
-        if work.left:
-            raise NodeLeftError(f"{work.left}; {_GOES_ON.format(node)}")
+    while not (offer := _require_offer(work)).ended:
+        if work.cancel_reason_in_effect:
+            raise NodeCancelledError(f"{work.cancel_reason_in_effect}; {_STATE_IF_CANCELLED.format(node)}")
         if offer.phase is not phase:
             phase = offer.phase
-            work.log(_DOING[phase])
+            work.log(_PROGRESS_TEXT_BY_PHASE[phase])
             if phase is Phase.FETCHED:
-                work.site.boots.stage(node, Stage.INSTALLER_UP, "done", _DOING[phase])
+                work.site.boots.record_stage(node, Stage.INSTALLER_UP, "done", _PROGRESS_TEXT_BY_PHASE[phase])
         await eject_if_kernel_runs(work)
-        boot = work.site.boots.current(node)
+        boot = work.site.boots.current_boot(node)
         if boot is None or not boot.is_up_from_disk:
             quiet_since = time.monotonic()
-        elif time.monotonic() - quiet_since > REPORT_WAIT:
-            why = _stranger(offer) or "Check that the command in the answer file which posts to {{ report }} works"
+        elif time.monotonic() - quiet_since > REPORT_TIMEOUT:
+            why = (
+                _refused_request_note(offer)
+                or "Check that the command in the answer file which posts to {{ report }} works"
+            )
             got = "sent no report" if phase is Phase.FETCHED else "never fetched its answers"
             raise NodeFailedError("installer-failed", f"{node} runs from its disk, but its installer {got}. {why}")
-        doing = "; ".join(filter(None, (_DOING[phase], _stranger(offer))))
-        await follower.follow(boot, doing, installing=phase is Phase.FETCHED, over=lambda: _offer(work).ended)
+        doing = "; ".join(filter(None, (_PROGRESS_TEXT_BY_PHASE[phase], _refused_request_note(offer))))
+        await follower.poll(boot, doing, installing=phase is Phase.FETCHED, is_done=lambda: _require_offer(work).ended)
     if offer.phase is Phase.FAILED:
         lines = tuple(line for line in offer.report.splitlines() if line.strip())
         raise NodeFailedError("installer-failed", f"{node}: its installer reports that it has failed", lines)
-    keys = host_keys(offer.report)
-    await work.site.hosts().keys.replace(node, keys)
-    if unsaved := await asyncio.to_thread(work.site.hosts().keys.problem):
-        work.update(message=unsaved)
+    keys = parse_host_keys(offer.report)
+    await work.site.hosts().host_key_file.replace(node, keys)
+    if unsaved := await asyncio.to_thread(work.site.hosts().host_key_file.site_file_problem):
+        work.update_record(message=unsaved)
     work.log(f"the installer is done; host keys: {', '.join(str(fingerprint_of(key)) for key in keys) or 'none'}")
 
 
-def host_keys(report: str) -> list[str]:
+def parse_host_keys(report: str) -> list[str]:
     """Return the public keys in a report: the content of `.pub` files, or a form as cloud-init's `phone_home` posts."""
     found = []
-    for key in dict.fromkeys((*_HOST_KEY.findall(report), *_HOST_KEY.findall(unquote_plus(report)))):
+    for key in dict.fromkeys((*_HOST_KEY_RE.findall(report), *_HOST_KEY_RE.findall(unquote_plus(report)))):
         with contextlib.suppress(ValueError):
             fingerprint_of(key)
             found.append(key)
-    return found[:MOST]
+    return found[:MAX_FINGERPRINTS]
 
 
-async def _wait_system(work: NodeWork) -> None:
+async def _wait_for_new_system(work: NodeWork) -> None:
     from plasmatui.remote.target import Role
 
-    hosts, follower = work.site.hosts(), Follower(work, "it is installed. A retry continues from there")
-    if not hosts.knows(await hosts.target(work.node, Role.SYSTEM)):
+    hosts, follower = work.site.hosts(), InstallerMonitor(work, "it is installed. A retry continues from there")
+    if not hosts.knows_host_key(await hosts.resolve_target(work.node, Role.SYSTEM)):
         raise NodeFailedError(
             "ssh-refused",
             f"{work.node} is installed, but its report had no SSH host key. Add the key to known_hosts. For"
             f" the next installation, make the answer file post "
             f"/etc/ssh/ssh_host_*.pub to {{{{ report }}}}",
         )
-    answers = asyncio.create_task(wait_for_boot(work, System(is_new=True), "wait-system"), name=f"boot of {work.node}")
+    answers = asyncio.create_task(
+        wait_for_boot(work, SystemSshGoal(is_new=True), "wait-system"), name=f"boot of {work.node}"
+    )
     try:
         while not answers.done():
-            await follower.hold_at_dialog(over=answers.done)  # the installer may still ask before it reboots
+            await follower.hold_at_dialog(is_done=answers.done)  # the installer may still ask before it reboots
             await asyncio.wait({answers}, timeout=1.0)
         answers.result()
     except NodeFailedError as error:

@@ -8,37 +8,41 @@ from plasmatui.model.identity import FINDING
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.orders.members import AcceptOrder
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.kind import does
+from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.interfaces import Depth
+from plasmatui.operations.runner.interfaces import IdentityCheckDepth
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-TIMEOUT = 120.0
+ACCEPT_TIMEOUT = 120.0
 """Seconds to read BMC and system again: twice the timeout of the slower one, SSH (`remote/facts.py`)."""
 
 
-def steps(order: AcceptOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: AcceptOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the one step."""
     text = "Read its BMC and its system again, and remember them as this node"
     return (
-        Step("accept", text, f"accept the identity of {node}", TIMEOUT, effect=Effect.HARMLESS, phase=Phase.CHANGE),
+        Step(
+            "accept", text, f"accept the identity of {node}", ACCEPT_TIMEOUT, effect=Effect.HARMLESS, phase=Phase.CHANGE
+        ),
     )
 
 
-async def look(order: AcceptOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
+async def complete_plans(
+    order: AcceptOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan what would be accepted."""
-    await site.identities.survey([plan.node for plan in plans], Depth.FULL, len(plans))
-    return order, tuple(replace(plan, notes=(*plan.notes, *_notes(plan.node, site))) for plan in plans)
+    await site.identities.read_identities([plan.node for plan in plans], IdentityCheckDepth.FULL, len(plans))
+    return order, tuple(replace(plan, notes=(*plan.notes, *_plan_notes(plan.node, site))) for plan in plans)
 
 
-def _notes(node: str, site: Site) -> tuple[str, ...]:
+def _plan_notes(node: str, site: SiteAccess) -> tuple[str, ...]:
     verb = {False: "accepted although", True: "not accepted as long as"}
     waived = (f"{node}: {verb[each.proven]} {each.text}" for each in site.identities.contradictions(node))
-    return (f"{node}: {_machine(node, site)}", *waived, way_back(node, site, accepted=True))
+    return (f"{node}: {_describe_machine(node, site)}", *waived, new_hardware_advice(node, site, accepted=True))
 
 
-def way_back(node: str, site: Site, *, accepted: bool = False) -> str:
+def new_hardware_advice(node: str, site: SiteAccess, *, accepted: bool = False) -> str:
     """Return the commands that lead from a new board or NIC to an updated node, as a sentence."""
     untrusted = site.state(node).bmc.finding == "certificate-untrusted"
     commands = [f"`plasmatui pin {node} --replace --write`"] if untrusted else []
@@ -51,24 +55,27 @@ def way_back(node: str, site: Site, *, accepted: bool = False) -> str:
     )
 
 
-@does(AcceptOrder, steps, bmc=False, resumes=False, look=look)
+@implements(AcceptOrder, plan_steps, needs_bmc=False, is_resumable=False, complete_plans=complete_plans)
 async def accept(work: NodeWork, order: AcceptOrder) -> None:
     """Run the step."""
     identities = work.site.identities
-    work.update(before="; ".join(each.text for each in identities.contradictions(work.node)) or "no contradiction")
+    work.update_record(
+        before="; ".join(each.text for each in identities.contradictions(work.node)) or "no contradiction"
+    )
 
     async def read_again() -> None:
-        await identities.accept(work.node)
+        await identities.accept_machine(work.node)
         if proven := [each for each in identities.contradictions(work.node) if each.proven]:
             raise NodeFailedError(
                 FINDING, f"{work.node}: not accepted, because {proven[0].text}. Correct the inventory"
             )
 
-    await work.act("accept", read_again)
-    work.update(
-        after=f"accepted: {_machine(work.node, work.site)}", message=way_back(work.node, work.site, accepted=True)
+    await work.run_change_step("accept", read_again)
+    work.update_record(
+        after=f"accepted: {_describe_machine(work.node, work.site)}",
+        message=new_hardware_advice(work.node, work.site, accepted=True),
     )
 
 
-def _machine(node: str, site: Site) -> str:
-    return "; ".join(filter(None, site.identities.describe(node)))
+def _describe_machine(node: str, site: SiteAccess) -> str:
+    return "; ".join(filter(None, site.identities.describe_machine(node)))

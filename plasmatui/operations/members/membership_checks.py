@@ -4,31 +4,31 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from plasmatui.operations.install.joining import left_by
-from plasmatui.operations.runner.errors import LEAVE, NodeFailedError
+from plasmatui.operations.install.joining import raft_groups_that_may_list
+from plasmatui.operations.runner.errors import STOP_CHOICE, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
 
-CHECK_LIMIT = 60.0
+CHECK_TIMEOUT = 60.0
 
-REPLACE, STOP = "replace", "stop"
+REPLACE_ANSWER, STOP_ANSWER = "replace", "stop"
 """Possible answers when a node that is to be replaced is still alive."""
 
 
-async def groups_now(site: Site) -> tuple[RaftGroup, ...]:
+async def read_raft_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
     """Return the raft groups as their members report them now."""
     from plasmatui.cluster.members import read_groups
 
     return await read_groups(site.cluster())
 
 
-def concerned(groups: tuple[RaftGroup, ...], node: str, site: Site) -> tuple[RaftGroup, ...]:
+def groups_for_node(groups: tuple[RaftGroup, ...], node: str, site: SiteAccess) -> tuple[RaftGroup, ...]:
     """Return the groups that a node with this profile joins."""
-    names = left_by(node, site)
+    names = raft_groups_that_may_list(node, site)
     return tuple(group for group in groups if group.name in names)
 
 
@@ -57,7 +57,7 @@ async def check_join(work: NodeWork) -> str:
     Raises:
         NodeFailedError: "quorum-lost" or "refused".
     """
-    groups = concerned(await groups_now(work.site), work.node, work.site)
+    groups = groups_for_node(await read_raft_groups(work.site), work.node, work.site)
     problem = why_not_join(groups, work.node)
     if problem is not None:
         raise NodeFailedError(*problem)
@@ -66,7 +66,7 @@ async def check_join(work: NodeWork) -> str:
     return seen
 
 
-def alive_in(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, ...]:
+def groups_where_healthy(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, ...]:
     """Return the groups that list the node as healthy. Pure."""
     found = ((group.name, group.member(node)) for group in groups)
     return tuple(name for name, member in found if member is not None and member.healthy)
@@ -83,7 +83,7 @@ def why_not_leave(groups: tuple[RaftGroup, ...], node: str) -> str:
     return ""
 
 
-async def see_out(work: NodeWork) -> None:
+async def check_node_is_lost(work: NodeWork) -> None:
     """Check that the groups can remove the node, and that they report it as lost. If a group calls it healthy, a person
     must confirm.
 
@@ -91,27 +91,27 @@ async def see_out(work: NodeWork) -> None:
         NodeFailedError: "quorum-lost".
         NodeLeftError: the person declines.
     """
-    from plasmatui.operations.runner.errors import NodeLeftError
+    from plasmatui.operations.runner.errors import NodeCancelledError
 
     node = work.node
-    async for poll in Polls(1.0, CHECK_LIMIT / 2):  # the dead node may have been the leader
-        groups = await groups_now(work.site)
-        if not (why := why_not_leave(concerned(groups, node, work.site), node)):
+    async for poll in PollLoop(1.0, CHECK_TIMEOUT / 2):  # the dead node may have been the leader
+        groups = await read_raft_groups(work.site)
+        if not (why := why_not_leave(groups_for_node(groups, node, work.site), node)):
             break
-        if poll.last:
+        if poll.is_last:
             raise NodeFailedError("quorum-lost", f"{why} The machine was not switched off.")
-        work.progress(why)
+        work.show_progress(why)
     for group in groups:
         member = group.member(node)
         work.log(f"{group.name}: {node} is {'not a member' if member is None else member.condition}")
-    alive = alive_in(groups, node)
+    alive = groups_where_healthy(groups, node)
     if not alive:
         return
-    answer = await work.ask(
+    answer = await work.ask_operator(
         f"{node} is a healthy member of {' and '.join(alive)}, and may still be in use. `plasmatui reprovision` would "
         "drain it first",
-        {REPLACE: "power it off and replace it anyway", **LEAVE},
-        destroying=(REPLACE,),
+        {REPLACE_ANSWER: "power it off and replace it anyway", **STOP_CHOICE},
+        destroying=(REPLACE_ANSWER,),
     )
-    if answer == STOP:
-        raise NodeLeftError("left unchanged, because the answer was stop")
+    if answer == STOP_ANSWER:
+        raise NodeCancelledError("left unchanged, because the answer was stop")

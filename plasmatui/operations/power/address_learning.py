@@ -20,44 +20,44 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
-from plasmatui.operations.booting_nics import Evidence, Reading
+from plasmatui.operations.booting_nics import ArrivalsReading, OwnerEvidence
 from plasmatui.operations.power import netboot
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeLeftError
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.pxe.builtin.observed import without_sightings
 from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.pxe.installers.arrivals import Arrival
 
-CONSOLE_WAIT: Final = 8.0
+CONSOLE_MAC_TIMEOUT: Final = 8.0
 """Seconds that a console gets to show a NIC's MAC. iPXE prints it before it asks, but BMCs buffer their consoles."""
 
-YES, NO, CONTINUE = "yes", "no", "continue"
+ANSWER_YES, ANSWER_NO, ANSWER_CONTINUE = "yes", "no", "continue"
 
 
-class Verdict(Enum):
+class NicOwnership(Enum):
     """Whose a NIC is, as seen from one node."""
 
-    OURS = auto()
-    OTHER = auto()
+    THIS_NODE = auto()
+    OTHER_NODE = auto()
     UNKNOWN = auto()
     CONTRADICTED = auto()
 
 
-def whose(evidence: Evidence, node: str) -> Verdict:
+def ownership_of(evidence: OwnerEvidence, node: str) -> NicOwnership:
     """Return whether a NIC that is not in the inventory belongs to a node."""
     if node in evidence.owners:
-        return Verdict.OURS if len(evidence.owners) == 1 else Verdict.CONTRADICTED
-    return Verdict.OTHER if evidence.owners else Verdict.UNKNOWN
+        return NicOwnership.THIS_NODE if len(evidence.owners) == 1 else NicOwnership.CONTRADICTED
+    return NicOwnership.OTHER_NODE if evidence.owners else NicOwnership.UNKNOWN
 
 
-def evidence_for(arrivals: list[Arrival], site: Site) -> dict[Arrival, Evidence]:
+def evidence_for(arrivals: list[Arrival], site: SiteAccess) -> dict[Arrival, OwnerEvidence]:
     """Return what BMCs and consoles say about these NICs."""
     by_uuid: dict[str, list[str]] = defaultdict(list)
     by_console: dict[str, list[str]] = defaultdict(list)
     for name in site.inventory().nodes:
-        by_uuid[site.identities.marks(name)[0]].append(name)
+        by_uuid[site.identities.uuids(name)[0]].append(name)
         shown = site.state(name).facts.identity("console")
         for mac in shown.macs if shown is not None else ():
             by_console[mac].append(name)
@@ -70,13 +70,13 @@ def evidence_for(arrivals: list[Arrival], site: Site) -> dict[Arrival, Evidence]
             *(f"the BMC of {name} reports the UUID of this machine" for name in boards),
             *(f"the console of {name} has shown this MAC" for name in consoles),
         ]
-        found[arrival] = Evidence(
+        found[arrival] = OwnerEvidence(
             frozenset((*boards, *consoles)), ", ".join(facts) or "no BMC or console confirms which node it is"
         )
     return found
 
 
-def _is_open(arrival: Arrival, inventory: Inventory) -> bool:
+def _is_waiting_and_unassigned(arrival: Arrival, inventory: Inventory) -> bool:
     """Whether a NIC waits, and belongs to no node yet."""
     if not arrival.waits:
         return False
@@ -84,16 +84,16 @@ def _is_open(arrival: Arrival, inventory: Inventory) -> bool:
     return not any(arrival.mac in node.macs for node in nodes)
 
 
-class Learner:
+class AddressLearner:
     """Follows the NICs that ask to boot during one boot of a node. `since` is the Unix time of its power command."""
 
     def __init__(self, work: NodeWork, since: float) -> None:
         self._work = work
         self._site = work.site
         self._since = since
-        self._first_seen: dict[str, float] = {}
-        self._dismissed: set[str] = set()
-        self._handled: set[Arrival] = set()
+        self._first_seen_by_mac: dict[str, float] = {}
+        self._dismissed_macs: set[str] = set()
+        self._handled_arrivals: set[Arrival] = set()
 
     async def poll(self) -> bool:
         """Deal with new arrivals. Return whether one still waits for a decision.
@@ -101,102 +101,115 @@ class Learner:
         Raises:
             NodeLeftError: a person stopped the node, or cancelled the operation during a question.
         """
-        known = self._reading().by_mac
+        known = self._shared_reading().arrivals_by_mac
         for arrival in self._of_this_boot(
-            sorted((known[mac] for mac in self._macs if mac in known), key=attrgetter("at"))
+            sorted((known[mac] for mac in self._inventory_macs if mac in known), key=attrgetter("at"))
         ):
-            if arrival not in self._handled:
-                self._handled.add(arrival)
-                await self._write(arrival, "its NIC asked with it")
+            if arrival not in self._handled_arrivals:
+                self._handled_arrivals.add(arrival)
+                await self._write_to_inventory(arrival, "its NIC asked with it")
         undecided, foreign = [], []
-        for arrival, evidence in self._open().items():
-            verdict = whose(evidence, self._work.node)
-            if verdict is Verdict.OURS:
-                self._handled.add(arrival)
-                await self._write(arrival, evidence.text)
-            elif verdict is not Verdict.OTHER:
+        for arrival, evidence in self._candidate_nics().items():
+            verdict = ownership_of(evidence, self._work.node)
+            if verdict is NicOwnership.THIS_NODE:
+                self._handled_arrivals.add(arrival)
+                await self._write_to_inventory(arrival, evidence.description)
+            elif verdict is not NicOwnership.OTHER_NODE:
                 undecided.append(arrival)
-            elif not any(map(self._site.cards.looks, evidence.owners)):  # otherwise its own node takes it
+            elif not any(map(self._site.booting_nics.is_learning, evidence.owners)):  # otherwise its own node takes it
                 foreign.append(arrival.mac)
         await self._dismiss(*foreign)
-        await self._decide(undecided)
+        await self._resolve_undecided(undecided)
         return bool(undecided)
 
-    async def _decide(self, undecided: list[Arrival]) -> None:
+    async def _resolve_undecided(self, undecided: list[Arrival]) -> None:
         """Deal with the NICs that the consoles have had time to show."""
         now = time.monotonic()
-        due = [each for each in undecided if now - self._first_seen.setdefault(each.mac, now) >= CONSOLE_WAIT]
-        if self._macs:  # the node can move on to the NIC that is known
+        due = [
+            each for each in undecided if now - self._first_seen_by_mac.setdefault(each.mac, now) >= CONSOLE_MAC_TIMEOUT
+        ]
+        if self._inventory_macs:  # the node can move on to the NIC that is known
             await self._dismiss(*(arrival.mac for arrival in due))
-        elif due and (evidence := self._open().get(due[0])) is not None:
-            await self._ask(due[0], evidence.text)
+        elif due and (evidence := self._candidate_nics().get(due[0])) is not None:
+            await self._ask_if_nic_is_ours(due[0], evidence.description)
 
     @property
-    def _macs(self) -> tuple[str, ...]:
+    def _inventory_macs(self) -> tuple[str, ...]:
         return self._site.inventory().nodes[self._work.node].macs
 
-    def _reading(self) -> Reading:
-        return self._site.cards.read(self._work.node, (self._site.latest or self._site.inventory)(), self._read_again)
+    def _shared_reading(self) -> ArrivalsReading:
+        return self._site.booting_nics.read_arrivals(
+            self._work.node, (self._site.latest_inventory or self._site.inventory)(), self._read_arrivals
+        )
 
-    def _read_again(self, inventory: Inventory) -> Reading:
-        arrivals = netboot.arrivals_of(inventory)
-        waiting = [each for each in arrivals if _is_open(each, inventory)]
-        return Reading({each.mac: each for each in arrivals}, evidence_for(waiting, self._site) if waiting else {})
+    def _read_arrivals(self, inventory: Inventory) -> ArrivalsReading:
+        arrivals = netboot.read_arrivals(inventory)
+        waiting = [each for each in arrivals if _is_waiting_and_unassigned(each, inventory)]
+        return ArrivalsReading(
+            {each.mac: each for each in arrivals}, evidence_for(waiting, self._site) if waiting else {}
+        )
 
     def _of_this_boot(self, arrivals: Iterable[Arrival]) -> list[Arrival]:
         return [each for each in arrivals if each.at >= self._since]
 
-    def _open(self) -> dict[Arrival, Evidence]:
+    def _candidate_nics(self) -> dict[Arrival, OwnerEvidence]:
         """Return the NICs that may still turn out to be this node's."""
-        waiting = self._reading().open
-        return {each: waiting[each] for each in self._of_this_boot(waiting) if each.mac not in self._dismissed}
+        waiting = self._shared_reading().unclaimed
+        return {each: waiting[each] for each in self._of_this_boot(waiting) if each.mac not in self._dismissed_macs}
 
     async def _dismiss(self, *macs: str) -> None:
         if macs:
-            self._dismissed.update(macs)
-            await netboot.dismiss(self._work, *macs)
+            self._dismissed_macs.update(macs)
+            await netboot.dismiss_nics(self._work, *macs)
 
-    async def _ask(self, arrival: Arrival, evidence: str) -> None:
+    async def _ask_if_nic_is_ours(self, arrival: Arrival, evidence: str) -> None:
         work = self._work
         machine = ", ".join(
             f"{name} {value}" for name, value in (("serial", arrival.serial), ("UUID", arrival.uuid)) if value
         )
         settled = asyncio.create_task(self._withdraw_question(arrival.mac), name=f"question about {arrival.mac}")
         try:
-            answer = await work.ask(
+            answer = await work.ask_operator(
                 f"{work.node}: a machine with the MAC {arrival.mac} ({machine or 'no serial, no UUID'}) is trying to "
                 f"boot, and {evidence}. Is it {work.node}?",
-                {YES: "write its MAC into the inventory and boot it", NO: "wait for another"},
+                {ANSWER_YES: "write its MAC into the inventory and boot it", ANSWER_NO: "wait for another"},
             )
             if settled.done():  # the next poll decides by the evidence
-                del self._first_seen[arrival.mac]
+                del self._first_seen_by_mac[arrival.mac]
                 return
         finally:
             settled.cancel()
-        await (self._write(arrival, "the operator confirmed it") if answer == YES else self._dismiss(arrival.mac))
+        await (
+            self._write_to_inventory(arrival, "the operator confirmed it")
+            if answer == ANSWER_YES
+            else self._dismiss(arrival.mac)
+        )
 
     async def _withdraw_question(self, mac: str) -> None:
         """End the question when the machine has given up, or evidence has come."""
-        async for _ in Polls(1.0):
-            waiting = {each.mac: whose(evidence, self._work.node) for each, evidence in self._open().items()}
-            needless = waiting.get(mac, Verdict.OTHER) is Verdict.OTHER or Verdict.OURS in waiting.values()
-            if needless and self._work.answer(NO):
+        async for _ in PollLoop(1.0):
+            waiting = {
+                each.mac: ownership_of(evidence, self._work.node) for each, evidence in self._candidate_nics().items()
+            }
+            needless = (
+                waiting.get(mac, NicOwnership.OTHER_NODE) is NicOwnership.OTHER_NODE
+                or NicOwnership.THIS_NODE in waiting.values()
+            )
+            if needless and self._work.answer(ANSWER_NO):
                 self._work.log(f"the question about {mac} no longer needs an answer")
                 return
 
-    def _address(self, arrival: Arrival) -> str:
+    def _address_to_write(self, arrival: Arrival) -> str:
         """Return the address to write, "" for none. One that the inventory has stays, unless a router decides."""
         inventory = without_sightings(self._site.inventory())
         pxe, known = inventory.pxe, inventory.nodes[self._work.node].provisioning_ip
-        if arrival.address == known or (known and not _is_beside_router(inventory)):
+        if arrival.address == known or (known and not _is_dhcp_proxy(inventory)):
             return ""
         try:
             address = IPv4Address(arrival.address)
         except ValueError:
             return ""
-        if _is_beside_router(inventory) and any(
-            each.provisioning_ip == str(address) for each in inventory.nodes.values()
-        ):
+        if _is_dhcp_proxy(inventory) and any(each.provisioning_ip == str(address) for each in inventory.nodes.values()):
             return ""  # another node had it before; the engine follows what the boot servers observe
         for name in ("provisioning", *pxe.relayed):
             if (network := inventory.networks.get(name)) is not None and address in network.cidr:
@@ -205,38 +218,44 @@ class Learner:
                 return "" if lent else arrival.address
         return ""
 
-    async def _write(self, arrival: Arrival, why: str) -> None:
+    async def _write_to_inventory(self, arrival: Arrival, why: str) -> None:
         work, before = self._work, self._site.inventory().nodes[self._work.node]
-        macs, address = cards_after_boot(self._site.inventory(), work.node, arrival.mac), self._address(arrival)
+        macs, address = (
+            cards_after_boot(self._site.inventory(), work.node, arrival.mac),
+            self._address_to_write(arrival),
+        )
         if macs == before.macs and not address:
             return
         lines = [f"mac: [{', '.join(map(repr, macs))}]"] if macs != before.macs else []
         lines += [f"provisioning_ip: {address}"] if address else []
-        with work.uncancelled():  # or the file would be written, and not read again
-            is_written = await work.site.cards.write(
-                work.node, arrival.mac, address, work.site.inventory, work.site.amend
+        with work.defer_cancel():  # or the file would be written, and not read again
+            is_written = await work.site.booting_nics.write_to_inventory(
+                work.node, arrival.mac, address, work.site.inventory, work.site.edit_inventory
             )
         if not is_written:
-            await self._write_alone(arrival.mac, address, " and ".join(lines))
+            await self._write_unbatched(arrival.mac, address, " and ".join(lines))
         was = ", ".join(filter(None, (*before.macs, before.provisioning_ip))) or "no MAC, no address"
         work.audit(f"learn MAC and address: {why}", before=was, after=", ".join(lines))
         work.log(f"written into the inventory, since {why}: {', '.join(lines)}")
 
-    async def _write_alone(self, mac: str, address: str, lines: str) -> None:
+    async def _write_unbatched(self, mac: str, address: str, lines: str) -> None:
         work = self._work
         while True:
             try:
-                with work.uncancelled():
-                    await self._site.amend(lambda editor: editor.boots_with(work.node, mac, address))
+                with work.defer_cancel():
+                    await self._site.edit_inventory(lambda editor: editor.boots_with(work.node, mac, address))
                 return
             except EditError as error:
                 question = (
                     f"{work.node}: the inventory cannot be changed: {error}. Give {work.node} these lines by hand: "
                     f"{lines}"
                 )
-                if await work.ask(question, {CONTINUE: "continue once they are there", **LEAVE}) == STOP:
-                    raise NodeLeftError(f"stopped; the inventory still lacks {lines}") from None
+                if (
+                    await work.ask_operator(question, {ANSWER_CONTINUE: "continue once they are there", **STOP_CHOICE})
+                    == ANSWER_STOP
+                ):
+                    raise NodeCancelledError(f"stopped; the inventory still lacks {lines}") from None
 
 
-def _is_beside_router(inventory: Inventory) -> bool:
+def _is_dhcp_proxy(inventory: Inventory) -> bool:
     return inventory.pxe.builtin and last_status(inventory.pxe).mode is Mode.PROXY

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 
 from plasmatui.inventory.catalogue import ARCHITECTURES
-from plasmatui.operations.power.netboot import offers_of
+from plasmatui.operations.power.netboot import boot_offers_of
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.pxe.service.once import StateFileError
@@ -15,7 +15,7 @@ def check_architecture(work: NodeWork) -> None:
     """Raise NodeFailedError if the boot service has refused the node its installer."""
     inventory, found = work.site.inventory(), ""
     with contextlib.suppress(StateFileError):  # the boot then fails by what its logs show
-        if (offers := offers_of(inventory)) is not None and (offer := offers.get(work.node)) is not None:
+        if (offers := boot_offers_of(inventory)) is not None and (offer := offers.get(work.node)) is not None:
             found = offer.other_architecture
     if not found:
         return

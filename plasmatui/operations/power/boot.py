@@ -17,75 +17,91 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction, Stage, StepResult, without_node
-from plasmatui.operations.kind import does
+from plasmatui.operations.kind import implements
 from plasmatui.operations.power import chosen_image, netboot, virtual_cd
-from plasmatui.operations.power.address_learning import Learner
-from plasmatui.operations.power.boot_goals import PROBE as PROBE  # released under this module
-from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, Installer, LoginPrompt
-from plasmatui.operations.power.boot_goals import iso_still_tries as iso_still_tries  # released under this module
-from plasmatui.operations.power.boot_wait import PRESS, failure_of, is_by_hand, wait_for_boot
-from plasmatui.operations.power.boot_wait import why_stopped as why_stopped  # released under this module
-from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
-from plasmatui.operations.power.iso_check import ready_iso
-from plasmatui.operations.power.power import restart, restart_from, wait_on, wait_on_step
+from plasmatui.operations.power.address_learning import AddressLearner
+from plasmatui.operations.power.boot_goals import SSH_PROBE_INTERVAL as PROBE  # noqa: F401 - released here
+from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, InstallerGoal, LoginPromptGoal, NetworkBootGoal
+from plasmatui.operations.power.boot_goals import is_iso_still_trying as iso_still_tries  # noqa: F401 - released here
+from plasmatui.operations.power.boot_wait import (
+    PRESS_POWER_BUTTON_TEXT,
+    error_from_finding,
+    is_powered_by_hand,
+    wait_for_boot,
+)
+from plasmatui.operations.power.boot_wait import stopped_boot_error as why_stopped  # noqa: F401 - released here
+from plasmatui.operations.power.bootdev import (
+    PERSISTENT_OVERRIDE_NOTE,
+    REFUSED_IN_POST_NOTE,
+    boot_override_steps,
+    set_and_verify_override,
+    with_firmware_mode,
+)
+from plasmatui.operations.power.iso_check import prepare_iso
+from plasmatui.operations.power.power import (
+    cycle_or_power_on,
+    restart_from_device,
+    wait_for_power_on,
+    wait_power_on_step,
+)
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.power.serial_port import learn_serial_port
-from plasmatui.operations.power.stalled_boot import DHCP_GRACE as DHCP_GRACE  # released under this module
-from plasmatui.operations.power.stalled_boot import GRACE as GRACE  # released under this module
-from plasmatui.operations.power.stalled_boot import LOOP_LIMIT as LOOP_LIMIT  # released under this module
-from plasmatui.operations.power.stalled_boot import SETTLED as SETTLED  # released under this module
-from plasmatui.operations.power.stalled_boot import Standstill as Standstill  # released under this module
-from plasmatui.operations.power.started_boot import boot_after, remember_boot
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.power.stalled_boot import BOOT_LOOP_TIMEOUT as LOOP_LIMIT  # noqa: F401 - released here
+from plasmatui.operations.power.stalled_boot import DHCP_STALL_GRACE as DHCP_GRACE  # noqa: F401 - released here
+from plasmatui.operations.power.stalled_boot import INSTALLER_HALT_GRACE as SETTLED  # noqa: F401 - released here
+from plasmatui.operations.power.stalled_boot import STALL_GRACE as GRACE  # noqa: F401 - released here
+from plasmatui.operations.power.stalled_boot import StallTimer as Standstill  # noqa: F401 - released here
+from plasmatui.operations.power.started_boot import boot_started_by, remember_current_boot
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import installer
-from plasmatui.operations.runner.timeouts import ASK_LIMIT, CYCLE_LIMIT
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import running_installer_host
+from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT, POWER_CYCLE_TIMEOUT
 from plasmatui.pxe.iso.location import has_virtual_cd, iso_path
 
 if TYPE_CHECKING:
     from plasmatui.remote.console_fingerprints import Fingerprint
-    from plasmatui.remote.waiting import Try
+    from plasmatui.remote.waiting import FailedAttempt
 
-BOOT_LIMIT = 1800.0
+BOOT_TIMEOUT = 1800.0
 """Seconds from power-on to the installer or login prompt: memory tests and DHCP timeouts can take minutes."""
 
-SSH_LIMIT = 240.0
+INSTALLER_SSH_TIMEOUT = 240.0
 """Seconds from the installer's first message to SSH. sshd may wait for systemd-networkd-wait-online, which takes up to
 120 s."""
 
-KEY_WAIT = 25.0
+HOST_KEY_TIMEOUT = 25.0
 """Seconds that the console gets to show the host key before a person is asked."""
 
-CONSOLE_TIMEOUT = 180.0
+CONSOLE_RECONNECT_TIMEOUT = 180.0
 """Seconds for a lost console to come back: two minutes of an unresponsive BMC, and the pause before our next
 attempt."""
 
-TRUST = "trust"
+ANSWER_TRUST = "trust"
 """Answer that accepts a host key which the console did not show."""
 
-SIGN = 20.0
+FIRST_BOOT_SIGN_TIMEOUT = 20.0
 """Seconds within which a machine that was switched on prints to its console, or its BMC reports power on."""
 
 
-def steps(order: BootOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: BootOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: set the override, switch power, watch the boot."""
-    last = watch_steps(node) if not order.disk else (_watch_step("wait-login", "login prompt"),)
-    check = (chosen_image.check_step(node),) if order.netboot else ()
-    return (*power_steps(_device(order), node, site), *last, *check)
+    last = installer_wait_steps(node) if not order.disk else (_boot_watch_step("wait-login", "login prompt"),)
+    check = (chosen_image.check_image_step(node),) if order.netboot else ()
+    return (*power_up_steps(_boot_device_of(order), node, site), *last, *check)
 
 
-def _device(order: BootOrder) -> BootDevice:
-    return BootDevice(Device.DISK, uefi=order.uefi) if order.disk else installer_device(order.uefi, order.image)
+def _boot_device_of(order: BootOrder) -> BootDevice:
+    return BootDevice(Device.DISK, uefi=order.uefi) if order.disk else installer_boot_device(order.uefi, order.image)
 
 
-def installer_device(uefi: bool | None, image: str) -> BootDevice:
+def installer_boot_device(uefi: bool | None, image: str) -> BootDevice:
     """Return what the installer boots from: the network, or an image that the BMC presents as a CD."""
     return BootDevice(Device.CD, uefi=uefi, image=image) if image else BootDevice(Device.PXE, uefi=uefi)
 
 
-def _by_its_way(boot: BootDevice, node: str, site: Site) -> BootDevice:
+def _with_node_boot_medium(boot: BootDevice, node: str, site: SiteAccess) -> BootDevice:
     """Return the device from which a node starts iPXE in place of the network. Its ISO is named by the path alone,
     since the address for its BMC is looked up only when it is needed."""
     inventory = site.inventory()
@@ -95,193 +111,207 @@ def _by_its_way(boot: BootDevice, node: str, site: Site) -> BootDevice:
     return msgspec.structs.replace(boot, device=Device.CD, image=image)
 
 
-def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
+def power_up_steps(boot: BootDevice, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that set the override and switch the machine on, or off and on."""
-    boot = _by_its_way(boot, node, site)
-    if is_by_hand(node, site):
+    boot = _with_node_boot_medium(boot, node, site)
+    if is_powered_by_hand(node, site):
         text = f"Ask you to press its power button, and to let it boot from {boot.device}"
         step = Step(
             "power-up",
             text,
             "by hand",
-            ASK_LIMIT,
+            BMC_CALL_TIMEOUT,
             delayed=True,
             effect=Effect.STOPS_MACHINE,
             phase=Phase.BOOT,
             repeatable=True,
         )
         return (step,)
-    describe = site.machines.describe
+    describe = site.bmcs.describe_call
     return (
-        *override_steps(boot, node, site),
-        Step("read-power", "Read the power state", describe(node, "power"), ASK_LIMIT),
+        *boot_override_steps(boot, node, site),
+        Step("read-power", "Read the power state", describe(node, "power"), BMC_CALL_TIMEOUT),
         Step(
             "power-up",
             "Power it on, or power-cycle it if it is already on",
             f"{describe(node, PowerAction.ON)}, or {describe(node, PowerAction.CYCLE)}",
-            CYCLE_LIMIT,
+            POWER_CYCLE_TIMEOUT,
             delayed=True,
             precondition="the BMC reports the boot device as set, or cannot report it",
             proof="a new boot has started",
             effect=Effect.STOPS_MACHINE,
         ),
-        wait_on_step(describe(node, "power")),
+        wait_power_on_step(describe(node, "power")),
     )
 
 
-def watch_steps(node: str) -> tuple[Step, ...]:
+def installer_wait_steps(node: str) -> tuple[Step, ...]:
     """Return the steps that watch the boot until the installer answers."""
     return (
-        _watch_step("wait-installer", "installer", retries=1),
+        _boot_watch_step("wait-installer", "installer", retries=1),
         Step(
-            "wait-ssh", "Wait until the installer answers on SSH", f"ssh {node} (installer) true", SSH_LIMIT, retries=1
+            "wait-ssh",
+            "Wait until the installer answers on SSH",
+            f"ssh {node} (installer) true",
+            INSTALLER_SSH_TIMEOUT,
+            retries=1,
         ),
     )
 
 
-def _watch_step(id_: str, goal: str, retries: int = 0) -> Step:
+def _boot_watch_step(id_: str, goal: str, retries: int = 0) -> Step:
     text = f"Wait until the {goal} is up"
-    return Step(id_, text, "boot watch", BOOT_LIMIT, retries=retries)
+    return Step(id_, text, "boot watch", BOOT_TIMEOUT, retries=retries)
 
 
-async def look(order: BootOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
+async def complete_plans(
+    order: BootOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
     """Skip nodes that have nothing harmless to boot from the network."""
     if order.netboot:
-        return await chosen_image.planned(order, plans, site.inventory())
-    return order, plans if order.disk or order.image else netboot.without_installers(plans, site, "that wipes at once")
+        return await chosen_image.pin_image_and_check_plans(order, plans, site.inventory())
+    return order, plans if order.disk or order.image else netboot.skip_answer_file_nodes(
+        plans, site, "that wipes at once"
+    )
 
 
-@does(
+@implements(
     BootOrder,
-    steps,
-    powers=True,
-    downloads=True,
+    plan_steps,
+    powers_on=True,
+    downloads_image=True,
     preflight=check_network_boot,
-    look=look,
-    by_hand=is_by_hand,
-    varies=lambda order: {"revives": order.disk},
+    complete_plans=complete_plans,
+    is_powered_by_hand=is_powered_by_hand,
+    overrides_for_options=lambda order: {"revives_node": order.disk},
 )
 async def boot(work: NodeWork, order: BootOrder) -> None:
     """Boot the node and watch it come up."""
     if order.disk:
-        await power_up(work, _device(order))
-        await work.look("wait-login", lambda: wait_for_boot(work, LoginPrompt(), "power-up"))
-        work.update(after="login prompt")
+        await power_up(work, _boot_device_of(order))
+        await work.run_read_step("wait-login", lambda: wait_for_boot(work, LoginPromptGoal(), "power-up"))
+        work.update_record(after="login prompt")
     elif order.netboot:
-        init = await chosen_image.expected_init(work, order.netboot)
-        await to_installer(work, _device(order))
-        await work.look("check-image", lambda: chosen_image.check_running(work, order.netboot, init))
-        work.update(after=order.netboot)
+        init = await chosen_image.expected_init_path(work, order.netboot)
+        await boot_to_installer(work, _boot_device_of(order))
+        await work.run_read_step("check-image", lambda: chosen_image.check_running_image(work, order.netboot, init))
+        work.update_record(after=order.netboot)
     else:
-        await to_installer(work, _device(order))
-        work.update(after="installer")
+        await boot_to_installer(work, _boot_device_of(order))
+        work.update_record(after="installer")
 
 
 async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
-    """Run the steps of `power_steps`."""
-    again = work.history.was_begun("power-up")
-    if not again:
-        await work.before_preparing("power-up")
-        await work.check_plan()  # a build may have taken hours, and these steps prepare the next boot
-    boot_device = _by_its_way(boot_device, work.node, work.site)
+    """Run the steps of `power_up_steps`."""
+    is_resumed = work.history.was_started_earlier("power-up")
+    if not is_resumed:
+        await work.wait_until_restart_allowed("power-up")
+        await work.recheck_plan()  # a build may have taken hours, and these steps prepare the next boot
+    boot_device = _with_node_boot_medium(boot_device, work.node, work.site)
     own_iso = boot_device.image == iso_path(work.node)
-    if boot_device.device is not Device.DISK and (work.netboot or not work.site.inventory().installer_of(work.node)):
-        await netboot.offer_installer(work, 2 * BOOT_LIMIT)
-    if is_by_hand(work.node, work.site):
-        await work.act("power-up", lambda: _ask_for_power(work))
+    if boot_device.device is not Device.DISK and (
+        work.netboot_image or not work.site.inventory().installer_of(work.node)
+    ):
+        await netboot.offer_installer(work, 2 * BOOT_TIMEOUT)
+    if is_powered_by_hand(work.node, work.site):
+        await work.run_change_step("power-up", lambda: _ask_to_press_power_button(work))
         return
 
-    async def ready() -> BootDevice:
+    async def prepare_boot_device() -> BootDevice:
         if not own_iso:
             return boot_device
-        url = await ready_iso(work.site.inventory(), work.node)
-        virtual_cd.will_insert(work, url)
+        url = await prepare_iso(work.site.inventory(), work.node)
+        virtual_cd.record_iso_insertion(work, url)
         return msgspec.structs.replace(boot_device, image=url)
 
-    told = ""
-    if again:  # the earlier boot has used up the override
+    note = ""
+    if is_resumed:  # the earlier boot has used up the override
         for id_ in ("read-boot", "set-boot", "verify-boot"):
-            work.done_before(id_)
+            work.record_as_done_earlier(id_)
     else:
         if own_iso:
             work.history.forget("set-boot")  # an earlier engine may have ejected the ISO again
-        told = await override(work, await ready(), lambda **_: None, restarts=True)
-        if told == KEPT and own_iso:
-            told = ""  # the override is cleared when the ISO is ejected
-        if told:
-            work.log(told)
-        if told == KEPT:
-            work.update(message=told)
-    before = await work.look("read-power", lambda: work.controller().power())
+        note = await set_and_verify_override(work, await prepare_boot_device(), lambda **_: None, restarts=True)
+        if note == PERSISTENT_OVERRIDE_NOTE and own_iso:
+            note = ""  # the override is cleared when the ISO is ejected
+        if note:
+            work.log(note)
+        if note == PERSISTENT_OVERRIDE_NOTE:
+            work.update_record(message=note)
+    before = await work.run_read_step("read-power", lambda: work.controller().power())
     if not work.record.before:
-        work.update(before=str(before))
+        work.update_record(before=str(before))
 
-    async def order() -> None:
-        if again or told == IN_POST:
-            await restart_from(work, before, in_mode(await ready(), work.node, work.site))
+    async def send_power_command() -> None:
+        if is_resumed or note == REFUSED_IN_POST_NOTE:
+            await restart_from_device(
+                work, before, with_firmware_mode(await prepare_boot_device(), work.node, work.site)
+            )
         else:
-            await restart(work, before)
+            await cycle_or_power_on(work, before)
 
-    await work.act("power-up", order, seen=lambda: _booted(work))
-    limit = work.limit("wait-on")
-    if not await wait_on(work, has_booted=lambda: _current(work) is not None):
+    await work.run_change_step("power-up", send_power_command, took_effect=lambda: _did_power_up_take_effect(work))
+    timeout = work.timeout_of("wait-on")
+    if not await wait_for_power_on(work, has_booted=lambda: _boot_after_power_up(work) is not None):
         raise NodeFailedError(
             "timeout",
-            f"{work.node}: the BMC accepted the command, but did not report on within {limit:g} s. Check its event log "
-            f"with `plasmatui sel {work.node}`.",
+            f"{work.node}: the BMC accepted the command, but did not report on within {timeout:g} s. Check its event "
+            f"log with `plasmatui sel {work.node}`.",
         )
 
 
-async def _ask_for_power(work: NodeWork) -> None:
-    remember_boot(work)
-    work.site.boots.cycled(work.node, "the operator was asked to start it")
-    work.log(f"{work.node}: {PRESS}")
+async def _ask_to_press_power_button(work: NodeWork) -> None:
+    remember_current_boot(work)
+    work.site.boots.record_power_cycle(work.node, "the operator was asked to start it")
+    work.log(f"{work.node}: {PRESS_POWER_BUTTON_TEXT}")
 
 
-async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
-    """Run the steps of `power_steps` and `watch_steps`."""
+async def boot_to_installer(work: NodeWork, boot_device: BootDevice) -> None:
+    """Run the steps of `power_up_steps` and `installer_wait_steps`."""
     while True:
         await power_up(work, boot_device)
-        learner = Learner(work, work.history.begun("power-up"))
-        if not await wait_for_network_boot(work, "wait-installer", Installer(learner)):
+        learner = AddressLearner(work, work.history.started_at("power-up"))
+        if not await wait_for_network_boot(work, "wait-installer", InstallerGoal(learner)):
             continue
         await virtual_cd.eject(work)  # a console without output has not shown the kernel
-        if await work.look("wait-ssh", partial(_ssh, work, learner)):
+        if await work.run_read_step("wait-ssh", partial(_wait_for_trusted_ssh, work, learner)):
             break
-        work.amend(StepResult.SKIPPED, "its host key was not seen on the console, so the node will be booted again")
+        work.correct_last_step(
+            StepResult.SKIPPED, "its host key was not seen on the console, so the node will be booted again"
+        )
     await netboot.end_offer(work)
     await learn_serial_port(work)
-    work.site.boots.stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
+    work.site.boots.record_stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
 
 
-async def wait_for_network_boot(work: NodeWork, step: str, goal: FromNetwork) -> bool:
+async def wait_for_network_boot(work: NodeWork, step: str, goal: NetworkBootGoal) -> bool:
     """Run a step that waits for the boot of `power_up`. Return False if the machine is to be booted again, because
     iPXE got no address. iPXE gives up after about 15 s, and a switch port may block for longer."""
     try:
-        await work.look(step, lambda: wait_for_boot(work, goal, "power-up"))
+        await work.run_read_step(step, lambda: wait_for_boot(work, goal, "power-up"))
     except NodeFailedError as error:
-        boot = _current(work)
+        boot = _boot_after_power_up(work)
         stages = () if boot is None else boot.stages
         lacks_address = any(span.stage is Stage.DHCP_IPXE and span.state != "done" for span in stages)
-        may_pass = lacks_address and error.id in ("no-dhcp-answer", WRONG_BOOT)
+        may_pass = lacks_address and error.id in ("no-dhcp-answer", WRONG_BOOT_ERROR)
         fault = "iPXE got no address, as when a switch port blocks after its link has come up"
-        if not may_pass or is_by_hand(work.node, work.site) or not work.retry(step, fault):
+        if not may_pass or is_powered_by_hand(work.node, work.site) or not work.should_retry(step, fault):
             raise
-        work.amend(StepResult.SKIPPED, "iPXE got no address, so the node will be booted again")
+        work.correct_last_step(StepResult.SKIPPED, "iPXE got no address, so the node will be booted again")
         return False
     return True
 
 
-def _current(work: NodeWork) -> BootTimeline | None:
+def _boot_after_power_up(work: NodeWork) -> BootTimeline | None:
     """Return the boot that follows our power command, or None if it has not started yet."""
-    return boot_after(work, "power-up")
+    return boot_started_by(work, "power-up")
 
 
-async def _booted(work: NodeWork) -> bool | None:
+async def _did_power_up_take_effect(work: NodeWork) -> bool | None:
     """Whether an interrupted power command took effect. A boot that began after it shows that it did. A machine that is
     off, or whose override is still set, did not boot."""
-    async for _ in Polls(0.5, SIGN):
-        if _current(work) is not None:
+    async for _ in PollLoop(0.5, FIRST_BOOT_SIGN_TIMEOUT):
+        if _boot_after_power_up(work) is not None:
             return True
     controller = work.controller()
     if await controller.power() is Power.OFF:
@@ -290,39 +320,41 @@ async def _booted(work: NodeWork) -> bool | None:
     return None if left is None or left.persistent or left.device is Device.NONE else False
 
 
-async def _ssh(work: NodeWork, learner: Learner) -> bool:
+async def _wait_for_trusted_ssh(work: NodeWork, learner: AddressLearner) -> bool:
     """Wait until the installer answers with a trusted host key. Return False if that takes another boot."""
     begin = time.monotonic()
-    end = begin + work.limit("wait-ssh") * 0.9
+    end = begin + work.timeout_of("wait-ssh") * 0.9
     while True:
         await learner.poll()
-        keyless = _key_may_come(work)
+        keyless = _awaits_console_fingerprint(work)
         try:
-            await _wait_up(work, learner, max(1.0, end - time.monotonic()))
+            await _wait_for_ssh_while_learning(work, learner, max(1.0, end - time.monotonic()))
             return True
         except CommandError as error:
-            work.progress(f"SSH: {error.message}")
+            work.show_progress(f"SSH: {error.message}")
             late = time.monotonic() >= end
-            if keyless and time.monotonic() >= begin + KEY_WAIT:
-                if work.former_boot is None and not work.history.was_begun("check-installer"):
+            if keyless and time.monotonic() >= begin + HOST_KEY_TIMEOUT:
+                if work.previous_boot is None and not work.history.was_started_earlier("check-installer"):
                     # An earlier engine began this boot, and nothing was done in the installer yet.
                     work.log("its host key was printed while no engine was running, so the node will be booted again")
                     return False
                 try:
-                    if await _may_show_key_in_next_boot(work):
+                    if await _should_reboot_for_host_key(work):
                         return False
-                    await _vouch(work)
+                    await _confirm_host_key(work)
                 except CommandError as unanswered:  # sshd has not started, so there is no key to ask about yet
                     if late:
-                        raise _elsewhere(work) or _without_network(work) or unanswered from None
+                        raise _wrong_address_error(work) or _no_network_error(work) or unanswered from None
                 else:
-                    end = time.monotonic() + KEY_WAIT  # the answer may have come after the old end
+                    end = time.monotonic() + HOST_KEY_TIMEOUT  # the answer may have come after the old end
             elif late or (error.lasting and not keyless):
-                raise _elsewhere(work) or (None if error.lasting else _without_network(work)) or error from None
-        await work.site.boots.news(work.node, 1.0)
+                raise (
+                    _wrong_address_error(work) or (None if error.lasting else _no_network_error(work)) or error
+                ) from None
+        await work.site.boots.wait_for_change(work.node, 1.0)
 
 
-async def _may_show_key_in_next_boot(work: NodeWork) -> bool:
+async def _should_reboot_for_host_key(work: NodeWork) -> bool:
     """Whether the node is booted again because its console has missed the host key, which is printed only once. A BMC
     that shares the host's port loses its console while Linux loads the NIC's driver.
 
@@ -331,28 +363,32 @@ async def _may_show_key_in_next_boot(work: NodeWork) -> bool:
     """
     from plasmatui.remote.target import Role
 
-    await work.site.hosts().offered(work.node, Role.INSTALLER)
-    if is_by_hand(work.node, work.site) or work.history.was_begun("check-installer"):
+    await work.site.hosts().read_host_fingerprint(work.node, Role.INSTALLER)
+    if is_powered_by_hand(work.node, work.site) or work.history.was_started_earlier("check-installer"):
         return False
-    with work.unlimited():
-        async for _ in Polls(1.0, CONSOLE_TIMEOUT):
+    with work.pause_timeout():
+        async for _ in PollLoop(1.0, CONSOLE_RECONNECT_TIMEOUT):
             status = work.site.state(work.node).console.status
             if status not in (ConsoleStatus.WAITING, ConsoleStatus.CONNECTING):
                 break
-            work.progress("waiting for its console, which has to show the installer's host key")
-    if status is not ConsoleStatus.OPEN or not _key_may_come(work):
+            work.show_progress("waiting for its console, which has to show the installer's host key")
+    if status is not ConsoleStatus.OPEN or not _awaits_console_fingerprint(work):
         return False
-    return work.retry("wait-ssh", "The console showed no host key in this boot")
+    return work.should_retry("wait-ssh", "The console showed no host key in this boot")
 
 
-async def _wait_up(work: NodeWork, learner: Learner, timeout: float) -> None:
+async def _wait_for_ssh_while_learning(work: NodeWork, learner: AddressLearner, timeout: float) -> None:
     """Wait for SSH, and keep learning: the host follows the node's address in the inventory."""
 
-    def report(attempt: Try) -> None:
-        elsewhere = _elsewhere(work)
-        work.progress(f"SSH: {attempt.reason}" if elsewhere is None else without_node(elsewhere.message, work.node))
+    def report(attempt: FailedAttempt) -> None:
+        elsewhere = _wrong_address_error(work)
+        work.show_progress(
+            f"SSH: {attempt.reason}" if elsewhere is None else without_node(elsewhere.message, work.node)
+        )
 
-    waiting = asyncio.create_task(installer(work).wait_up(timeout, on_try=report), name=f"SSH of {work.node}")
+    waiting = asyncio.create_task(
+        running_installer_host(work).wait_until_up(timeout, on_try=report), name=f"SSH of {work.node}"
+    )
     try:
         while not (await asyncio.wait((waiting,), timeout=1.0))[0]:
             await learner.poll()
@@ -362,7 +398,7 @@ async def _wait_up(work: NodeWork, learner: Learner, timeout: float) -> None:
         await asyncio.gather(waiting, return_exceptions=True)
 
 
-async def _vouch(work: NodeWork) -> None:
+async def _confirm_host_key(work: NodeWork) -> None:
     """Ask a person to confirm the host key, because the console showed no fingerprint in this boot: nobody was
     reading it, or the image prints none. A fingerprint that arrives late, from a slow BMC, answers the question too.
 
@@ -371,56 +407,56 @@ async def _vouch(work: NodeWork) -> None:
     """
     from plasmatui.remote.target import Role
 
-    shown = await work.site.hosts().offered(work.node, Role.INSTALLER)
-    seen = asyncio.create_task(_answer_when_seen(work, shown.sha256), name=f"host key of {work.node}")
+    shown = await work.site.hosts().read_host_fingerprint(work.node, Role.INSTALLER)
+    seen = asyncio.create_task(_answer_when_key_appears(work, shown.sha256), name=f"host key of {work.node}")
     try:
-        answer = await _ask(work, shown)
+        answer = await _ask_to_trust_key(work, shown)
     finally:
         seen.cancel()
         await asyncio.gather(seen, return_exceptions=True)
-    if answer == STOP:
-        raise NodeLeftError("stopped, because the operator rejected its host key")
-    if shown.sha256 not in work.site.boots.fingerprints(work.node):
-        text = f"{shown.sha256}, trusted by the operator in operation {work.number}"
-        work.site.boots.vouch(work.node, shown.sha256, text)
-    while shown.sha256 not in work.site.boots.fingerprints(work.node):
-        await work.site.boots.news(work.node, 0.5)
+    if answer == ANSWER_STOP:
+        raise NodeCancelledError("stopped, because the operator rejected its host key")
+    if shown.sha256 not in work.site.boots.host_key_fingerprints(work.node):
+        text = f"{shown.sha256}, trusted by the operator in operation {work.operation_number}"
+        work.site.boots.trust_host_key(work.node, shown.sha256, text)
+    while shown.sha256 not in work.site.boots.host_key_fingerprints(work.node):
+        await work.site.boots.wait_for_change(work.node, 0.5)
 
 
-async def _ask(work: NodeWork, shown: Fingerprint) -> str:
-    return await work.ask(
+async def _ask_to_trust_key(work: NodeWork, shown: Fingerprint) -> str:
+    return await work.ask_operator(
         f"{work.node}: its console showed no host key in this boot. If its output stopped when the kernel started, "
         f"the node may need another `serial_port` in the inventory. The installer that answers shows {shown.sha256} "
         f"({shown.algorithm}): compare it on the node's console with: ssh-keygen -lf "
         "/etc/ssh/ssh_host_ed25519_key.pub. For machines without a console, `ssh: {host_keys: accept-new}` in the "
         "inventory trusts installers without this question",
-        {TRUST: "trust it for this boot", **LEAVE},
+        {ANSWER_TRUST: "trust it for this boot", **STOP_CHOICE},
     )
 
 
-async def _answer_when_seen(work: NodeWork, fingerprint: str) -> None:
-    while fingerprint not in work.site.boots.fingerprints(work.node) or not work.answer(TRUST):
-        await work.site.boots.news(work.node, 1.0)
+async def _answer_when_key_appears(work: NodeWork, fingerprint: str) -> None:
+    while fingerprint not in work.site.boots.host_key_fingerprints(work.node) or not work.answer(ANSWER_TRUST):
+        await work.site.boots.wait_for_change(work.node, 1.0)
     work.log(f"the console showed {fingerprint} meanwhile")
 
 
-def _key_may_come(work: NodeWork) -> bool:
+def _awaits_console_fingerprint(work: NodeWork) -> bool:
     """Whether the login waits for a fingerprint that the console may still print."""
-    return work.site.inventory().ssh.host_keys != "accept-new" and not work.site.boots.fingerprints(work.node)
+    return work.site.inventory().ssh.host_keys != "accept-new" and not work.site.boots.host_key_fingerprints(work.node)
 
 
-def _without_network(work: NodeWork) -> NodeFailedError | None:
+def _no_network_error(work: NodeWork) -> NodeFailedError | None:
     """Return the failure if the node's console shows why its installer has no network."""
-    boot = _current(work)
+    boot = _boot_after_power_up(work)
     found = next((each for each in (boot.findings if boot else ()) if each.id == "installer-no-network"), None)
     if found is None:
         return None
-    return failure_of(work.node, found)
+    return error_from_finding(work.node, found)
 
 
-def _elsewhere(work: NodeWork) -> NodeFailedError | None:
+def _wrong_address_error(work: NodeWork) -> NodeFailedError | None:
     """Return the failure if the node booted with another address than the one at which SSH looks for it."""
-    inventory, seen = work.site.inventory(), work.site.boots.address(work.node)
+    inventory, seen = work.site.inventory(), work.site.boots.last_address(work.node)
     own, expected = inventory.ssh_entries.get(work.node), inventory.nodes[work.node].provisioning_ip
     if seen in ("", expected) or (own is not None and own.address) or (expected and inventory.pxe.builtin):
         return None

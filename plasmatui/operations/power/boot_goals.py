@@ -13,32 +13,32 @@ from plasmatui.inventory.machines import BootWay
 from plasmatui.model.boot import OTHER_SYSTEM, BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import Stage
-from plasmatui.operations.disk_unlock.passphrase import in_background, wait_for_system, while_unlocking
+from plasmatui.operations.disk_unlock.passphrase import in_background, run_while_unlocking, wait_for_system
 from plasmatui.operations.power import virtual_cd
-from plasmatui.operations.power.address_learning import Learner
+from plasmatui.operations.power.address_learning import AddressLearner
 from plasmatui.operations.power.architecture import check_architecture
-from plasmatui.operations.power.boot_wait import Goal, failure_of
-from plasmatui.operations.power.firewall import FirewallWatch
-from plasmatui.operations.power.stalled_boot import LOOP_LIMIT, SETTLED
-from plasmatui.operations.power.started_boot import boot_after
+from plasmatui.operations.power.boot_wait import BootGoal, error_from_finding
+from plasmatui.operations.power.firewall import FirewallMonitor
+from plasmatui.operations.power.stalled_boot import BOOT_LOOP_TIMEOUT, INSTALLER_HALT_GRACE
+from plasmatui.operations.power.started_boot import boot_started_by
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.polling import PollLoop
 
 if TYPE_CHECKING:
-    from plasmatui.remote.waiting import Try
+    from plasmatui.remote.waiting import FailedAttempt
 
-TO_NETWORK: Final = "rebooted-to-network"
-WRONG_BOOT: Final = "wrong-boot"
+REBOOTED_TO_NETWORK_ERROR: Final = "rebooted-to-network"
+WRONG_BOOT_ERROR: Final = "wrong-boot"
 
-PROBE: Final = 10.0
+SSH_PROBE_INTERVAL: Final = 10.0
 """Seconds between two SSH attempts while logs and console show nothing."""
 
-OTHER_KEY_TIMEOUT: Final = 30.0
+OTHER_HOST_KEY_TIMEOUT: Final = 30.0
 """Seconds for which a new system may show another host key at its login prompt."""
 
 
-class _FromDisk(Goal):
+class _DiskBootGoal(BootGoal):
     """A goal of a boot from the disk. Firmware may try the network first, and a system overcomes many errors. So only a
     dead end stops such a boot.
 
@@ -49,111 +49,113 @@ class _FromDisk(Goal):
 
     def __init__(self, *, toplevel: str = "", is_new: bool = False) -> None:
         self._toplevel = toplevel
-        self._is_new = is_new
-        self._announced_for = 0
+        self._is_newly_installed = is_new
+        self._announced_boot_number = 0
 
-    def check(self, work: NodeWork, boot: BootTimeline) -> None:
-        if boot.number != self._announced_for:  # the journal keeps only the signals of the present boot
-            self._announced_for = boot.number
-            self._announce(work)
+    def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
+        if boot.number != self._announced_boot_number:  # the journal keeps only the signals of the present boot
+            self._announced_boot_number = boot.number
+            self._announce_expected_system(work)
         if boot.outcome == "installer-up":
             raise NodeFailedError(
-                TO_NETWORK,
+                REBOOTED_TO_NETWORK_ERROR,
                 f"{work.node} came up in the installer instead of the system on its disk.",
                 remedy=f"Run `plasmatui bootdev disk {work.node} --persistent`, or change the boot order in its "
                 "firmware.",
             )
         if boot.error is not None and boot.error.id == OTHER_SYSTEM:
-            raise failure_of(work.node, boot.error)
+            raise error_from_finding(work.node, boot.error)
 
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:
         return boot.dead_end
 
-    def _announce(self, work: NodeWork) -> None:
+    def _announce_expected_system(self, work: NodeWork) -> None:
         """Tell the timeline which system is to come."""
         facts = work.site.state(work.node).facts
         identity = facts.identity("ssh")
-        if self._is_new:
-            work.site.boots.expect(work.node, self._toplevel, "")
+        if self._is_newly_installed:
+            work.site.boots.expect_system(work.node, self._toplevel, "")
         elif facts.system is not None and identity is not None:
-            work.site.boots.expect(work.node, self._toplevel or facts.system.next, identity.hostname)
+            work.site.boots.expect_system(work.node, self._toplevel or facts.system.next, identity.hostname)
 
 
-class System(_FromDisk):
+class SystemSshGoal(_DiskBootGoal):
     """The goal that the node's system answers on SSH. An encrypted disk is opened, or holds the node: see
     `wait_for_system`.
 
     Args:
-        other_than: the id of the boot before.
+        previous_boot_id: the id of the boot before.
     """
 
-    def __init__(self, *, other_than: str = "", toplevel: str = "", is_new: bool = False) -> None:
+    def __init__(self, *, previous_boot_id: str = "", toplevel: str = "", is_new: bool = False) -> None:
         super().__init__(toplevel=toplevel, is_new=is_new)
-        self._other_than = other_than
-        self._has_other_key = False
+        self._previous_boot_id = previous_boot_id
+        self._has_other_host_key = False
         self._other_key_since: float | None = None
 
-    async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
-        self._announce(work)
-        await wait_for_system(work, timeout, other_than=self._other_than, look=follow, on_try=self._note)
+    async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
+        self._announce_expected_system(work)
+        await wait_for_system(
+            work, timeout, other_than=self._previous_boot_id, check_boot=follow, on_try=self._on_ssh_attempt
+        )
 
-    def _note(self, attempt: Try) -> None:
-        from plasmatui.remote.connection_errors import Why
+    def _on_ssh_attempt(self, attempt: FailedAttempt) -> None:
+        from plasmatui.remote.connection_errors import ConnectFailure
 
-        self.old_boot_answers = attempt.same_boot
-        self._has_other_key = attempt.why is Why.HOST_KEY
+        self.old_boot_answers = attempt.is_same_boot
+        self._has_other_host_key = attempt.connect_failure is ConnectFailure.HOST_KEY
 
-    def check(self, work: NodeWork, boot: BootTimeline) -> None:
-        super().check(work, boot)
+    def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
+        super().check_boot(work, boot)
         # An earlier installation on another disk looks the same on the console, but lacks the new host key.
-        if not (self._is_new and self._has_other_key and boot.outcome == "healthy"):
+        if not (self._is_newly_installed and self._has_other_host_key and boot.outcome == "healthy"):
             self._other_key_since = None
         elif self._other_key_since is None:
             self._other_key_since = time.monotonic()
-        elif time.monotonic() - self._other_key_since >= OTHER_KEY_TIMEOUT:
+        elif time.monotonic() - self._other_key_since >= OTHER_HOST_KEY_TIMEOUT:
             self._other_key_since = None
             cause = (
                 "A system without the installed SSH host key has booted. It is another one, unless your configuration "
                 "gives sshd other keys."
             )
-            work.site.boots.stage(work.node, Stage.DISK_BOOT, "failed", cause)
+            work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "failed", cause)
 
 
-class LoginPrompt(_FromDisk):
+class LoginPromptGoal(_DiskBootGoal):
     """The goal that the timeline shows that the system on the disk is up. This needs no login."""
 
-    async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
-        self._announce(work)
-        await while_unlocking(work, poll_until(work, lambda: self._is_shown(work), timeout, follow))
+    async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
+        self._announce_expected_system(work)
+        await run_while_unlocking(work, poll_until_reached(work, lambda: self._is_shown(work), timeout, follow))
 
     async def _is_shown(self, work: NodeWork) -> bool:
-        boot = boot_after(work, "power-up")
+        boot = boot_started_by(work, "power-up")
         return boot is not None and boot.outcome == "healthy"
 
 
-class FromNetwork(Goal):
+class NetworkBootGoal(BootGoal):
     """A goal that needs each stage of a network boot, so that any error stops the boot."""
 
-    after_halt = SETTLED
+    grace_after_halt = INSTALLER_HALT_GRACE
 
-    def check(self, work: NodeWork, boot: BootTimeline) -> None:
+    def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
         if boot.network_error is not None and (boot.is_up_from_disk or boot.dead_end):
             cause = f"The network boot failed, so it fell back to its disk. {boot.network_error.cause}"
-            raise failure_of(work.node, replace(boot.network_error, id=WRONG_BOOT, cause=cause))
+            raise error_from_finding(work.node, replace(boot.network_error, id=WRONG_BOOT_ERROR, cause=cause))
 
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:
-        return (boot.outcome == "stopped" or boot.dead_end) and not iso_still_tries(work, boot)
+        return (boot.outcome == "stopped" or boot.dead_end) and not is_iso_still_trying(work, boot)
 
 
-class Installer(FromNetwork):
+class InstallerGoal(NetworkBootGoal):
     """The goal that something is up that may be our installer. The steps after the wait check whether it is."""
 
-    def __init__(self, learner: Learner) -> None:
+    def __init__(self, learner: AddressLearner) -> None:
         self._learner = learner
         self._is_learning = False
 
-    async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
-        firewall = FirewallWatch(work, work.history.begun("power-up"))
+    async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
+        firewall = FirewallMonitor(work, work.history.started_at("power-up"))
 
         async def is_reached() -> bool:
             if await self._is_up(work) or probe.done():
@@ -164,28 +166,28 @@ class Installer(FromNetwork):
             return False
 
         try:
-            async with in_background(_probe(work), f"probe {work.node}") as probe:
-                await poll_until(work, is_reached, timeout, follow)
+            async with in_background(_probe_installer_ssh(work), f"probe {work.node}") as probe:
+                await poll_until_reached(work, is_reached, timeout, follow)
         except NodeFailedError as error:
-            raise firewall.explain(error) from None
+            raise firewall.refine_error(error) from None
         finally:
-            firewall.clear()
+            firewall.clear_finding()
 
     async def _is_up(self, work: NodeWork) -> bool:
         self._is_learning = await self._learner.poll()
         check_architecture(work)
         await virtual_cd.eject_if_kernel_runs(work)
-        boot = boot_after(work, "power-up")
+        boot = boot_started_by(work, "power-up")
         if boot is None:
             return False
         device_is_unknown = any(span.stage is Stage.DISK_BOOT and span.inferred for span in boot.stages)
         return boot.outcome == "installer-up" or (boot.is_up_from_disk and device_is_unknown)
 
-    def check(self, work: NodeWork, boot: BootTimeline) -> None:
-        super().check(work, boot)
+    def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
+        super().check_boot(work, boot)
         if boot.is_up_from_disk:
             raise NodeFailedError(
-                WRONG_BOOT,
+                WRONG_BOOT_ERROR,
                 f"{work.node} came up from its disk instead of the network. Check the boot order in its firmware. "
                 f"`plasmatui timeline {work.node}` shows whether the boot server answered.",
             )
@@ -194,10 +196,11 @@ class Installer(FromNetwork):
         return not self._is_learning and super().has_stopped(work, boot)
 
 
-async def poll_until(
+async def poll_until_reached(
     work: NodeWork, is_reached: Callable[[], Awaitable[bool]], timeout: float, follow: Callable[[], None]
 ) -> None:
-    """`Goal.reach` for a goal that is polled. `is_reached` may ask a person, so its time does not count."""
+    """`BootGoal.wait_until_reached` for a goal that is polled. `is_reached` may ask a person, so its time does not
+    count."""
     waited = 0.0
     while waited < timeout:
         work.check_identity()
@@ -205,33 +208,33 @@ async def poll_until(
             return
         follow()
         before = time.monotonic()
-        await work.site.boots.news(work.node, 1.0)
+        await work.site.boots.wait_for_change(work.node, 1.0)
         waited += time.monotonic() - before
     raise TimeoutError
 
 
-def iso_still_tries(work: NodeWork, boot: BootTimeline) -> bool:
+def is_iso_still_trying(work: NodeWork, boot: BootTimeline) -> bool:
     """Whether the ISO's script may yet reach the server. It tries the NICs in turn, and shows each failure."""
     gave_up = any(finding.id == "iso-no-network" for finding in boot.findings)
     if gave_up or not boot.stages or work.site.inventory().boot_way(work.node) is not BootWay.CD:
         return False
     span = boot.stages[-1]
-    return span.stage is Stage.IPXE_SCRIPT and time.time() - (span.heard or span.begin or 0.0) < LOOP_LIMIT
+    return span.stage is Stage.IPXE_SCRIPT and time.time() - (span.heard or span.begin or 0.0) < BOOT_LOOP_TIMEOUT
 
 
-async def _probe(work: NodeWork) -> None:
+async def _probe_installer_ssh(work: NodeWork) -> None:
     """Wait until SSH answers at the installer's address. This detects machines that boot without console output."""
     from plasmatui.remote.target import NoAddressError, Role
 
-    while boot_after(work, "power-up") is None:
-        await work.site.boots.news(work.node, PROBE)
-    await asyncio.sleep(PROBE)
-    async for _ in Polls(PROBE):
+    while boot_started_by(work, "power-up") is None:
+        await work.site.boots.wait_for_change(work.node, SSH_PROBE_INTERVAL)
+    await asyncio.sleep(SSH_PROBE_INTERVAL)
+    async for _ in PollLoop(SSH_PROBE_INTERVAL):
         try:
-            await work.site.hosts().offered(work.node, Role.INSTALLER)
+            await work.site.hosts().read_host_fingerprint(work.node, Role.INSTALLER)
         except NoAddressError:
             continue  # it may be learnt yet
         except CommandError as error:
-            work.log_attempt(error.fault)
+            work.log_ssh_wait(error.fault)
         else:
             return

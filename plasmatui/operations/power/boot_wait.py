@@ -16,56 +16,56 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Power
 from plasmatui.operations.disk_unlock.passphrase import in_background
-from plasmatui.operations.power.stalled_boot import GRACE, Standstill
-from plasmatui.operations.power.started_boot import boot_after
+from plasmatui.operations.power.stalled_boot import STALL_GRACE, StallTimer
+from plasmatui.operations.power.started_boot import boot_started_by
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.text import last_lines
 
-SHUTDOWN_HANGS: Final = "shutdown-hangs"
-STALLED: Final = "stalled"
+SHUTDOWN_HANGS_ERROR: Final = "shutdown-hangs"
+STALLED_ERROR: Final = "stalled"
 
-PRESS: Final = "press its power button now"
+PRESS_POWER_BUTTON_TEXT: Final = "press its power button now"
 
-TIMEOUT: Final = 1710.0
+BOOT_WAIT_TIMEOUT: Final = 1710.0
 """Seconds for a boot. Its step has 1800, as Ironic allows, and the wait must end first to say what it has seen."""
 
-OFF_TIMEOUT: Final = 60.0
+MAX_OFF_SECONDS_IN_BOOT: Final = 60.0
 """Seconds for which a booting machine may be off. Firmware cuts the power for some seconds to apply a setting."""
 
-SLOW_SHUTDOWN: Final = 100.0
+SLOW_SHUTDOWN_SECONDS: Final = 100.0
 """Seconds after which a shutdown is logged as hanging. systemd gives a unit 90 s (DefaultTimeoutStopSec)."""
 
-CONSOLE_INTERVAL: Final = 10.0
-CONSOLE_BYTES: Final = 1024
-CONSOLE_LINES: Final = 3
+CONSOLE_READ_INTERVAL: Final = 10.0
+CONSOLE_TAIL_BYTES: Final = 1024
+CONSOLE_TAIL_LINES: Final = 3
 
-_HOLDS_SHUTDOWN: Final = re.compile(r"(?:A stop job is running|Job \S+/stop running|Waiting for process:).*")
+_STOP_JOB_RE: Final = re.compile(r"(?:A stop job is running|Job \S+/stop running|Waiting for process:).*")
 """systemd's words for what it waits for (src/core/manager.c, src/shared/killall.c)."""
 
-_ENDS_SHUTDOWN: Final = re.compile(r"\breboot: ")
-_SEE_CONSOLE: Final = (
+_SHUTDOWN_END_RE: Final = re.compile(r"\breboot: ")
+_SEE_CONSOLE_ADVICE: Final = (
     "Check how far it got in `plasmatui console NODE` or on its screen, and read `plasmatui sel NODE`."
 )
 
 
-class Goal(ABC):
+class BootGoal(ABC):
     """What a boot is to reach. Each wait has a goal of its own.
 
     Attributes:
-        after_halt: see `Standstill`.
+        grace_after_halt: see `StallTimer`.
         obstacle: what holds the boot up outside the machine, for the step's progress; "" if nothing does.
         old_boot_answers: the boot that should have ended has answered the last attempt to log in.
     """
 
-    after_halt = GRACE
+    grace_after_halt = STALL_GRACE
     obstacle = ""
     old_boot_answers = False
 
     @abstractmethod
-    async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
+    async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
         """Return when the goal is reached. Call `follow` meanwhile, which raises if the boot has failed.
 
         Raises:
@@ -73,7 +73,7 @@ class Goal(ABC):
         """
 
     @abstractmethod
-    def check(self, work: NodeWork, boot: BootTimeline) -> None:
+    def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
         """Raise `NodeFailedError` if something else has come up."""
 
     @abstractmethod
@@ -81,30 +81,30 @@ class Goal(ABC):
         """Whether the boot cannot reach the goal from where it stands."""
 
 
-async def wait_for_boot(work: NodeWork, goal: Goal, *ordered: str) -> None:
+async def wait_for_boot(work: NodeWork, goal: BootGoal, *boot_steps: str) -> None:
     """Wait until a boot reaches its goal, and show where it is meanwhile.
 
     Args:
-        ordered: the steps that start a boot. The last one that ran counts.
+        boot_steps: the steps that start a boot. The last one that ran counts.
 
     Raises:
-        NodeFailedError: with the timeline's finding if the boot has stopped; `SHUTDOWN_HANGS`; `POWER_CUT`; as the
-            goal. At the time limit, it says how far the boot was seen to come.
+        NodeFailedError: with the timeline's finding if the boot has stopped; `SHUTDOWN_HANGS_ERROR`; `POWER_CUT`; as
+            the goal. At the time limit, it says how far the boot was seen to come.
         CommandError: the system is up, and SSH fails.
     """
-    wait = _Wait(work, goal, ordered)
-    async with in_background(wait.read_console(), f"console of {work.node}"):
+    wait = _BootWait(work, goal, boot_steps)
+    async with in_background(wait.follow_console(), f"console of {work.node}"):
         try:
-            await goal.reach(work, TIMEOUT, wait.follow)
+            await goal.wait_until_reached(work, BOOT_WAIT_TIMEOUT, wait.check_and_show_progress)
         except TimeoutError:
-            raise wait.why_late(None) from None
+            raise wait.timeout_error(None) from None
         except CommandError as error:
             if wait.is_fault_of_ssh(error):
                 raise
-            raise wait.why_late(error) from None
+            raise wait.timeout_error(error) from None
 
 
-def is_by_hand(node: str, site: Site) -> bool:
+def is_powered_by_hand(node: str, site: SiteAccess) -> bool:
     """Whether a person switches the node on. Only the built-in servers are sure to see it boot."""
     inventory = site.inventory()
     return (
@@ -112,150 +112,154 @@ def is_by_hand(node: str, site: Site) -> bool:
     )
 
 
-def failure_of(node: str, finding: Finding) -> NodeFailedError:
+def error_from_finding(node: str, finding: Finding) -> NodeFailedError:
     """Return a finding of a boot as the error of an operation."""
-    return _with_remedy(node, finding.id, f"{node}: {finding.cause}", finding.evidence, finding.remedy)
+    return _error_with_remedy(node, finding.id, f"{node}: {finding.cause}", finding.evidence, finding.remedy)
 
 
-def _with_remedy(node: str, id_: str, cause: str, evidence: tuple[str, ...], remedy: str) -> NodeFailedError:
+def _error_with_remedy(node: str, id_: str, cause: str, evidence: tuple[str, ...], remedy: str) -> NodeFailedError:
     return NodeFailedError(id_, cause, evidence, remedy.replace("NODE", node))
 
 
-def why_stopped(work: NodeWork, boot: BootTimeline) -> NodeFailedError:
+def stopped_boot_error(work: NodeWork, boot: BootTimeline) -> NodeFailedError:
     """Return the error with the finding that explains why a boot stopped."""
-    finding = boot.error or _stall_of(boot)
+    finding = boot.error or _stall_finding_of(boot)
     if finding is not None:
-        return failure_of(work.node, finding)
+        return error_from_finding(work.node, finding)
     reached = boot.reached or "the beginning"
-    return NodeFailedError(STALLED, f"{work.node}: the boot stopped after {reached}. Look at its console.")
+    return NodeFailedError(STALLED_ERROR, f"{work.node}: the boot stopped after {reached}. Look at its console.")
 
 
-def _stall_of(boot: BootTimeline) -> Finding | None:
-    return next((finding for finding in boot.findings if finding.id == STALLED), None)
+def _stall_finding_of(boot: BootTimeline) -> Finding | None:
+    return next((finding for finding in boot.findings if finding.id == STALLED_ERROR), None)
 
 
-class _Wait:
+class _BootWait:
     """What one wait has seen of its machine."""
 
-    def __init__(self, work: NodeWork, goal: Goal, ordered: tuple[str, ...]) -> None:
+    def __init__(self, work: NodeWork, goal: BootGoal, boot_steps: tuple[str, ...]) -> None:
         self._work = work
         self._goal = goal
-        self._ordered = ordered
-        self._began = time.monotonic()
-        self._last_on = self._began
-        self._standstill: Standstill | None = None
+        self._boot_steps = boot_steps
+        self._started_at = time.monotonic()
+        self._last_on_at = self._started_at
+        self._stall_timer: StallTimer | None = None
         self._halted_boots: set[int] = set()
-        self._console: tuple[str, ...] = ()
+        self._console_tail: tuple[str, ...] = ()
         self._has_logged_shutdown = False
 
-    def _boot(self) -> BootTimeline | None:
+    def _awaited_boot(self) -> BootTimeline | None:
         if self._goal.old_boot_answers:
             return None  # whatever the console shows is still of that one
-        return boot_after(self._work, *self._ordered)
+        return boot_started_by(self._work, *self._boot_steps)
 
-    async def read_console(self) -> None:
+    async def follow_console(self) -> None:
         """Keep the last lines that the console has shown since the boot was requested."""
         work = self._work
-        async for poll in Polls(CONSOLE_INTERVAL):
+        async for poll in PollLoop(CONSOLE_READ_INTERVAL):
             if poll.elapsed:
-                since = max(map(work.history.begun, self._ordered))
-                output = await work.site.console(work.node, since, CONSOLE_BYTES)
-                self._console = last_lines(output.replace(b"\r", b"\n"), CONSOLE_LINES)
+                since = max(map(work.history.started_at, self._boot_steps))
+                output = await work.site.console_since(work.node, since, CONSOLE_TAIL_BYTES)
+                self._console_tail = last_lines(output.replace(b"\r", b"\n"), CONSOLE_TAIL_LINES)
 
-    def follow(self) -> None:
+    def check_and_show_progress(self) -> None:
         """Show where the boot is. Raises `NodeFailedError` if it has failed."""
         work = self._work
         self._check_power()
-        boot = self._boot()
+        boot = self._awaited_boot()
         if boot is None:
-            self._standstill = None
-            work.progress(self._goal.obstacle or self._before_boot())
+            self._stall_timer = None
+            work.show_progress(self._goal.obstacle or self._describe_wait_for_boot())
             return
-        self._goal.check(work, boot)
+        self._goal.check_boot(work, boot)
         if self._goal.has_stopped(work, boot):
-            self._follow_stop(boot)
+            self._handle_stopped_boot(boot)
             return
-        self._standstill = None
+        self._stall_timer = None
         percent = boot.stages[-1].percent if boot.stages else None
-        work.progress(self._goal.obstacle or _position(boot), percent)
+        work.show_progress(self._goal.obstacle or _describe_progress(boot), percent)
 
     def _check_power(self) -> None:
         work = self._work
         power = work.site.state(work.node).power
         if power.value is not Power.OFF or power.by:  # whoever has switched it off may switch it on again
-            self._last_on = time.monotonic()
-        elif time.monotonic() - self._last_on >= OFF_TIMEOUT:
+            self._last_on_at = time.monotonic()
+        elif time.monotonic() - self._last_on_at >= MAX_OFF_SECONDS_IN_BOOT:
             text = f"{work.node} is off, although no operation has switched it off"
-            raise NodeFailedError(POWER_CUT, text, self._evidence())
+            raise NodeFailedError(POWER_CUT, text, self._console_evidence())
 
-    def _follow_stop(self, boot: BootTimeline) -> None:
+    def _handle_stopped_boot(self, boot: BootTimeline) -> None:
         if boot.halted:
             self._halted_boots.add(boot.number)
-        self._standstill = self._standstill or Standstill(self._goal.after_halt)
-        left = self._standstill.left(boot)
+        self._stall_timer = self._stall_timer or StallTimer(self._goal.grace_after_halt)
+        left = self._stall_timer.seconds_left(boot)
         resets_in_a_loop = len(self._halted_boots) > 1  # with panic=N, a boot never stands still for long
         if left <= 0 or resets_in_a_loop:
-            raise why_stopped(self._work, boot)
-        self._work.progress(f"stopped at {_stage(boot)}; the boot fails in {left:.0f} s if it makes no progress")
+            raise stopped_boot_error(self._work, boot)
+        self._work.show_progress(
+            f"stopped at {_last_stage_text(boot)}; the boot fails in {left:.0f} s if it makes no progress"
+        )
 
-    def _before_boot(self) -> str:
+    def _describe_wait_for_boot(self) -> str:
         """Return what the machine does while its boot has not begun."""
         work = self._work
-        stop_job = self._stop_job()
+        stop_job = self._find_stop_job()
         if not stop_job and not self._goal.old_boot_answers:
-            asked_for_power = self._ordered == ("power-up",) and is_by_hand(work.node, work.site)
-            return PRESS if asked_for_power else "no sign of its boot yet"
+            asked_for_power = self._boot_steps == ("power-up",) and is_powered_by_hand(work.node, work.site)
+            return PRESS_POWER_BUTTON_TEXT if asked_for_power else "no sign of its boot yet"
         text = f"it is still shutting down: {stop_job or 'the old system answers on SSH'}"
-        if time.monotonic() - self._began >= SLOW_SHUTDOWN and not self._has_logged_shutdown:
+        if time.monotonic() - self._started_at >= SLOW_SHUTDOWN_SECONDS and not self._has_logged_shutdown:
             self._has_logged_shutdown = True
-            work.log(f"{text}. {FINDINGS[SHUTDOWN_HANGS].remedy.replace('NODE', work.node)}")
+            work.log(f"{text}. {FINDINGS[SHUTDOWN_HANGS_ERROR].remedy.replace('NODE', work.node)}")
         return text
 
-    def _stop_job(self) -> str:
+    def _find_stop_job(self) -> str:
         """Return what the console says that the shutdown waits for, or ""."""
-        for line in reversed(self._console):
-            if _ENDS_SHUTDOWN.search(line):
+        for line in reversed(self._console_tail):
+            if _SHUTDOWN_END_RE.search(line):
                 break
-            if found := _HOLDS_SHUTDOWN.search(line):
+            if found := _STOP_JOB_RE.search(line):
                 return found[0]
         return ""
 
-    def _evidence(self) -> tuple[str, ...]:
-        return tuple(f"console: {line}" for line in self._console)
+    def _console_evidence(self) -> tuple[str, ...]:
+        return tuple(f"console: {line}" for line in self._console_tail)
 
     def is_fault_of_ssh(self, error: CommandError) -> bool:
         """Whether an error of SSH is the cause, and not only what follows from a boot that has not ended."""
-        boot = self._boot()
-        is_early = time.monotonic() - self._began < TIMEOUT - 1.0
+        boot = self._awaited_boot()
+        is_early = time.monotonic() - self._started_at < BOOT_WAIT_TIMEOUT - 1.0
         return error.lasting or is_early or (boot is not None and boot.outcome == "healthy")
 
-    def why_late(self, ssh_error: CommandError | None) -> NodeFailedError:
+    def timeout_error(self, ssh_error: CommandError | None) -> NodeFailedError:
         """Return the failure of a boot whose time is up."""
         node = self._work.node
-        boot = self._boot()
-        limit = units.duration(TIMEOUT)
-        if boot is None and (self._stop_job() or self._goal.old_boot_answers):
-            sign = self._stop_job() or "the old system still answers on SSH"
-            return NodeFailedError(SHUTDOWN_HANGS, f"{node} did not shut down within {limit}: {sign}", self._evidence())
+        boot = self._awaited_boot()
+        limit = units.duration(BOOT_WAIT_TIMEOUT)
+        if boot is None and (self._find_stop_job() or self._goal.old_boot_answers):
+            sign = self._find_stop_job() or "the old system still answers on SSH"
+            return NodeFailedError(
+                SHUTDOWN_HANGS_ERROR, f"{node} did not shut down within {limit}: {sign}", self._console_evidence()
+            )
         text = f"{node} did not come up within {limit}. "
         if boot is None:
             text += "Neither a console nor a log has shown anything of its boot."
         else:
-            text += f'Its boot was last seen at "{_stage(boot)}".'
-            if finding := boot.error or _stall_of(boot):
-                return _with_remedy(node, finding.id, f"{text} {finding.cause}", finding.evidence, finding.remedy)
+            text += f'Its boot was last seen at "{_last_stage_text(boot)}".'
+            if finding := boot.error or _stall_finding_of(boot):
+                return _error_with_remedy(node, finding.id, f"{text} {finding.cause}", finding.evidence, finding.remedy)
         id_ = "timeout" if ssh_error is None else ssh_error.id
-        return _with_remedy(node, id_, text, self._evidence(), _SEE_CONSOLE)
+        return _error_with_remedy(node, id_, text, self._console_evidence(), _SEE_CONSOLE_ADVICE)
 
 
-def _stage(boot: BootTimeline) -> str:
+def _last_stage_text(boot: BootTimeline) -> str:
     return boot.stages[-1].stage.words if boot.stages else "the beginning"
 
 
-def _position(boot: BootTimeline) -> str:
+def _describe_progress(boot: BootTimeline) -> str:
     """Return the stage of a running boot, and what seems to hold it up."""
-    finding = boot.error or _stall_of(boot)
+    finding = boot.error or _stall_finding_of(boot)
     if finding is not None:
-        return f"{_stage(boot)}: {finding.cause}"
+        return f"{_last_stage_text(boot)}: {finding.cause}"
     usual = boot.stages[-1].usual if boot.stages else None
-    return f"{_stage(boot)}, usually {usual:.0f} s" if usual else _stage(boot)
+    return f"{_last_stage_text(boot)}, usually {usual:.0f} s" if usual else _last_stage_text(boot)

@@ -15,47 +15,56 @@ from plasmatui.model.node import Finding
 from plasmatui.model.operation import BootDeviceOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import StepResult
-from plasmatui.operations.kind import does
+from plasmatui.operations.kind import implements
 from plasmatui.operations.power import virtual_cd
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.timeouts import ASK_LIMIT
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 
-UNVERIFIED = "unverified: the BMC cannot report it"
-NO_MODE = "the BMC cannot set the firmware mode, so the machine boots in the mode that its firmware is set to"
-UNKNOWN_MODE = "no firmware mode is known. A UEFI machine needs --uefi, or `firmware: uefi` in the inventory"
-KEPT_BIOS = "it boots in BIOS mode, as before. A UEFI machine needs --uefi, or `firmware: uefi` in the inventory"
-IN_POST = "the BMC accepts no boot override during the self-test, so the override is set while the machine is off"
-KEPT = "the BMC applies the override to every boot, not only the next. Run `plasmatui bootdev none` after the boot"
+UNVERIFIED_NOTE = "unverified: the BMC cannot report it"
+MODE_NOT_SETTABLE_NOTE = (
+    "the BMC cannot set the firmware mode, so the machine boots in the mode that its firmware is set to"
+)
+UNKNOWN_MODE_NOTE = "no firmware mode is known. A UEFI machine needs --uefi, or `firmware: uefi` in the inventory"
+STILL_BIOS_MODE_NOTE = (
+    "it boots in BIOS mode, as before. A UEFI machine needs --uefi, or `firmware: uefi` in the inventory"
+)
+REFUSED_IN_POST_NOTE = (
+    "the BMC accepts no boot override during the self-test, so the override is set while the machine is off"
+)
+PERSISTENT_OVERRIDE_NOTE = (
+    "the BMC applies the override to every boot, not only the next. Run `plasmatui bootdev none` after the boot"
+)
 
-READ_OVERRIDE = "read-override"
+READ_OVERRIDE_STEP = "read-override"
 """The id of the step "read-boot" in an operation that also reboots, where the reading of the boot id has that name."""
 
 
-def steps(order: BootDeviceOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: BootDeviceOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: read, set, read back."""
-    return override_steps(order.boot, node, site)
+    return boot_override_steps(order.boot, node, site)
 
 
-def override_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
+def boot_override_steps(boot: BootDevice, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that set a boot override and read it back."""
-    boot = in_mode(boot, node, site)
-    read = site.machines.describe(node, "bootdev")
-    limit = ASK_LIMIT if boot.image is None else 2 * ASK_LIMIT  # BMCs read from an image before they accept it
-    set_ = f"Set the boot device to {_plan_text(boot)}"
+    boot = with_firmware_mode(boot, node, site)
+    read = site.bmcs.describe_call(node, "bootdev")
+    # BMCs read from an image before they accept it.
+    timeout = BMC_CALL_TIMEOUT if boot.image is None else 2 * BMC_CALL_TIMEOUT
+    set_ = f"Set the boot device to {_describe_for_plan(boot)}"
     return (
-        Step("read-boot", "Read the boot device", read, ASK_LIMIT, phase=Phase.BOOT),
-        Step("set-boot", set_, site.machines.describe(node, boot), limit, effect=Effect.HARMLESS, repeatable=True),
-        Step("verify-boot", "Read it back and compare", read, ASK_LIMIT),
+        Step("read-boot", "Read the boot device", read, BMC_CALL_TIMEOUT, phase=Phase.BOOT),
+        Step("set-boot", set_, site.bmcs.describe_call(node, boot), timeout, effect=Effect.HARMLESS, repeatable=True),
+        Step("verify-boot", "Read it back and compare", read, BMC_CALL_TIMEOUT),
     )
 
 
-def level(order: BootDeviceOrder) -> int:
+def confirmation_level(order: BootDeviceOrder) -> int:
     return 2 if order.boot.persistent else 1
 
 
-def _plan_text(boot: BootDevice) -> str:
+def _describe_for_plan(boot: BootDevice) -> str:
     if boot.device is Device.NONE:
         return "none (no override)" + (", and eject the virtual CD" if boot.image == "" else "")
     mode = {True: ", UEFI", False: ", BIOS mode", None: ""}[boot.uefi]
@@ -63,7 +72,7 @@ def _plan_text(boot: BootDevice) -> str:
     return f"{boot.device} for {'every boot' if boot.persistent else 'the next boot'}{mode}{image}"
 
 
-def in_mode(boot: BootDevice, node: str, site: Site) -> BootDevice:
+def with_firmware_mode(boot: BootDevice, node: str, site: SiteAccess) -> BootDevice:
     """Return the override with the node's firmware mode from the inventory, unless it has one already."""
     bmc = site.inventory().bmcs.get(node)
     if boot.uefi is not None or boot.device is Device.NONE or bmc is None or not bmc.firmware:
@@ -71,22 +80,25 @@ def in_mode(boot: BootDevice, node: str, site: Site) -> BootDevice:
     return msgspec.structs.replace(boot, uefi=bmc.firmware == "uefi")
 
 
-@does(BootDeviceOrder, steps, level=level, resumes=False)
+@implements(BootDeviceOrder, plan_steps, confirmation_level=confirmation_level, is_resumable=False)
 async def set_boot_device(work: NodeWork, order: BootDeviceOrder) -> None:
     """Set the override and read it back. If the BMC cannot report it, it stays unverified, which is not a failure."""
-    work.update(message=await override(work, order.boot, work.update))
+    work.update_record(message=await set_and_verify_override(work, order.boot, work.update_record))
 
 
-async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None], *, restarts: bool = False) -> str:
-    """Run the steps of `override_steps`. If neither the operation nor the inventory sets a firmware mode, the BMC's
-    mode is kept.
+async def set_and_verify_override(
+    work: NodeWork, wanted: BootDevice, on_reading: Callable[..., None], *, restarts: bool = False
+) -> str:
+    """Run the steps of `boot_override_steps`. If neither the operation nor the inventory sets a firmware mode, the
+    BMC's mode is kept.
 
     Some BMCs (sushy-emulator) have no one-time override. Their permanent one is accepted, and the returned note says
     so.
 
     Args:
-        tell: called with the override in words, as it was `before` and is `after`.
-        restarts: the caller restarts the machine next. It sets the override itself if `IN_POST` is returned.
+        on_reading: called with the override in words, as it was `before` and is `after`.
+        restarts: the caller restarts the machine next. It sets the override itself if `REFUSED_IN_POST_NOTE` is
+            returned.
 
     Returns:
         A note for the user, "" for none.
@@ -94,10 +106,10 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
     Raises:
         NodeFailedError: "override-reverted": the BMC reports another device or mode than was set.
     """
-    wanted = in_mode(wanted, work.node, work.site)
+    wanted = with_firmware_mode(wanted, work.node, work.site)
     chosen = wanted.uefi
-    before = await _read(work, READ_OVERRIDE if work.is_planned(READ_OVERRIDE) else "read-boot")
-    tell(before=words(before))
+    before = await _read_override(work, READ_OVERRIDE_STEP if work.is_planned(READ_OVERRIDE_STEP) else "read-boot")
+    on_reading(before=format_override(before))
     if chosen is None and before is not None:
         wanted = msgspec.structs.replace(wanted, uefi=before.uefi)
     in_post = False
@@ -111,52 +123,52 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
                 raise
             in_post = True
 
-    await work.act("set-boot", set_it)
+    await work.run_change_step("set-boot", set_it)
     if in_post:
-        work.amend(StepResult.SKIPPED, IN_POST)
-        work.skip("verify-boot", IN_POST)
-        return IN_POST
-    seen = await _read(work, "verify-boot")
+        work.correct_last_step(StepResult.SKIPPED, REFUSED_IN_POST_NOTE)
+        work.skip_step("verify-boot", REFUSED_IN_POST_NOTE)
+        return REFUSED_IN_POST_NOTE
+    seen = await _read_override(work, "verify-boot")
     if seen is None:
-        tell(after=words(wanted))
-        work.tell(BootDeviceSeen(wanted, None))
-        return UNVERIFIED
+        on_reading(after=format_override(wanted))
+        work.record_event(BootDeviceSeen(wanted, None))
+        return UNVERIFIED_NOTE
     unknown = wanted.uefi is None and seen.uefi is False
     if unknown:  # IPMI cannot leave the mode open: its bit was clear, which on this BMC means nothing
         seen = msgspec.structs.replace(seen, uefi=None)
-    tell(after=words(seen))
-    kept = not wanted.persistent and same(msgspec.structs.replace(wanted, persistent=True), seen)
-    if kept or same(wanted, seen):
-        work.tell(BootDeviceSeen(seen, True))
-        work.tell(FindingCleared("override-reverted"))
+    on_reading(after=format_override(seen))
+    kept = not wanted.persistent and is_same_override(msgspec.structs.replace(wanted, persistent=True), seen)
+    if kept or is_same_override(wanted, seen):
+        work.record_event(BootDeviceSeen(seen, True))
+        work.record_event(FindingCleared("override-reverted"))
         if kept and seen.device is not Device.NONE:
-            return KEPT
+            return PERSISTENT_OVERRIDE_NOTE
         if seen.device in (Device.PXE, Device.DISK):
-            return UNKNOWN_MODE if unknown else _about_mode(chosen, seen)
+            return UNKNOWN_MODE_NOTE if unknown else _firmware_mode_note(chosen, seen)
         return ""
     if restarts and before is not None and before.device is seen.device is Device.DISK and not seen.persistent:
-        return UNVERIFIED  # VirtualBMC reports the device of a running domain until that is switched off
-    message = f"{work.node}: {words(wanted)} was set, but the BMC reports {words(seen)}"
-    work.amend(StepResult.FAILED, message)
-    work.tell(BootDeviceSeen(seen, False))
+        return UNVERIFIED_NOTE  # VirtualBMC reports the device of a running domain until that is switched off
+    message = f"{work.node}: {format_override(wanted)} was set, but the BMC reports {format_override(seen)}"
+    work.correct_last_step(StepResult.FAILED, message)
+    work.record_event(BootDeviceSeen(seen, False))
     kind = FINDINGS["override-reverted"]
-    work.tell(FindingRaised(Finding(kind.id, kind.severity, kind.cause, kind.remedy, time.time(), (message,))))
+    work.record_event(FindingRaised(Finding(kind.id, kind.severity, kind.cause, kind.remedy, time.time(), (message,))))
     raise NodeFailedError(kind.id, message, remedy=kind.remedy.replace("NODE", work.node))
 
 
-def _about_mode(chosen: bool | None, seen: BootDevice) -> str:
+def _firmware_mode_note(chosen: bool | None, seen: BootDevice) -> str:
     """Return a note about the firmware mode that was read back. `chosen` is the mode that the operation or the
     inventory has set, or None."""
     if chosen is None:
-        return KEPT_BIOS if seen.uefi is False else ""
-    return NO_MODE if seen.uefi is None else ""
+        return STILL_BIOS_MODE_NOTE if seen.uefi is False else ""
+    return MODE_NOT_SETTABLE_NOTE if seen.uefi is None else ""
 
 
-async def _read(work: NodeWork, id_: str) -> BootDevice | None:
-    return await work.look(id_, lambda: work.controller().boot_device())
+async def _read_override(work: NodeWork, id_: str) -> BootDevice | None:
+    return await work.run_read_step(id_, lambda: work.controller().boot_device())
 
 
-def same(wanted: BootDevice, seen: BootDevice) -> bool:
+def is_same_override(wanted: BootDevice, seen: BootDevice) -> bool:
     """Whether the override that was read back matches the one that was set, as far as the BMC reports it."""
     if wanted.device is Device.NONE:
         return seen.device is Device.NONE
@@ -166,7 +178,7 @@ def same(wanted: BootDevice, seen: BootDevice) -> bool:
     return (wanted.device, wanted.persistent) == (seen.device, seen.persistent)
 
 
-def words(boot: BootDevice | None) -> str:
+def format_override(boot: BootDevice | None) -> str:
     """Return a boot override in words: "pxe", "disk persistent uefi", or "unknown" if the BMC cannot report it."""
     if boot is None:
         return "unknown"

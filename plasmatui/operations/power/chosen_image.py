@@ -11,46 +11,46 @@ import msgspec
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import BootOrder, NodePlan, Step
-from plasmatui.operations.power.netboot import offers_of
+from plasmatui.operations.power.netboot import boot_offers_of
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.ssh import installer
-from plasmatui.operations.runner.timeouts import ASK_LIMIT
+from plasmatui.operations.runner.ssh import running_installer_host
+from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 from plasmatui.pxe.images.choice import login_fault
 from plasmatui.pxe.images.chosen import ChosenImage, find_image
 from plasmatui.pxe.images.store import Store, StoreError
-from plasmatui.remote.retrying import ask
+from plasmatui.remote.retrying import run_with_retries
 
 
-def check_step(node: str) -> Step:
-    """Return the step of `check_running`."""
+def check_image_step(node: str) -> Step:
+    """Return the step of `check_running_image`."""
     return Step(
         "check-image",
         "Check that it is running the chosen image",
         f"ssh {node} (installer) cat /proc/cmdline",
-        ASK_LIMIT,
+        BMC_CALL_TIMEOUT,
     )
 
 
-async def planned(
+async def pin_image_and_check_plans(
     order: BootOrder, plans: Sequence[NodePlan], inventory: Inventory
 ) -> tuple[BootOrder, tuple[NodePlan, ...]]:
     """Return the order with the image's version, so that a later deployment does not change what was confirmed. Nodes
     that cannot boot the image are skipped."""
     try:
-        image = await _find(inventory, order.netboot)
+        image = await _find_image(inventory, order.netboot)
     except StoreError as error:
-        return order, tuple(_refused(plan, f"{error}; {error.hint}") for plan in plans)
-    if not inventory.pxe.builtin and offers_of(inventory) is None:
+        return order, tuple(_refused_plan(plan, f"{error}; {error.hint}") for plan in plans)
+    if not inventory.pxe.builtin and boot_offers_of(inventory) is None:
         why = "only plasmatui serve can give it a chosen image. Run that on this host, as the engine's user"
-        return order, tuple(_refused(plan, why) for plan in plans)
+        return order, tuple(_refused_plan(plan, why) for plan in plans)
 
     def checked(plan: NodePlan) -> NodePlan:
         profile = inventory.profiles.get(inventory.nodes[plan.node].profile)
         if profile is not None and not ARCHITECTURES[profile.arch].startswith(image.architecture):
-            return _refused(plan, f"its profile is for {profile.arch}, and {image.name} for {image.architecture}")
+            return _refused_plan(plan, f"its profile is for {profile.arch}, and {image.name} for {image.architecture}")
         if fault := login_fault(image.netboot, image.profile, inventory.nodes[plan.node], inventory):
-            return _refused(plan, fault)
+            return _refused_plan(plan, fault)
         return msgspec.structs.replace(
             plan, notes=(*plan.notes, f"it will boot the image {image.name} for this boot only")
         )
@@ -58,17 +58,19 @@ async def planned(
     return msgspec.structs.replace(order, netboot=image.name), tuple(map(checked, plans))
 
 
-async def expected_init(work: NodeWork, name: str) -> str:
+async def expected_init_path(work: NodeWork, name: str) -> str:
     """Return the image's `init=`. Raises NodeFailedError if the image has been removed since the plan."""
     try:
-        return (await _find(work.site.inventory(), name)).netboot.init
+        return (await _find_image(work.site.inventory(), name)).netboot.init
     except StoreError as error:
         raise NodeFailedError("other-image", f"{work.node}: {error}; {error.hint}") from None
 
 
-async def check_running(work: NodeWork, name: str, init: str) -> None:
+async def check_running_image(work: NodeWork, name: str, init: str) -> None:
     """Fail if the machine runs another image. A boot service of an earlier version does not know of the choice."""
-    done = await ask(installer(work), ("cat", "/proc/cmdline"), limit=work.limit("check-image") * 0.9, check=True)
+    done = await run_with_retries(
+        running_installer_host(work), ("cat", "/proc/cmdline"), timeout=work.timeout_of("check-image") * 0.9, check=True
+    )
     if f"init={init}".encode() not in done.out.split():
         raise NodeFailedError(
             "other-image",
@@ -77,9 +79,9 @@ async def check_running(work: NodeWork, name: str, init: str) -> None:
         )
 
 
-async def _find(inventory: Inventory, name: str) -> ChosenImage:
+async def _find_image(inventory: Inventory, name: str) -> ChosenImage:
     return await asyncio.to_thread(find_image, Store(Path(inventory.pxe.assets)), name)
 
 
-def _refused(plan: NodePlan, why: str) -> NodePlan:
+def _refused_plan(plan: NodePlan, why: str) -> NodePlan:
     return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="refused")

@@ -12,59 +12,74 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.watch.offers import BootOffer
 
-FINDING: Final = "nothing-after-offer"
+NOTHING_AFTER_OFFER_FINDING: Final = "nothing-after-offer"
 
-FINDING_AFTER: Final = 45.0
+FINDING_DELAY: Final = 45.0
 """Seconds without a request until the finding. Firmware waits up to 32 s for further offers (PXE 2.1)."""
-OWN_CARD_LIMIT: Final = 120.0
+OWN_NIC_TIMEOUT: Final = 120.0
 """Seconds until the operation fails, if the NIC is the node's."""
-UNKNOWN_CARD_LIMIT: Final = 900.0
+UNKNOWN_NIC_TIMEOUT: Final = 900.0
 """Seconds until the operation fails, if the NIC may be another machine's while the node still tests its memory."""
 
-_PROBE: Final = "02:"
+_PROBE_MAC_PREFIX: Final = "02:"
 """How the made-up MACs of our own probes for DHCP servers begin. No request ever follows those."""
 
 
-class FirewallWatch:
+class FirewallMonitor:
     """Follows the DHCP offers during one boot. `since` is the Unix time of its power command."""
 
     def __init__(self, work: NodeWork, since: float) -> None:
         self._work = work
         self._since = since
-        self._silent_since = 0.0
-        self._offer: BootOffer | None = None
-        self._raised = False
+        self._no_request_since = 0.0
+        self._unfollowed_offer: BootOffer | None = None
+        self._is_finding_raised = False
 
     def poll(self) -> bool:
         """Raise or clear the finding, and return whether it stands. Raises NodeFailedError when it has stood long."""
-        before, self._offer = self._offer, self._find_offer()
-        if self._offer is None:
-            self.clear()
+        before, self._unfollowed_offer = self._unfollowed_offer, self._find_offer()
+        if self._unfollowed_offer is None:
+            self.clear_finding()
             return False
         if before is None:  # firmware repeats its request, which is no progress
-            self._silent_since = time.monotonic()
-        silent = time.monotonic() - self._silent_since
-        if silent < FINDING_AFTER:
+            self._no_request_since = time.monotonic()
+        waited = time.monotonic() - self._no_request_since
+        if waited < FINDING_DELAY:
             return False
-        cause, remedy = self._explain(self._offer)
-        if not self._raised:
-            self._raised = True
-            severity = FINDINGS[FINDING].severity
-            self._work.tell(FindingRaised(Finding(FINDING, severity, cause, remedy, time.time(), (self._offer.line,))))
+        cause, remedy = self._cause_and_remedy(self._unfollowed_offer)
+        if not self._is_finding_raised:
+            self._is_finding_raised = True
+            severity = FINDINGS[NOTHING_AFTER_OFFER_FINDING].severity
+            self._work.record_event(
+                FindingRaised(
+                    Finding(
+                        NOTHING_AFTER_OFFER_FINDING,
+                        severity,
+                        cause,
+                        remedy,
+                        time.time(),
+                        (self._unfollowed_offer.line,),
+                    )
+                )
+            )
             self._work.log(f"{cause} {remedy}")
-        if silent >= (OWN_CARD_LIMIT if self._offer.mac in self._own_macs() else UNKNOWN_CARD_LIMIT):
-            raise self._failure(self._offer)
+        if waited >= (OWN_NIC_TIMEOUT if self._unfollowed_offer.mac in self._own_macs() else UNKNOWN_NIC_TIMEOUT):
+            raise self._firewall_error(self._unfollowed_offer)
         return True
 
-    def explain(self, error: NodeFailedError) -> NodeFailedError:
+    def refine_error(self, error: NodeFailedError) -> NodeFailedError:
         """Return the better reason for a boot that stopped. Firmware that cannot reach the proxy's second port says
         that DHCP got no answer."""
-        return self._failure(self._offer) if self._offer and error.id in ("no-dhcp-answer", "stalled") else error
+        return (
+            self._firewall_error(self._unfollowed_offer)
+            if self._unfollowed_offer and error.id in ("no-dhcp-answer", "stalled")
+            else error
+        )
 
-    def clear(self) -> None:
-        if self._raised:
-            self._raised = False
-            self._work.tell(FindingCleared(FINDING))
+    def clear_finding(self) -> None:
+        if self._is_finding_raised:
+            self._is_finding_raised = False
+            self._work.record_event(FindingCleared(NOTHING_AFTER_OFFER_FINDING))
 
     def _own_macs(self) -> tuple[str, ...]:
         site, node = self._work.site, self._work.node
@@ -79,20 +94,24 @@ class FirewallWatch:
         own = self._own_macs()
         if offers and not own:
             known = {mac for node in inventory.nodes.values() for mac in node.macs}
-            return next((each for each in offers if each.mac not in known and not each.mac.startswith(_PROBE)), None)
+            return next(
+                (each for each in offers if each.mac not in known and not each.mac.startswith(_PROBE_MAC_PREFIX)), None
+            )
         return next((each for each in offers if each.mac in own), None)
 
-    def _explain(self, offer: BootOffer) -> tuple[str, str]:
+    def _cause_and_remedy(self, offer: BootOffer) -> tuple[str, str]:
         pxe = self._work.site.inventory().pxe
-        card = offer.mac if offer.mac in self._own_macs() else f"the unknown NIC {offer.mac}"
+        nic = offer.mac if offer.mac in self._own_macs() else f"the unknown NIC {offer.mac}"
         ports = f"TCP {pxe.http_port}" if offer.to_ipxe else f"UDP 69 and 4011, and TCP {pxe.http_port}"
         return (
-            f"Our DHCP server offered {card} a boot, and no request has reached this host since.",
+            f"Our DHCP server offered {nic} a boot, and no request has reached this host since.",
             (
                 f"A firewall on this host probably drops the requests. Open {ports} on {pxe.interface}. For ufw and "
                 "firewalld, run plasmatui setup again."
             ),
         )
 
-    def _failure(self, offer: BootOffer) -> NodeFailedError:
-        return NodeFailedError(FINDING, f"{self._work.node}: {' '.join(self._explain(offer))}", (offer.line,))
+    def _firewall_error(self, offer: BootOffer) -> NodeFailedError:
+        return NodeFailedError(
+            NOTHING_AFTER_OFFER_FINDING, f"{self._work.node}: {' '.join(self._cause_and_remedy(offer))}", (offer.line,)
+        )

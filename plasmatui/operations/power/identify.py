@@ -5,14 +5,14 @@ from __future__ import annotations
 from plasmatui.model.event import IdentifySeen
 from plasmatui.model.operation import IdentifyOrder, Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.kind import does
-from plasmatui.operations.runner.identify_lights import Lights as Lights
+from plasmatui.operations.kind import implements
+from plasmatui.operations.runner.identify_lights import IdentifyLightTimers as IdentifyLightTimers
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.timeouts import ASK_LIMIT
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 
 
-def steps(order: IdentifyOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: IdentifyOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the only step: switch the light."""
     text = {0: "Turn the identify light off", -1: "Turn the identify light on"}.get(
         order.seconds, f"Turn the identify light on for {order.seconds} s"
@@ -21,17 +21,17 @@ def steps(order: IdentifyOrder, node: str, site: Site) -> tuple[Step, ...]:
         Step(
             "identify",
             text,
-            site.machines.describe(node, "identify"),
-            ASK_LIMIT,
+            site.bmcs.describe_call(node, "identify"),
+            BMC_CALL_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.CHANGE,
         ),
     )
 
 
-@does(IdentifyOrder, steps, resumes=False)
+@implements(IdentifyOrder, plan_steps, is_resumable=False)
 async def identify(work: NodeWork, order: IdentifyOrder) -> None:
     """Switch the light on. The BMC switches it off after the given number of seconds."""
-    await work.act("identify", lambda: work.controller().identify(order.seconds))
-    work.update(after="off" if order.seconds == 0 else "on")
-    work.tell(IdentifySeen(order.seconds != 0))
+    await work.run_change_step("identify", lambda: work.controller().identify(order.seconds))
+    work.update_record(after="off" if order.seconds == 0 else "on")
+    work.record_event(IdentifySeen(order.seconds != 0))

@@ -20,7 +20,7 @@ from plasmatui.pxe.iso.location import has_virtual_cd, iso_path, iso_urls
 from plasmatui.pxe.iso.script import iso_script
 from plasmatui.text import clean_line
 
-TIMEOUT: Final = 120.0
+ISO_REQUEST_TIMEOUT: Final = 120.0
 """Seconds for the answer. The service makes one ISO at a time, about ten in a second."""
 
 CONNECT_RETRIES: Final = 3
@@ -28,7 +28,7 @@ CONNECT_RETRIES: Final = 3
 added to the inventory."""
 
 
-async def ready_iso(inventory: Inventory, node: str) -> str:
+async def prepare_iso(inventory: Inventory, node: str) -> str:
     """Have the node's ISO made, and return the URL for its BMC.
 
     Raises:
@@ -36,13 +36,13 @@ async def ready_iso(inventory: Inventory, node: str) -> str:
     """
     try:
         url = (await asyncio.to_thread(iso_urls, inventory, (node,)))[node]
-        await _request(url)
+        await _request_first_byte(url)
     except IsoError as error:
-        raise NodeFailedError("refused", _refusal(node, error)) from None
+        raise NodeFailedError("refused", _describe_iso_error(node, error)) from None
     return url
 
 
-async def with_isos(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[NodePlan, ...]:
+async def skip_nodes_without_iso(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[NodePlan, ...]:
     """Skip the nodes with `boot: cd` that cannot get their ISO. The service is asked once for nodes that are alike."""
     nodes = [plan.node for plan in plans if not plan.skipped and inventory.boot_way(plan.node) is BootWay.CD]
     errors: dict[str, IsoError | None] = {}
@@ -52,12 +52,12 @@ async def with_isos(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[No
         except IsoError as error:
             errors[node] = error
     virtual = [node for node in nodes if node not in errors and has_virtual_cd(inventory, node)]
-    errors |= await _ask_service(inventory, virtual) if virtual else {}
+    errors |= await _find_iso_errors(inventory, virtual) if virtual else {}
     by_hand = set(nodes).difference(virtual)
 
     def checked(plan: NodePlan) -> NodePlan:
         if (error := errors.get(plan.node)) is not None:
-            return NodePlan(plan.node, skipped=_refusal(plan.node, error), error="refused")
+            return NodePlan(plan.node, skipped=_describe_iso_error(plan.node, error), error="refused")
         if plan.node not in by_hand:
             return plan
         note = (
@@ -69,7 +69,7 @@ async def with_isos(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[No
     return tuple(map(checked, plans))
 
 
-async def _ask_service(inventory: Inventory, nodes: Sequence[str]) -> dict[str, IsoError | None]:
+async def _find_iso_errors(inventory: Inventory, nodes: Sequence[str]) -> dict[str, IsoError | None]:
     try:
         urls = await asyncio.to_thread(iso_urls, inventory, nodes)
     except IsoError as error:
@@ -80,7 +80,7 @@ async def _ask_service(inventory: Inventory, nodes: Sequence[str]) -> dict[str, 
         kind = url.removesuffix(iso_path(node)), inventory.bmcs[node].firmware, inventory.profile_of(node).arch
         if kind not in answers:
             try:
-                await _request(url)
+                await _request_first_byte(url)
                 answers[kind] = None
             except IsoError as error:
                 answers[kind] = error
@@ -88,7 +88,7 @@ async def _ask_service(inventory: Inventory, nodes: Sequence[str]) -> dict[str, 
     return found
 
 
-async def _request(url: str) -> None:
+async def _request_first_byte(url: str) -> None:
     """Request the first byte, since the answer to HEAD would not say what is wrong. Raises IsoError."""
     import httpx  # it takes a fifth of a second
 
@@ -96,7 +96,7 @@ async def _request(url: str) -> None:
     timeout = httpx.Timeout(None, connect=3.0)
     try:
         async with (
-            asyncio.timeout(TIMEOUT),
+            asyncio.timeout(ISO_REQUEST_TIMEOUT),
             httpx.AsyncClient(transport=transport, timeout=timeout, headers={"User-Agent": "plasmatui"}) as client,
             client.stream("GET", url, headers={"Range": "bytes=0-0"}) as answer,
         ):
@@ -112,5 +112,5 @@ async def _request(url: str) -> None:
         )
 
 
-def _refusal(node: str, error: IsoError) -> str:
+def _describe_iso_error(node: str, error: IsoError) -> str:
     return f"{node}: it cannot boot from its ISO: {error}"

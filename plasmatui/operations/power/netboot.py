@@ -11,19 +11,19 @@ import msgspec
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import NodePlan
-from plasmatui.operations.runner.boot_offers import UNIT_STATES as UNIT_STATES
-from plasmatui.operations.runner.boot_offers import state_files
-from plasmatui.operations.runner.boot_offers import withdraw as withdraw
+from plasmatui.operations.runner.boot_offers import LEGACY_UNIT_STATE_DIR as LEGACY_UNIT_STATE_DIR
+from plasmatui.operations.runner.boot_offers import withdraw_boot_offer as withdraw_boot_offer
+from plasmatui.operations.runner.boot_offers import writable_state_files
 from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
 
 if TYPE_CHECKING:
     from plasmatui.operations.runner.node_work import NodeWork
-    from plasmatui.operations.runner.site_access import Site
+    from plasmatui.operations.runner.site_access import SiteAccess
 
 
-def without_installers(plans: Iterable[NodePlan], site: Site, why: str) -> tuple[NodePlan, ...]:
+def skip_answer_file_nodes(plans: Iterable[NodePlan], site: SiteAccess, why: str) -> tuple[NodePlan, ...]:
     """Skip the nodes whose profile has an installer with an answer file. `why` says why the operation does not suit
     them."""
     text = "{0}: its profile installs from an answer file, and {1}. To install it, run `plasmatui provision {0}`"
@@ -35,20 +35,22 @@ def without_installers(plans: Iterable[NodePlan], site: Site, why: str) -> tuple
     )
 
 
-def offers_of(inventory: Inventory) -> Offers | None:
+def boot_offers_of(inventory: Inventory) -> Offers | None:
     """Return where the boot service looks for installations with answers, or None if none has run here."""
-    return next((Offers(path) for path in state_files(inventory)), None)
+    return next((Offers(path) for path in writable_state_files(inventory)), None)
 
 
-def arrivals_of(inventory: Inventory) -> tuple[Arrival, ...]:
+def read_arrivals(inventory: Inventory) -> tuple[Arrival, ...]:
     """Return the machines that asked the boot service while operations waited."""
-    return tuple(each for path in state_files(inventory) for each in Arrivals(path).all())
+    return tuple(each for path in writable_state_files(inventory) for each in Arrivals(path).all())
 
 
 async def offer_installer(work: NodeWork, seconds: float) -> None:
     """Offer the node its netboot image for so long, whatever its state. The runner withdraws the offer when the node's
     part ends, at the latest."""
-    await _change_offer(work, lambda _: Offer(work.mark, time.time() + seconds, learns=True, image=work.netboot))
+    await _change_offer(
+        work, lambda _: Offer(work.operation_mark, time.time() + seconds, learns=True, image=work.netboot_image)
+    )
 
 
 async def end_offer(work: NodeWork) -> None:
@@ -56,29 +58,29 @@ async def end_offer(work: NodeWork) -> None:
     await _change_offer(work, lambda _: None)
 
 
-async def dismiss(work: NodeWork, *macs: str) -> None:
+async def dismiss_nics(work: NodeWork, *macs: str) -> None:
     """Let the boot service know that these NICs are not the node's."""
     await _change_offer(work, lambda offer: offer and msgspec.structs.replace(offer, dismissed=offer.dismissed + macs))
 
 
 async def _change_offer(work: NodeWork, change: Callable[[Offer | None], Offer | None]) -> None:
     """Change the node's offer. Does nothing if no boot service ever served this inventory here. Never fails."""
-    for path in state_files(work.site.inventory()):
+    for path in writable_state_files(work.site.inventory()):
         try:
-            with work.uncancelled():  # so that nothing is written after the runner has withdrawn the offer
+            with work.defer_cancel():  # so that nothing is written after the runner has withdrawn the offer
                 await asyncio.to_thread(Offers(path).change, work.node, change)
         except StateFileError as error:
             work.log(f"the boot service cannot be notified: {error}")
 
 
-async def leave_to_disk(work: NodeWork) -> None:
+async def send_to_disk(work: NodeWork) -> None:
     """Send an installed node to its disk: firmware that tries the network first must not install it again. Does
     nothing if no boot service ever served this inventory here. Never fails."""
     inventory = work.site.inventory()
     macs = inventory.nodes[work.node].macs
-    for path in state_files(inventory):
+    for path in writable_state_files(inventory):
         try:
-            if await asyncio.to_thread(BootStates(path).set, macs, INSTALLED, f"operation {work.number}"):
+            if await asyncio.to_thread(BootStates(path).set, macs, INSTALLED, f"operation {work.operation_number}"):
                 work.log(f"the boot service was notified that {work.node} is {INSTALLED}")
         except StateFileError as error:
             work.log(f"the boot service cannot be notified that {work.node} is {INSTALLED}: {error}")

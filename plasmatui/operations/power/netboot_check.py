@@ -16,8 +16,8 @@ from plasmatui import __version__
 from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Order
-from plasmatui.operations.power.iso_check import with_isos
-from plasmatui.operations.power.netboot import offers_of
+from plasmatui.operations.power.iso_check import skip_nodes_without_iso
+from plasmatui.operations.power.netboot import boot_offers_of
 from plasmatui.pxe.builtin import pool
 from plasmatui.pxe.builtin.leases import read_leases
 from plasmatui.pxe.builtin.status import FRESH, Fault, Mode, Status, other_version, read_status, surveyed_status
@@ -25,22 +25,22 @@ from plasmatui.pxe.images.choice import image_fault, missing_image
 from plasmatui.pxe.render.ipxe import pending_in
 from plasmatui.pxe.render.site import SiteError, make_site
 
-TIMEOUT: Final = 3.0
+HTTP_TIMEOUT: Final = 3.0
 """Seconds for the request for the boot script."""
 MAX_SCRIPT_BYTES: Final = 8 << 20
 
-_NIXOS_NETBOOT: Final = re.compile(r"^[^#\n]*(?:\binit=/nix/store/|/netboot\.ipxe\b)", re.MULTILINE)
+_NIXOS_NETBOOT_RE: Final = re.compile(r"^[^#\n]*(?:\binit=/nix/store/|/netboot\.ipxe\b)", re.MULTILINE)
 """How a script starts a netboot image of NixOS: by its init, or by the script that comes with it."""
 
 
-class _Health(msgspec.Struct):
+class _BootServiceHealth(msgspec.Struct):
     """The part of the boot service's `/health` that tells which program answers."""
 
     source: str
     version: str = ""
 
 
-async def bootable(
+async def check_netboot_plans(
     order: Order,
     plans: Sequence[NodePlan],
     inventory: Inventory,
@@ -54,46 +54,46 @@ async def bootable(
         return tuple(plans), ()
     chosen = bool(getattr(order, "netboot", ""))  # such an image was checked when it was looked up
     if boots and not chosen:
-        plans = await asyncio.to_thread(lambda: [_with_usable_image(plan, inventory) for plan in plans])
+        plans = await asyncio.to_thread(lambda: [_skip_if_image_unusable(plan, inventory) for plan in plans])
     if boots:
-        plans = await with_isos(plans, inventory)
+        plans = await skip_nodes_without_iso(plans, inventory)
     if inventory.pxe.builtin:
         if not boots:
             return tuple(plans), ()
-        status = await _status_for(plans, inventory, progress)
-        return await asyncio.to_thread(_from_builtin_servers, plans, inventory, status, chosen)
-    if boots and (fault := await _other_version(inventory)) is not None:
-        return tuple(plan if plan.skipped else _cannot_boot(plan, fault) for plan in plans), ()
-    pending = pending_in(await _boot_script(inventory)) if boots else None
+        status = await _read_server_status(plans, inventory, progress)
+        return await asyncio.to_thread(_check_with_builtin_servers, plans, inventory, status, chosen)
+    if boots and (fault := await _version_mismatch_fault(inventory)) is not None:
+        return tuple(plan if plan.skipped else _unbootable_plan(plan, fault) for plan in plans), ()
+    pending = pending_in(await _fetch_boot_script(inventory)) if boots else None
     if chosen and pending is not None:
         why = (
             "its boot script is a static file, so no image can be chosen. Set pxe.boot_service, and run `plasmatui "
             "render` again"
         )
-        return tuple(plan if plan.skipped else _refused(plan, why) for plan in plans), ()
-    notes = (_out_of_reach(inventory),) if pending is None else ()
-    return tuple(_from_own_servers(plan, inventory, pending) for plan in plans), tuple(filter(None, notes))
+        return tuple(plan if plan.skipped else _refused_plan(plan, why) for plan in plans), ()
+    notes = (_uncontrolled_service_note(inventory),) if pending is None else ()
+    return tuple(_check_with_site_servers(plan, inventory, pending) for plan in plans), tuple(filter(None, notes))
 
 
 async def starts_nixos_installer(inventory: Inventory) -> bool:
     """Whether a network boot is seen to start NixOS's installer. Another tool's boot server may wipe unasked."""
     if inventory.pxe.builtin:
         return True
-    script = await _boot_script(inventory)
-    if pending_in(script) is not None or _NIXOS_NETBOOT.search(script):
+    script = await _fetch_boot_script(inventory)
+    if pending_in(script) is not None or _NIXOS_NETBOOT_RE.search(script):
         return True
-    return await _own_service(inventory) is not None
+    return await _read_boot_service_health(inventory) is not None
 
 
-def _with_usable_image(plan: NodePlan, inventory: Inventory) -> NodePlan:
+def _skip_if_image_unusable(plan: NodePlan, inventory: Inventory) -> NodePlan:
     node = inventory.nodes.get(plan.node)
     if plan.skipped or node is None or inventory.installer_of(node.name):
         return plan
     fault = image_fault(node, inventory, Path(inventory.pxe.assets))
-    return _refused(plan, fault) if fault else plan
+    return _refused_plan(plan, fault) if fault else plan
 
 
-def _needing_pool(plans: Sequence[NodePlan], inventory: Inventory, status: Status) -> list[str]:
+def _nodes_needing_pool_address(plans: Sequence[NodePlan], inventory: Inventory, status: Status) -> list[str]:
     """Return the nodes that would get a new address from the built-in DHCP server."""
     if status.mode is Mode.PROXY or inventory.pxe.dhcp != BUILTIN:
         return []
@@ -101,40 +101,46 @@ def _needing_pool(plans: Sequence[NodePlan], inventory: Inventory, status: Statu
     return [node for node in nodes if pool.needs_address(inventory, node)]
 
 
-async def _status_for(
+async def _read_server_status(
     plans: Sequence[NodePlan], inventory: Inventory, progress: Callable[[str], None] | None
 ) -> Status:
     status = await asyncio.to_thread(read_status, inventory.pxe)
-    if not _needing_pool(plans, inventory, status):
+    if not _nodes_needing_pool_address(plans, inventory, status):
         return status
     if progress is not None:
         progress(f"looking for other DHCP servers and for addresses in use on {inventory.pxe.interface}")
     return await surveyed_status(inventory.pxe, FRESH)
 
 
-def _from_builtin_servers(
+def _check_with_builtin_servers(
     plans: Sequence[NodePlan], inventory: Inventory, status: Status, chosen: bool
 ) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
     def checked(plan: NodePlan) -> NodePlan:
         if status.error is not None:
-            return _cannot_boot(plan, status.error)
+            return _unbootable_plan(plan, status.error)
         node = inventory.nodes.get(plan.node)
         if node is None or inventory.installer_of(node.name):
             return plan
         if not chosen and (missing := missing_image(node, inventory, Path(inventory.pxe.assets))):
-            return _refused(plan, f"there is no installer to boot ({missing} is missing). Run `plasmatui images fetch`")
+            return _refused_plan(
+                plan, f"there is no installer to boot ({missing} is missing). Run `plasmatui images fetch`"
+            )
         advice = "; reserve that address on the router" if status.mode is Mode.PROXY else ""
         note = f"its MAC and address will be detected and written into the inventory{advice}"
-        return plan if node.macs else _noted(plan, note)
+        return plan if node.macs else _with_note(plan, note)
 
     plans = tuple(plan if plan.skipped else checked(plan) for plan in plans)
-    without, notes = _without_address(_needing_pool(plans, inventory, status), inventory, status)
+    without, notes = _find_nodes_without_address(
+        _nodes_needing_pool_address(plans, inventory, status), inventory, status
+    )
     warnings = tuple(str(fault) for fault in status.faults if fault.warning)
-    plans = tuple(_refused(plan, without[plan.node]) if plan.node in without else plan for plan in plans)
+    plans = tuple(_refused_plan(plan, without[plan.node]) if plan.node in without else plan for plan in plans)
     return plans, (*warnings, *notes)
 
 
-def _without_address(nodes: list[str], inventory: Inventory, status: Status) -> tuple[dict[str, str], tuple[str, ...]]:
+def _find_nodes_without_address(
+    nodes: list[str], inventory: Inventory, status: Status
+) -> tuple[dict[str, str], tuple[str, ...]]:
     """Return the nodes for which the pool certainly has no address, and why. A note says if more may get none."""
     if not nodes:
         return {}, ()
@@ -158,16 +164,18 @@ def _without_address(nodes: list[str], inventory: Inventory, status: Status) -> 
     return dict.fromkeys(without, why), (f"{counts} {pool.ENLARGE}",) if len(nodes) > left.free else ()
 
 
-def _from_own_servers(plan: NodePlan, inventory: Inventory, pending: frozenset[str] | None) -> NodePlan:
+def _check_with_site_servers(plan: NodePlan, inventory: Inventory, pending: frozenset[str] | None) -> NodePlan:
     """Check one node. `pending`: the nodes that the served script installs, if it is a rendered file."""
     node = inventory.nodes.get(plan.node)
     if plan.skipped or node is None:
         return plan
     if pending is not None and node.name not in pending:
-        return _refused(plan, f"the boot script of {inventory.pxe.server} would send it to its disk: {_cure(node)}")
+        return _refused_plan(
+            plan, f"the boot script of {inventory.pxe.server} would send it to its disk: {_boot_script_remedy(node)}"
+        )
     own = inventory.ssh_entries.get(node.name)
     if not (node.provisioning_ip or (own and own.address) or inventory.installer_of(node.name)):
-        return _noted(
+        return _with_note(
             plan,
             "it has no provisioning_ip, so its installer may not be found. Add an address, and reserve it on the "
             "DHCP server",
@@ -175,7 +183,7 @@ def _from_own_servers(plan: NodePlan, inventory: Inventory, pending: frozenset[s
     return plan
 
 
-def _cure(node: Node) -> str:
+def _boot_script_remedy(node: Node) -> str:
     if not node.macs:
         return f"it has no MAC. Give it one with plasmatui enrol {node.name} MAC, and render the servers' files again"
     if not node.profile:
@@ -186,9 +194,9 @@ def _cure(node: Node) -> str:
     )
 
 
-def _out_of_reach(inventory: Inventory) -> str:
+def _uncontrolled_service_note(inventory: Inventory) -> str:
     named = inventory.pxe.boot_service or any(log.format == "plasmatui-serve" for log in inventory.logs)
-    if not named or offers_of(inventory) is not None:
+    if not named or boot_offers_of(inventory) is not None:
         return ""
     return (
         "the engine cannot control the boot service, which runs on another host, as another user or with another "
@@ -197,42 +205,42 @@ def _out_of_reach(inventory: Inventory) -> str:
     )
 
 
-async def _boot_script(inventory: Inventory) -> str:
+async def _fetch_boot_script(inventory: Inventory) -> str:
     """Return the script that rendered DHCP servers name. "" if this host cannot get it; the machines still may."""
     try:
         url = make_site(inventory).script_url
     except SiteError:
         return ""
-    return await _get(url)
+    return await _http_get(url)
 
 
-async def _other_version(inventory: Inventory) -> Fault | None:
+async def _version_mismatch_fault(inventory: Inventory) -> Fault | None:
     """Ask the boot service for its version, if operations reach one on this host."""
-    service = await _own_service(inventory) if offers_of(inventory) is not None else None
+    service = await _read_boot_service_health(inventory) if boot_offers_of(inventory) is not None else None
     return other_version(service.version) if service is not None and service.version != __version__ else None
 
 
-async def _own_service(inventory: Inventory) -> _Health | None:
+async def _read_boot_service_health(inventory: Inventory) -> _BootServiceHealth | None:
     """Return the answer of `plasmatui serve`, if that is the boot server and serves an inventory."""
     pxe = inventory.pxe
     if not (pxe.boot_service or pxe.server):
         return None
     try:
-        answer = await _get(f"http://{pxe.boot_service or f'{pxe.server}:{pxe.http_port}'}/health")
-        health = msgspec.json.decode(answer, type=_Health)
+        answer = await _http_get(f"http://{pxe.boot_service or f'{pxe.server}:{pxe.http_port}'}/health")
+        health = msgspec.json.decode(answer, type=_BootServiceHealth)
     except msgspec.DecodeError:
         return None
     return health if health.source == "inventory" else None
 
 
-async def _get(url: str) -> str:
+async def _http_get(url: str) -> str:
     """Return the body of an answer, or "" if there is none."""
     import httpx  # it takes a fifth of a second
 
     script = bytearray()
     try:
         async with (
-            asyncio.timeout(TIMEOUT),
+            asyncio.timeout(HTTP_TIMEOUT),
             httpx.AsyncClient(trust_env=False, verify=False, headers={"User-Agent": "plasmatui"}) as client,  # noqa: S501 - only the machines have the CA
             client.stream("GET", url) as answer,
         ):
@@ -245,13 +253,13 @@ async def _get(url: str) -> str:
     return script.decode(errors="replace") if answer.is_success else ""
 
 
-def _cannot_boot(plan: NodePlan, fault: Fault) -> NodePlan:
-    return _refused(plan, f"it cannot boot from the network. {fault}")
+def _unbootable_plan(plan: NodePlan, fault: Fault) -> NodePlan:
+    return _refused_plan(plan, f"it cannot boot from the network. {fault}")
 
 
-def _refused(plan: NodePlan, why: str) -> NodePlan:
+def _refused_plan(plan: NodePlan, why: str) -> NodePlan:
     return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="refused")
 
 
-def _noted(plan: NodePlan, note: str) -> NodePlan:
+def _with_note(plan: NodePlan, note: str) -> NodePlan:
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))

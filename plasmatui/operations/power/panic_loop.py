@@ -9,29 +9,30 @@ from typing import Final
 
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Power
-from plasmatui.operations.runner.confirmed_down import RESET_LOOP
+from plasmatui.operations.runner.confirmed_down import RESET_LOOP_WINDOW
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.polling import PollLoop
 
-INTERVAL: Final = 2.0
+POLL_INTERVAL: Final = 2.0
 
-_PANICS: Final = ("kernel-panic", "kernel-panic-rootfs")
+_PANIC_FINDINGS: Final = ("kernel-panic", "kernel-panic-rootfs")
 
 
-async def wait_out_restart(work: NodeWork) -> bool:
+async def wait_for_boot_after_panic(work: NodeWork) -> bool:
     """If the node's last boot has panicked, wait until the next one ends. Return whether there was such a panic."""
     panicked = await _boot_that_panicked(work)
     if panicked is None:
         return False
-    # `say_waiting` would expire the evidence that this wait is for, and the next reading could meet the next restart.
+    # `show_waiting_reason` would expire the evidence that this wait is for, and the next reading could meet the next
+    # restart.
     text = "waiting for its next boot, because it may be restarting after a kernel panic"
     work.log(text)
-    with work.unlimited():
-        async for _ in Polls(INTERVAL, RESET_LOOP):
-            if work.left or _has_moved_on(work, panicked):
+    with work.pause_timeout():
+        async for _ in PollLoop(POLL_INTERVAL, RESET_LOOP_WINDOW):
+            if work.cancel_reason_in_effect or _is_wait_over(work, panicked):
                 break
             if not work.record.steps[-1].end:
-                work.progress(text)
+                work.show_progress(text)
     return True
 
 
@@ -42,11 +43,11 @@ async def _boot_that_panicked(work: NodeWork) -> BootTimeline | None:
     last = next((boot for boot in boots if boot.outcome != "running"), None)
     if last is None or last.has_crashed or not last.halted:
         return None
-    return last if any(finding.id in _PANICS for finding in last.findings) else None
+    return last if any(finding.id in _PANIC_FINDINGS for finding in last.findings) else None
 
 
-def _has_moved_on(work: NodeWork, panicked: BootTimeline) -> bool:
-    boot = work.site.boots.current(work.node)
+def _is_wait_over(work: NodeWork, panicked: BootTimeline) -> bool:
+    boot = work.site.boots.current_boot(work.node)
     if boot is None or work.site.state(work.node).power.value is Power.OFF:
         return True
     return boot.number != panicked.number and (boot.outcome != "running" or bool(boot.passphrase_prompt))

@@ -8,39 +8,39 @@ from collections.abc import Callable
 from functools import partial
 
 from plasmatui.bmc.controller import BmcError, InPostError
-from plasmatui.bmc.power_cycle import off_and_on
+from plasmatui.bmc.power_cycle import switch_off_and_on
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.operation import PowerOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult
-from plasmatui.operations.kind import Leaves, does
+from plasmatui.operations.kind import FinalState, implements
 from plasmatui.operations.power import virtual_cd
-from plasmatui.operations.power.started_boot import remember_boot
+from plasmatui.operations.power.started_boot import remember_current_boot
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.timeouts import ASK_LIMIT, CYCLE_LIMIT
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT, POWER_CYCLE_TIMEOUT
 
-ON_LIMIT = 60.0
-OFF_LIMIT = 30.0
-SOFT_LIMIT = 120.0
+POWER_ON_TIMEOUT = 60.0
+POWER_OFF_TIMEOUT = 30.0
+SOFT_OFF_TIMEOUT = 120.0
 """Seconds that an operating system gets to shut down."""
 
-CYCLE_OFF_LIMIT = 30.0
+CYCLE_OFF_TIMEOUT = 30.0
 
-CLOSE_LOOK = 5.0
+FAST_POLL_SECONDS = 5.0
 """Seconds of fast polling for "off" after a power cycle: IPMI requires only one second of it (IPMI 2.0, section
 28.3)."""
 
-LOOK_PACE = 0.1
+FAST_POLL_INTERVAL = 0.1
 """Seconds between two polls."""
 
-_SHARE = 0.95
+_WAIT_SHARE_OF_TIMEOUT = 0.95
 """Share of the step's timeout that the wait may use. It must end before the timeout, so that it can report what it
 saw."""
 
-_GOAL = {
+_TARGET_POWER_BY_ACTION = {
     PowerAction.ON: Power.ON,
     PowerAction.OFF: Power.OFF,
     PowerAction.SOFT: Power.OFF,
@@ -48,9 +48,9 @@ _GOAL = {
     PowerAction.RESET: Power.ON,
 }
 
-_DISRUPTIVE = (PowerAction.OFF, PowerAction.SOFT, PowerAction.CYCLE, PowerAction.RESET)
+_DISRUPTIVE_ACTIONS = (PowerAction.OFF, PowerAction.SOFT, PowerAction.CYCLE, PowerAction.RESET)
 
-_TEXT = {
+_STEP_TEXT_BY_ACTION = {
     PowerAction.ON: "Power on the machine",
     PowerAction.OFF: "Power off the machine immediately",
     PowerAction.SOFT: "Ask the operating system to shut down",
@@ -59,73 +59,89 @@ _TEXT = {
 }
 
 
-def steps(order: PowerOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: PowerOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: read the power, send the command, wait."""
     action = order.action
-    describe = site.machines.describe
+    describe = site.bmcs.describe_call
     ask = describe(node, "power")
-    limit = CYCLE_LIMIT if action in (PowerAction.CYCLE, PowerAction.RESET) else ASK_LIMIT
-    effect = Effect.STOPS_MACHINE if action in _DISRUPTIVE else Effect.POWERS_ON
+    timeout = POWER_CYCLE_TIMEOUT if action in (PowerAction.CYCLE, PowerAction.RESET) else BMC_CALL_TIMEOUT
+    effect = Effect.STOPS_MACHINE if action in _DISRUPTIVE_ACTIONS else Effect.POWERS_ON
     command = describe(node, action)
-    act = Step(f"power-{action}", _TEXT[action], command, limit, delayed=True, effect=effect, phase=Phase.POWER)
+    act = Step(
+        f"power-{action}",
+        _STEP_TEXT_BY_ACTION[action],
+        command,
+        timeout,
+        delayed=True,
+        effect=effect,
+        phase=Phase.POWER,
+    )
     waits = {
-        PowerAction.ON: (wait_on_step(ask),),
-        PowerAction.OFF: (Step("wait-off", "Wait until the BMC reports off", ask, OFF_LIMIT),),
-        PowerAction.SOFT: (Step("wait-off", "Wait until the BMC reports off", ask, SOFT_LIMIT),),
+        PowerAction.ON: (wait_power_on_step(ask),),
+        PowerAction.OFF: (Step("wait-off", "Wait until the BMC reports off", ask, POWER_OFF_TIMEOUT),),
+        PowerAction.SOFT: (Step("wait-off", "Wait until the BMC reports off", ask, SOFT_OFF_TIMEOUT),),
         PowerAction.CYCLE: (
-            Step("wait-off", "Wait until the BMC reports off", ask, CYCLE_OFF_LIMIT),
-            wait_on_step(ask),
+            Step("wait-off", "Wait until the BMC reports off", ask, CYCLE_OFF_TIMEOUT),
+            wait_power_on_step(ask),
         ),
         # The power stays on during a reset: all that can be checked is that the BMC accepted it and reports on.
-        PowerAction.RESET: (wait_on_step(ask, "Check that the power is on"),),
+        PowerAction.RESET: (wait_power_on_step(ask, "Check that the power is on"),),
     }
-    return (Step("read-power", "Read the power state", ask, ASK_LIMIT), act, *waits[action])
+    return (Step("read-power", "Read the power state", ask, BMC_CALL_TIMEOUT), act, *waits[action])
 
 
-def wait_on_step(command: str, text: str = "Wait until the BMC reports on") -> Step:
-    """Return the step of `wait_on`. A BMC that shares the host's port does not respond while that port starts and its
-    switch blocks it, so the attempts together last for more than two minutes."""
-    return Step("wait-on", text, command, ON_LIMIT, retries=2)
+def wait_power_on_step(command: str, text: str = "Wait until the BMC reports on") -> Step:
+    """Return the step of `wait_for_power_on`. A BMC that shares the host's port does not respond while that port starts
+    and its switch blocks it, so the attempts together last for more than two minutes."""
+    return Step("wait-on", text, command, POWER_ON_TIMEOUT, retries=2)
 
 
-async def wait_on(work: NodeWork, has_booted: Callable[[], bool] = bool) -> bool:
+async def wait_for_power_on(work: NodeWork, has_booted: Callable[[], bool] = bool) -> bool:
     """Whether the machine is seen to be on in time. If its BMC does not respond, `has_booted` may show that instead."""
-    limit = work.limit("wait-on") * _SHARE
+    timeout = work.timeout_of("wait-on") * _WAIT_SHARE_OF_TIMEOUT
 
     async def ask() -> bool | None:
         try:
-            return await work.site.machines.wait_power(work.node, Power.ON, limit)
+            return await work.site.bmcs.wait_for_power(work.node, Power.ON, timeout)
         except BmcError as error:
-            if not (error.lost or error.temporary):
+            if not (error.is_answer_lost or error.temporary):
                 raise
             if has_booted():
                 work.log(f"{error.message}. Its boot shows that it is on.", own=False)
                 return True
-            if not work.retry("wait-on", error.message):
+            if not work.should_retry("wait-on", error.message):
                 raise
             return None
 
-    while (is_on := await work.look("wait-on", ask)) is None:
-        work.amend(StepResult.SKIPPED, "the BMC did not answer; retrying")
-        work.site.machines.retry(work.node)  # its back-off may be longer than the step
+    while (is_on := await work.run_read_step("wait-on", ask)) is None:
+        work.correct_last_step(StepResult.SKIPPED, "the BMC did not answer; retrying")
+        work.site.bmcs.retry(work.node)  # its back-off may be longer than the step
     return is_on
 
 
-def level(order: PowerOrder) -> int:
-    return 2 if order.action in _DISRUPTIVE else 1
+def confirmation_level(order: PowerOrder) -> int:
+    return 2 if order.action in _DISRUPTIVE_ACTIONS else 1
 
 
-def _leaves(order: PowerOrder) -> Leaves:
-    return Leaves.OFF if _GOAL[order.action] is Power.OFF else Leaves.OUT
+def _final_state(order: PowerOrder) -> FinalState:
+    return FinalState.POWERED_OFF if _TARGET_POWER_BY_ACTION[order.action] is Power.OFF else FinalState.OUT_OF_SERVICE
 
 
-@does(PowerOrder, steps, level=level, powers=True, resumes=False, urgent=True, leaves=_leaves)
+@implements(
+    PowerOrder,
+    plan_steps,
+    confirmation_level=confirmation_level,
+    powers_on=True,
+    is_resumable=False,
+    is_urgent=True,
+    final_state=_final_state,
+)
 async def change_power(work: NodeWork, order: PowerOrder) -> None:
     """Read the power, send the command, and wait until the BMC reports the wanted state."""
     action = order.action
-    goal = _GOAL[action]
-    before = await work.look("read-power", lambda: work.controller().power())
-    work.update(before=before)
+    goal = _TARGET_POWER_BY_ACTION[action]
+    before = await work.run_read_step("read-power", lambda: work.controller().power())
+    work.update_record(before=before)
     if action in (PowerAction.CYCLE, PowerAction.RESET):
         if before is Power.OFF:
             raise NodeFailedError(
@@ -134,27 +150,27 @@ async def change_power(work: NodeWork, order: PowerOrder) -> None:
                 f"{work.node}`.",
             )
     elif before is goal:
-        work.skip(f"power-{action}", f"it is already {goal}")
-        work.update(after=before, message=f"was already {goal}")
+        work.skip_step(f"power-{action}", f"it is already {goal}")
+        work.update_record(after=before, message=f"was already {goal}")
         return
     instead = ""
 
-    async def order_it() -> None:
+    async def send_command() -> None:
         nonlocal instead
         instead = await work.controller().order_power(action)
 
-    await work.act(f"power-{action}", order_it)
+    await work.run_change_step(f"power-{action}", send_command)
     unseen = ""
     if action is PowerAction.CYCLE:
         if instead:
-            work.skip("wait-off", "the BMC reported off, and then on again")
+            work.skip_step("wait-off", "the BMC reported off, and then on again")
         else:
-            unseen = await _see_off(work)
-    await _wait(work, goal, action)
-    work.update(after=goal, message=instead or unseen)
+            unseen = await _wait_for_off_in_cycle(work)
+    await _require_power_state(work, goal, action)
+    work.update_record(after=goal, message=instead or unseen)
 
 
-async def restart(work: NodeWork, before: Power) -> None:
+async def cycle_or_power_on(work: NodeWork, before: Power) -> None:
     """Boot a node whose power was `before`: cycle it if it was on, switch it on if it was off.
 
     If the node went off in the meantime, the BMC refuses the cycle and does nothing (IPMI 2.0, section 28.3: D5h). It
@@ -163,14 +179,14 @@ async def restart(work: NodeWork, before: Power) -> None:
     Raises:
         BmcError: the BMC refuses, or does not answer.
     """
-    remember_boot(work)
+    remember_current_boot(work)
     controller = work.controller()
     if before is not Power.ON:
         await controller.order_power(PowerAction.ON)
         return
     try:
         await controller.order_power(PowerAction.CYCLE)
-        work.site.boots.cycled(work.node, "power cycle")
+        work.site.boots.record_power_cycle(work.node, "power cycle")
     except BmcError as error:
         if error.id != "rejected" or await controller.power() is not Power.OFF:
             raise
@@ -178,64 +194,68 @@ async def restart(work: NodeWork, before: Power) -> None:
         await controller.order_power(PowerAction.ON)
 
 
-async def restart_from(work: NodeWork, before: Power, boot: BootDevice) -> None:
-    """Set the boot override and `restart`. A machine in its self-test is switched off first: its BMC may take no
-    override then, and a machine that finds nothing to boot never leaves it."""
+async def restart_from_device(work: NodeWork, before: Power, boot: BootDevice) -> None:
+    """Set the boot override and `cycle_or_power_on`. A machine in its self-test is switched off first: its BMC may take
+    no override then, and a machine that finds nothing to boot never leaves it."""
     set_it = partial(virtual_cd.set_boot_device, work, boot)
     try:
         await set_it()
     except InPostError:
-        remember_boot(work)
-        await off_and_on(work.controller(), PowerAction.CYCLE, work.node, while_off=set_it)
-        work.site.boots.cycled(work.node, "power cycle")
+        remember_current_boot(work)
+        await switch_off_and_on(work.controller(), PowerAction.CYCLE, work.node, while_off=set_it)
+        work.site.boots.record_power_cycle(work.node, "power cycle")
     else:
-        await restart(work, before)
+        await cycle_or_power_on(work, before)
 
 
-async def _reached(work: NodeWork, wanted: Power, limit: float, *, brief: bool) -> bool:
-    """Whether the BMC reports `wanted` within `limit` seconds. With `brief`, the state may last only a moment, so poll
-    fast."""
+async def _wait_for_power_state(work: NodeWork, wanted: Power, timeout: float, *, brief: bool) -> bool:
+    """Whether the BMC reports `wanted` within `timeout` seconds. With `brief`, the state may last only a moment, so
+    poll fast."""
     begin = time.monotonic()
-    async for _ in Polls(LOOK_PACE, min(CLOSE_LOOK, limit)):
+    async for _ in PollLoop(FAST_POLL_INTERVAL, min(FAST_POLL_SECONDS, timeout)):
         if not brief:
             break
         try:
-            if await asyncio.wait_for(work.controller().power(), CLOSE_LOOK) is wanted:
+            if await asyncio.wait_for(work.controller().power(), FAST_POLL_SECONDS) is wanted:
                 return True
         except (BmcError, TimeoutError):
             break  # some BMCs do not answer while the power changes; the wait below tolerates that
-    return await work.site.machines.wait_power(work.node, wanted, max(0.0, begin + limit - time.monotonic()))
+    return await work.site.bmcs.wait_for_power(work.node, wanted, max(0.0, begin + timeout - time.monotonic()))
 
 
-async def _see_off(work: NodeWork) -> str:
+async def _wait_for_off_in_cycle(work: NodeWork) -> str:
     """Wait until the BMC reports "off" during a power cycle. Missing a very short "off" is not a failure if the
     power is on afterwards. Return a note in that case, or ""."""
-    limit = work.limit("wait-off")
-    look = work.look("wait-off", lambda: _reached(work, Power.OFF, limit * _SHARE, brief=True))
+    timeout = work.timeout_of("wait-off")
+    look = work.run_read_step(
+        "wait-off", lambda: _wait_for_power_state(work, Power.OFF, timeout * _WAIT_SHARE_OF_TIMEOUT, brief=True)
+    )
     if await look:
         return ""
     text = (
         "the BMC accepted the power cycle, but never reported off. Check on the console whether the machine restarted"
     )
-    work.amend(StepResult.UNCERTAIN, f"{work.node}: {text}")
+    work.correct_last_step(StepResult.UNCERTAIN, f"{work.node}: {text}")
     return text
 
 
-async def _wait(work: NodeWork, wanted: Power, action: PowerAction) -> None:
+async def _require_power_state(work: NodeWork, wanted: Power, action: PowerAction) -> None:
     id_ = f"wait-{wanted}"
-    limit = work.limit(id_)
+    timeout = work.timeout_of(id_)
     if wanted is Power.ON:
-        is_reached = await wait_on(work)
+        is_reached = await wait_for_power_on(work)
     else:
-        is_reached = await work.look(id_, lambda: _reached(work, wanted, limit * _SHARE, brief=False))
+        is_reached = await work.run_read_step(
+            id_, lambda: _wait_for_power_state(work, wanted, timeout * _WAIT_SHARE_OF_TIMEOUT, brief=False)
+        )
     if is_reached:
         return
     if action is PowerAction.SOFT:
-        text = f"{work.node} did not shut down within {limit:g} s"
+        text = f"{work.node} did not shut down within {timeout:g} s"
         hint = f"look at its console, or cut the power with `plasmatui power off {work.node}`"
     else:
-        text = f"{work.node}: the BMC accepted the command, but did not report {wanted} within {limit:g} s"
+        text = f"{work.node}: the BMC accepted the command, but did not report {wanted} within {timeout:g} s"
         hint = f"look at plasmatui sel {work.node}"
     message = f"{text}; {hint}"
-    work.amend(StepResult.FAILED, message)
+    work.correct_last_step(StepResult.FAILED, message)
     raise NodeFailedError("timeout", message)

@@ -1,18 +1,22 @@
-"""The last checks of a plan that needs an installer. See `Kind.preflight`."""
+"""The last checks of a plan that needs an installer. See `OperationKind.preflight`."""
 
 from __future__ import annotations
 
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.operations.kind import CheckedPlans
-from plasmatui.operations.power.netboot_check import bootable
-from plasmatui.operations.power.secure_boot import with_secure_boot
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.power.netboot_check import check_netboot_plans
+from plasmatui.operations.power.secure_boot import with_secure_boot_warnings
+from plasmatui.operations.runner.site_access import SiteAccess
 
 
-async def check_network_boot(order: Order, plans: tuple[NodePlan, ...], site: Site) -> CheckedPlans:
-    plans, notes = await bootable(order, plans, site.inventory(), boots=True, progress=site.progress)
-    return CheckedPlans(await with_secure_boot(order, plans, site), notes)
+async def check_network_boot(order: Order, plans: tuple[NodePlan, ...], site: SiteAccess) -> CheckedPlans:
+    plans, notes = await check_netboot_plans(
+        order, plans, site.inventory(), boots=True, progress=site.show_plan_progress
+    )
+    return CheckedPlans(await with_secure_boot_warnings(order, plans, site), notes)
 
 
-async def check_running_installer(order: Order, plans: tuple[NodePlan, ...], site: Site) -> CheckedPlans:
-    return CheckedPlans(*await bootable(order, plans, site.inventory(), boots=False, progress=site.progress))
+async def check_running_installer(order: Order, plans: tuple[NodePlan, ...], site: SiteAccess) -> CheckedPlans:
+    return CheckedPlans(
+        *await check_netboot_plans(order, plans, site.inventory(), boots=False, progress=site.show_plan_progress)
+    )

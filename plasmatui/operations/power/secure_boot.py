@@ -13,24 +13,24 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.bios import SECURE_BOOT, same_value
 from plasmatui.model.operation import NodePlan, Order
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.pxe.images.choice import published_name
 from plasmatui.pxe.images.signing import certificate_fingerprint
 from plasmatui.pxe.images.store import Store, StoreError
 
-TIMEOUT: Final = 8.0
+BIOS_READ_TIMEOUT: Final = 8.0
 """Seconds that a plan waits for the BIOS settings, which take about six requests. A slower BMC gets no warning."""
 
 
-async def with_secure_boot(order: Order, plans: Sequence[NodePlan], site: Site) -> tuple[NodePlan, ...]:
+async def with_secure_boot_warnings(order: Order, plans: Sequence[NodePlan], site: SiteAccess) -> tuple[NodePlan, ...]:
     """Return the plans of an operation that boots an installer, with a warning where it would be refused."""
     if getattr(order, "disk", False):
         return tuple(plans)
     inventory = site.inventory()
     asked = [plan.node for plan in plans if not plan.skipped and _may_have_redfish(plan.node, inventory)]
-    answers = await asyncio.gather(*(_is_on(node, site) for node in asked))
+    answers = await asyncio.gather(*(_is_secure_boot_on(node, site) for node in asked))
     secured = [node for node, on in zip(asked, answers, strict=True) if on]
-    warnings = await asyncio.to_thread(_warnings, order, secured, inventory) if secured else {}
+    warnings = await asyncio.to_thread(_warnings_by_node, order, secured, inventory) if secured else {}
     return tuple(
         msgspec.structs.replace(plan, notes=(*plan.notes, warnings[plan.node])) if warnings.get(plan.node) else plan
         for plan in plans
@@ -42,17 +42,17 @@ def _may_have_redfish(node: str, inventory: Inventory) -> bool:
     return bmc is not None and "redfish" in (bmc.driver, bmc.fallback)
 
 
-async def _is_on(node: str, site: Site) -> bool:
+async def _is_secure_boot_on(node: str, site: SiteAccess) -> bool:
     """Whether Secure Boot will be on in the next boot. False if the BMC does not say."""
     try:
-        async with asyncio.timeout(TIMEOUT):
-            bios = await site.machines.controller(node).bios()
+        async with asyncio.timeout(BIOS_READ_TIMEOUT):
+            bios = await site.bmcs.controller(node).bios()
     except (BmcError, TimeoutError):
         return False
     return same_value((bios.settings | bios.pending).get(SECURE_BOOT), "Enabled")
 
 
-def _warnings(order: Order, nodes: Sequence[str], inventory: Inventory) -> dict[str, str]:
+def _warnings_by_node(order: Order, nodes: Sequence[str], inventory: Inventory) -> dict[str, str]:
     """Return the warning for each of the nodes with Secure Boot, or "" if its installer is signed."""
     turn_off = f"To turn it off, run plasmatui set-bios NODE --set {SECURE_BOOT}=Disabled"
     unsigned = f"Secure Boot is on, and refuses iPXE and NixOS, which are not signed. {turn_off}"

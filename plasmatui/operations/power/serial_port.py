@@ -14,12 +14,12 @@ async def learn_serial_port(work: NodeWork) -> None:
         return
     port = str(SerialPort(min(shown)))
     try:
-        with work.uncancelled():  # or the file would be written, and not read again
-            await work.site.amend(lambda editor: editor.set_field(work.node, "serial_port", port))
+        with work.defer_cancel():  # or the file would be written, and not read again
+            await work.site.edit_inventory(lambda editor: editor.set_field(work.node, "serial_port", port))
     except EditError as error:
         text = f"Give {work.node} the line `serial_port: {port}` by hand, or its console will show nothing."
         work.log(f"{text} The inventory cannot be changed: {error}")
-        work.update(message=text)
+        work.update_record(message=text)
         return
     work.audit("learn the serial port from the node's console", before=str(known), after=port)
     work.log(f"its console has shown the serial port, so the inventory now has serial_port: {port}")

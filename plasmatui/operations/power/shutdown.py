@@ -9,29 +9,29 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult, without_node
-from plasmatui.operations.power.power import OFF_LIMIT, SOFT_LIMIT
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeLeftError
+from plasmatui.operations.power.power import POWER_OFF_TIMEOUT, SOFT_OFF_TIMEOUT
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.timeouts import ASK_LIMIT
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 
-LOOK_LIMIT = 60.0
-SLACK = ASK_LIMIT
+CONFIRM_OFF_TIMEOUT = 60.0
+BMC_MARGIN_SECONDS = BMC_CALL_TIMEOUT
 """Extra seconds for the BMC's answers."""
 
-OFF = "off"
+ANSWER_OFF = "off"
 """Answer that confirms that a machine is off when its BMC cannot report it."""
 
 
-def off_steps(node: str, site: Site, *, soft: bool) -> tuple[Step, ...]:
+def switch_off_steps(node: str, site: SiteAccess, *, soft: bool) -> tuple[Step, ...]:
     """Return the steps: switch off, and verify. `soft`: ask the operating system to shut down first."""
-    first = f"{_described(node, site, PowerAction.SOFT)}, then " if soft else ""
+    first = f"{_describe_bmc_call(node, site, PowerAction.SOFT)}, then " if soft else ""
     return (
         Step(
             "power-off",
             "Power off the machine" + (", after asking its operating system to shut down" if soft else ""),
-            f"{first}{_described(node, site, PowerAction.OFF)}",
-            (SOFT_LIMIT if soft else 0.0) + OFF_LIMIT + SLACK,
+            f"{first}{_describe_bmc_call(node, site, PowerAction.OFF)}",
+            (SOFT_OFF_TIMEOUT if soft else 0.0) + POWER_OFF_TIMEOUT + BMC_MARGIN_SECONDS,
             proof="the BMC reports off",
             effect=Effect.STOPS_MACHINE,
             phase=Phase.POWER,
@@ -39,40 +39,42 @@ def off_steps(node: str, site: Site, *, soft: bool) -> tuple[Step, ...]:
         Step(
             "see-off",
             "Check that the node is off, or ask you to confirm that if its BMC cannot tell",
-            _described(node, site, "power"),
-            LOOK_LIMIT,
+            _describe_bmc_call(node, site, "power"),
+            CONFIRM_OFF_TIMEOUT,
         ),
     )
 
 
-def _described(node: str, site: Site, what: PowerAction | str) -> str:
-    if site.machines.unusable(node) is not None:
+def _describe_bmc_call(node: str, site: SiteAccess, what: PowerAction | str) -> str:
+    if site.bmcs.why_unusable(node) is not None:
         return f"(checked by hand, since no BMC of {node} can be asked)"
-    return site.machines.describe(node, what)
+    return site.bmcs.describe_call(node, what)
 
 
 async def switch_off(work: NodeWork, *, soft: bool) -> None:
-    """Run the steps of `off_steps`.
+    """Run the steps of `switch_off_steps`.
 
     Raises:
         NodeLeftError: a person says that the machine is not off.
     """
     unsent: list[str] = []
-    await work.act("power-off", lambda: _order(work, soft, unsent.append), seen=lambda: _is_off(work))
+    await work.run_change_step(
+        "power-off", lambda: _send_power_off(work, soft, unsent.append), took_effect=lambda: _is_off(work)
+    )
     if unsent:
-        work.amend(StepResult.SKIPPED, f"not switched off: {without_node(unsent[0], work.node)}")
-    await work.look("see-off", lambda: _see_off(work))
+        work.correct_last_step(StepResult.SKIPPED, f"not switched off: {without_node(unsent[0], work.node)}")
+    await work.run_read_step("see-off", lambda: _confirm_off(work))
 
 
-async def _order(work: NodeWork, soft: bool, unsent: Callable[[str], None]) -> None:
-    """Send the power command and ignore errors. The next step checks the result. `unsent` gets the reason if the BMC
+async def _send_power_off(work: NodeWork, soft: bool, on_unsent: Callable[[str], None]) -> None:
+    """Send the power command and ignore errors. The next step checks the result. `on_unsent` gets the reason if the BMC
     could not be asked at all."""
-    machines, node = work.site.machines, work.node
+    machines, node = work.site.bmcs, work.node
     try:
         power = await work.controller().power()
     except BmcError as error:
         work.log(error.message)
-        unsent(error.message)
+        on_unsent(error.message)
         return
     if power is Power.OFF:
         work.log(f"{node} is already off")
@@ -80,11 +82,11 @@ async def _order(work: NodeWork, soft: bool, unsent: Callable[[str], None]) -> N
     try:
         if soft:
             await work.controller().order_power(PowerAction.SOFT)
-            if await machines.wait_power(node, Power.OFF, SOFT_LIMIT):
+            if await machines.wait_for_power(node, Power.OFF, SOFT_OFF_TIMEOUT):
                 return
-            work.log(f"{node} did not shut down within {SOFT_LIMIT:g} s, so its power will be cut")
+            work.log(f"{node} did not shut down within {SOFT_OFF_TIMEOUT:g} s, so its power will be cut")
         await work.controller().order_power(PowerAction.OFF)
-        await machines.wait_power(node, Power.OFF, OFF_LIMIT)
+        await machines.wait_for_power(node, Power.OFF, POWER_OFF_TIMEOUT)
     except BmcError as error:
         work.log(error.message)
 
@@ -96,7 +98,7 @@ async def _is_off(work: NodeWork) -> bool:
         return False
 
 
-async def _see_off(work: NodeWork) -> None:
+async def _confirm_off(work: NodeWork) -> None:
     try:
         power = await work.controller().power()
         if power is Power.OFF:
@@ -104,9 +106,9 @@ async def _see_off(work: NodeWork) -> None:
         why = f"{work.node}: its BMC says that it is {power}"
     except BmcError as error:
         why = error.message
-    answer = await work.ask(
+    answer = await work.ask_operator(
         f"{why}. A machine that comes back under this name would disrupt the cluster",
-        {OFF: "confirm that it is switched off or unplugged", **LEAVE},
+        {ANSWER_OFF: "confirm that it is switched off or unplugged", **STOP_CHOICE},
     )
-    if answer == STOP:
-        raise NodeLeftError("the answer was stop, so the node is left as it is. It may still be on")
+    if answer == ANSWER_STOP:
+        raise NodeCancelledError("the answer was stop, so the node is left as it is. It may still be on")

@@ -8,48 +8,52 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Stage
 from plasmatui.operations.runner.node_work import NodeWork
 
-CLOCKS: Final = 2.0
+CLOCK_SKEW_TOLERANCE: Final = 2.0
 """Seconds by which a boot may seem to begin before its power command, because clocks differ."""
 
-_ORDERS: Final = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
+_COMMAND_STAGES: Final = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
 
-_OURS: Final = (Stage.POWERING_ON, Stage.FIRMWARE)
+_STAGES_ON_OUR_CLOCK: Final = (Stage.POWERING_ON, Stage.FIRMWARE)
 """Stages seen by the BMC and the serial console. Their times come from our clock, those in server logs do not."""
 
 
-def remember_boot(work: NodeWork) -> None:
+def remember_current_boot(work: NodeWork) -> None:
     """Remember the boot that the next power command or reboot ends. Call this right before each."""
     work.history.note_clock()
-    former = work.site.boots.current(work.node)
-    work.former_boot = former.number if former is not None else 0
-    if former is not None and former.stages and all(span.stage in _ORDERS for span in former.stages):
-        work.former_boot -= 1  # the machine never started, so the boot that follows takes over this number
+    former = work.site.boots.current_boot(work.node)
+    work.previous_boot = former.number if former is not None else 0
+    if former is not None and former.stages and all(span.stage in _COMMAND_STAGES for span in former.stages):
+        work.previous_boot -= 1  # the machine never started, so the boot that follows takes over this number
 
 
-def boot_after(work: NodeWork, *ordered: str) -> BootTimeline | None:
-    """Return the boot started by the last of the steps in `ordered`, each of which starts one. None if it has not begun
-    yet.
+def boot_started_by(work: NodeWork, *boot_steps: str) -> BootTimeline | None:
+    """Return the boot started by the last of the steps in `boot_steps`, each of which starts one. None if it has not
+    begun yet.
 
     The boot override is no evidence: it belongs to the boot that it is set for, but may have been set long before.
     """
-    boot = work.site.boots.current(work.node)
-    if boot is None or boot.number == work.former_boot:
+    boot = work.site.boots.current_boot(work.node)
+    if boot is None or boot.number == work.previous_boot:
         return None
-    begin, ours = _begin(boot)
+    begin, ours = _machine_start_time(boot)
     # By our own clock, what began before the command is the boot before, such as that of an installer.
-    apart = 0.0 if ours and work.former_boot is None else CLOCKS
-    if begin is None or begin < max(work.history.begun(step) for step in ordered) - apart - work.history.set_back:
+    apart = 0.0 if ours and work.previous_boot is None else CLOCK_SKEW_TOLERANCE
+    if (
+        begin is None
+        or begin
+        < max(work.history.started_at(step) for step in boot_steps) - apart - work.history.seconds_clock_set_back
+    ):
         return None
     return boot
 
 
-def _begin(boot: BootTimeline) -> tuple[float | None, bool]:
+def _machine_start_time(boot: BootTimeline) -> tuple[float | None, bool]:
     """Return when the machine itself started to boot, in Unix seconds, and whether our clock says so. None if only the
     override is known, or the reboot that we requested of a machine that was found running."""
     own = [span for span in boot.stages if span.stage not in (Stage.OVERRIDE_SET, Stage.REBOOT)]
     if boot.stages and not own:
         return None, False
-    ours = [span.begin if span.heard is None else span.heard for span in own if span.stage in _OURS]
+    ours = [span.begin if span.heard is None else span.heard for span in own if span.stage in _STAGES_ON_OUR_CLOCK]
     witnessed = [begin for begin in ours if begin is not None]
     begins = witnessed or [span.begin for span in own if span.begin is not None]
     return min(begins, default=boot.begin), bool(witnessed)

@@ -6,65 +6,65 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-ARGV: Final = ("sh", "-c", "uname -r; grep ^btime /proc/stat; stat -L -c '%Y %Z %n' /proc/1 /boot/*; true")
+LIST_KERNELS_ARGV: Final = ("sh", "-c", "uname -r; grep ^btime /proc/stat; stat -L -c '%Y %Z %n' /proc/1 /boot/*; true")
 
-_RELEASE: Final = re.compile(r"(\d+\.\d[^-]*(?:-(?:rpi)?\d[^-]*(?=-))?)-?(.*)")
+_RELEASE_RE: Final = re.compile(r"(\d+\.\d[^-]*(?:-(?:rpi)?\d[^-]*(?=-))?)-?(.*)")
 """Version and flavour: `6.1.0-37` and `cloud-amd64`, `6.12.62+rpt` and `rpi-2712`, `6.1.0-37` and `686`."""
 
 
 @dataclass(frozen=True)
-class WaitingKernel:
+class PendingKernel:
     """An installed kernel that is newer than the running one, and has its flavour.
 
     Attributes:
-        came_after_boot: otherwise the node has passed it over once, as when its owner has pinned the old one.
+        was_installed_after_boot: otherwise the node has passed it over once, as when its owner has pinned the old one.
     """
 
     release: str
-    running: str
-    came_after_boot: bool
+    running_release: str
+    was_installed_after_boot: bool
     has_initrd: bool
 
 
 @dataclass(frozen=True)
-class _File:
+class _FileTimes:
     """When a file was built, which its package preserves, and when it was installed, which its inode says."""
 
-    built: int
-    installed: int
+    built_at: int
+    installed_at: int
 
 
-def waiting_kernel(printed: str) -> WaitingKernel | None:
-    """Return the newest kernel that waits for a reboot, from the output of `ARGV`."""
+def find_pending_kernel(printed: str) -> PendingKernel | None:
+    """Return the newest kernel that waits for a reboot, from the output of `LIST_KERNELS_ARGV`."""
     running = printed.partition("\n")[0].strip()
     listed = re.findall(r"(?m)^(\d{1,12}) (\d{1,12}) /boot/(\S+)$", printed)
-    files = {name: _File(int(built), int(installed)) for built, installed, name in listed}
+    files = {name: _FileTimes(int(built), int(installed)) for built, installed, name in listed}
     kernels = {name.partition("-")[2]: file for name, file in files.items() if re.match("vmlinu[xz]-", name)}
-    siblings = [release for release in kernels if _flavour(release) == _flavour(running) and _version(release)]
+    siblings = [release for release in kernels if _flavour_of(release) == _flavour_of(running) and _version_of(release)]
     if not siblings:
         return None
-    newest, booted = max(siblings, key=_version), _boot_time(printed)
-    came_after_boot = booted is not None and kernels[newest].installed > booted
+    newest, booted = max(siblings, key=_version_of), _parse_boot_time(printed)
+    came_after_boot = booted is not None and kernels[newest].installed_at > booted
     # An upgrade within one ABI replaces the running kernel's file.
-    was_replaced = newest == running and booted is not None and kernels[newest].built > booted
-    if _version(newest) <= _version(running) and not was_replaced:
+    was_replaced = newest == running and booted is not None and kernels[newest].built_at > booted
+    if _version_of(newest) <= _version_of(running) and not was_replaced:
         return None
     initrds = (f"initrd.img-{newest}", f"initrd-{newest}", f"initramfs-{newest}.img")
-    return WaitingKernel(newest, running, came_after_boot, any(name in files for name in initrds))
+    return PendingKernel(newest, running, came_after_boot, any(name in files for name in initrds))
 
 
-def _boot_time(printed: str) -> int | None:
+def _parse_boot_time(printed: str) -> int | None:
     """Return the later of two boot times. The kernel's time is too early in a container, and that of PID 1 on a board
     without a clock."""
     found = re.findall(r"(?m)^btime (\d{1,12})$", printed) + re.findall(r"(?m)^(\d{1,12}) \d+ /proc/1$", printed)
     return max(map(int, found), default=None)
 
 
-def _flavour(release: str) -> str:
-    found = _RELEASE.fullmatch(release)
+def _flavour_of(release: str) -> str:
+    found = _RELEASE_RE.fullmatch(release)
     return found[2] if found else release
 
 
-def _version(release: str) -> list[int]:
-    found = _RELEASE.fullmatch(release)
+def _version_of(release: str) -> list[int]:
+    found = _RELEASE_RE.fullmatch(release)
     return [int(number) for number in re.findall(r"\d{1,9}", found[1])] if found else []

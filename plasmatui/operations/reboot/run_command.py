@@ -12,26 +12,35 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.failed import OF_LOGIN, RUN_FAILED, RUN_LEFT_PROCESSES, RUN_UNFINISHED
 from plasmatui.model.operation import RebootOrder, Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.runner.errors import DONE, EVIDENCE, STOP, NodeFailedError
+from plasmatui.operations.runner.errors import ANSWER_DONE, ANSWER_STOP, MAX_EVIDENCE_LINES, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.running_command import require_no_command
-from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.update.generations import LIMIT
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.running_command import require_no_running_command
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.update.generations import QUERY_TIMEOUT
 from plasmatui.operations.update.trial_reboot import read_boot_id
-from plasmatui.remote.answers import until_answered
+from plasmatui.remote.answers import retry_until_answered
 from plasmatui.remote.busy import read_command_blockers
-from plasmatui.remote.node_command import UNIT, Child, NodeCommand, Output, Reading, State, free_unit, name_children
+from plasmatui.remote.node_command import (
+    COMMAND_UNIT,
+    ChildProcess,
+    CommandOutput,
+    CommandReading,
+    CommandState,
+    NodeCommand,
+    describe_children,
+    release_earlier_command,
+)
 from plasmatui.text import clean_line
 
-START: Final = "start-command"
-WAIT: Final = "wait"
-INTERVAL: Final = 1.0
-MAX_INTERVAL: Final = 5.0
-LINES_AT_ONCE: Final = 2000
+START_COMMAND_STEP: Final = "start-command"
+ANSWER_WAIT: Final = "wait"
+MIN_POLL_INTERVAL: Final = 1.0
+MAX_POLL_INTERVAL: Final = 5.0
+LOG_BATCH_LINES: Final = 2000
 """Lines that are logged before the engine's other work gets its turn."""
 
-_LEAVE: Final = {STOP: "leave the node out of service, without a reboot"}
+_STOP_WITHOUT_REBOOT_CHOICE: Final = {ANSWER_STOP: "leave the node out of service, without a reboot"}
 
 
 def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
@@ -42,15 +51,15 @@ def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
         Step(
             "read-command-boot",
             "Check that no earlier command is still running",
-            f"{ssh}systemctl is-active {UNIT}",
-            2 * LIMIT,
+            f"{ssh}systemctl is-active {COMMAND_UNIT}",
+            2 * QUERY_TIMEOUT,
             phase=Phase.RUN,
         ),
         Step(
-            START,
+            START_COMMAND_STEP,
             "Start the command as root",
-            f"{ssh}systemd-run --unit={UNIT} /bin/sh FILE",
-            4 * LIMIT,
+            f"{ssh}systemd-run --unit={COMMAND_UNIT} /bin/sh FILE",
+            4 * QUERY_TIMEOUT,
             proof="its directory in /run exists",
             effect=Effect.INTERRUPTS,
         ),
@@ -58,7 +67,7 @@ def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
             "wait-command",
             f"Wait for the command and its children. After {units.duration(order.run_timeout)}, you will be asked",
             f"{ssh}cat /run/plasmatui-run-MARK/output.*",
-            order.run_timeout + LIMIT,
+            order.run_timeout + QUERY_TIMEOUT,
         ),
     )
 
@@ -70,13 +79,16 @@ async def run_command(work: NodeWork, order: RebootOrder) -> None:
         NodeFailedError: `RUN_FAILED`, with the command's last lines; `RUN_UNFINISHED` or `RUN_LEFT_PROCESSES`: a
             person has left the node.
     """
-    command = NodeCommand(work.mark, await work.remember("read-command-boot", lambda: _read_boot(work), str))
+    command = NodeCommand(
+        work.operation_mark,
+        await work.run_cached_read_step("read-command-boot", lambda: _check_idle_and_read_boot_id(work), str),
+    )
 
     async def start() -> None:
-        await _make_way(work)
+        await _free_command_unit(work)
         work.commit()
         try:
-            await until_answered(lambda: command.start(system(work), order.run))
+            await retry_until_answered(lambda: command.start(system_host(work), order.run))
         except CommandError as error:
             if error.id not in OF_LOGIN:
                 raise
@@ -84,26 +96,26 @@ async def run_command(work: NodeWork, order: RebootOrder) -> None:
 
     async def was_started() -> bool:
         try:
-            return (await command.read(system(work))).state is not State.NOT_STARTED
+            return (await command.read(system_host(work))).state is not CommandState.NOT_STARTED
         except CommandError:
             return True  # the next step finds out
 
-    await work.act(START, start, seen=was_started)
-    await work.remember("wait-command", _Follower(work, command, order.run_timeout).follow, str)
+    await work.run_change_step(START_COMMAND_STEP, start, took_effect=was_started)
+    await work.run_cached_read_step("wait-command", _CommandFollower(work, command, order.run_timeout).follow, str)
 
 
-async def _read_boot(work: NodeWork) -> str:
-    await require_no_command(work)
+async def _check_idle_and_read_boot_id(work: NodeWork) -> str:
+    await require_no_running_command(work)
     return await read_boot_id(work)
 
 
-async def _make_way(work: NodeWork) -> None:
+async def _free_command_unit(work: NodeWork) -> None:
     """Free the unit for a new command, unless the node is busy. All commands share one unit, which stays active while
     an earlier one has children."""
-    if work.hazards.ignores_busy_node or not await read_command_blockers(system(work)):
-        await free_unit(system(work))
+    if work.hazard_check.ignores_busy_node or not await read_command_blockers(system_host(work)):
+        await release_earlier_command(system_host(work))
     else:
-        await work.hazards.require_not_busy()
+        await work.hazard_check.require_not_busy()
 
 
 def _as_last_drawn(line: str) -> str:
@@ -111,124 +123,139 @@ def _as_last_drawn(line: str) -> str:
     return clean_line(line.rstrip("\r").rpartition("\r")[2])
 
 
-class _Follower:
+class _CommandFollower:
     """Logs a command's output until it and its children have ended, and holds the node when a person must decide."""
 
     def __init__(self, work: NodeWork, command: NodeCommand, timeout: int) -> None:
         self._work = work
         self._command = command
         self._timeout = timeout
-        self._last_lines: deque[str] = deque(maxlen=EVIDENCE)
-        self._position = Output().position
-        self._children: tuple[Child, ...] = ()
-        self._status = 0
-        self._is_released = False
+        self._last_lines: deque[str] = deque(maxlen=MAX_EVIDENCE_LINES)
+        self._output_position = CommandOutput().next_position
+        self._children: tuple[ChildProcess, ...] = ()
+        self._exit_status = 0
+        self._may_ignore_children = False
         self._has_asked_after_cancel = False
-        has_run = min(max(0.0, time.time() - work.history.begun(START)), timeout)  # before the engine restarted
+        # Before the engine restarted.
+        has_run = min(max(0.0, time.time() - work.history.started_at(START_COMMAND_STEP)), timeout)
         self._deadline = time.monotonic() + timeout - has_run
 
     async def follow(self) -> str:
         work = self._work
-        if work.history.was_begun("wait-command"):
+        if work.history.was_started_earlier("wait-command"):
             work.log("The engine has restarted. The command is not repeated; its output is read again.")
-        with work.unlimited():
-            if work.recall(START, bool):
-                await self._read()  # the command may have ended since
-                await self._hold("The node was held when the engine stopped.")
-            async for poll in Polls(INTERVAL):
-                reading = await self._read()
-                if reading.state is State.LOST:
+        with work.pause_timeout():
+            if work.saved_step_value(START_COMMAND_STEP, bool):
+                await self._poll_command()  # the command may have ended since
+                await self._ask_whether_to_wait("The node was held when the engine stopped.")
+            async for poll in PollLoop(MIN_POLL_INTERVAL):
+                reading = await self._poll_command()
+                if reading.state is CommandState.LOST:
                     return await self._ask_about_outcome()
-                if reading.state is State.NOT_STARTED:
+                if reading.state is CommandState.NOT_STARTED:
                     raise NodeFailedError(RUN_FAILED, f"{work.node}: the command could not be started, and has not run")
-                if reading.state is State.ENDED and reading.status != 0:
-                    text = f"{work.node}: the command exited with status {reading.status}, so the node was not rebooted"
+                if reading.state is CommandState.ENDED and reading.exit_status != 0:
+                    text = (
+                        f"{work.node}: the command exited with status "
+                        f"{reading.exit_status}, so the node was not rebooted"
+                    )
                     raise NodeFailedError(RUN_FAILED, text, tuple(self._last_lines))
                 if work.is_cancelled and not self._has_asked_after_cancel:
-                    await self._hold("The operation was cancelled, and a command is never interrupted.")
-                elif reading.state is State.ENDED:
+                    await self._ask_whether_to_wait("The operation was cancelled, and a command is never interrupted.")
+                elif reading.state is CommandState.ENDED:
                     break
                 elif time.monotonic() >= self._deadline:
-                    await self._hold(f"The time limit of {units.duration(self._timeout)} has passed.")
-                poll.interval = INTERVAL if reading.output.lines else min(MAX_INTERVAL, INTERVAL + poll.elapsed / 10)
+                    await self._ask_whether_to_wait(f"The time limit of {units.duration(self._timeout)} has passed.")
+                poll.interval = (
+                    MIN_POLL_INTERVAL
+                    if reading.output.lines
+                    else min(MAX_POLL_INTERVAL, MIN_POLL_INTERVAL + poll.elapsed / 10)
+                )
         return "it exited with status 0"
 
-    async def _read(self) -> Reading:
+    async def _poll_command(self) -> CommandReading:
         """Read and log the command's state and its new output. A command may restart sshd or the network. While the
         node does not answer, it is taken to run on."""
         work = self._work
         try:
-            if self._is_released and self._children:
-                await self._command.release(system(work))
-            reading = await self._command.read(system(work), self._position)
+            if self._may_ignore_children and self._children:
+                await self._command.stop_waiting_for_children(system_host(work))
+            reading = await self._command.read(system_host(work), self._output_position)
         except CommandError as error:
-            work.progress(f"{error.message}; the command is left to run")
-            return Reading(State.RUNS)
-        await self._log(reading)
+            work.show_progress(f"{error.message}; the command is left to run")
+            return CommandReading(CommandState.RUNS)
+        await self._log_output(reading)
         if reading.children and not self._children:
-            names = name_children(reading.children)
-            work.log(f"The command exited with status {reading.status}. Its children are still running: {names}")
-        self._children, self._status = reading.children, reading.status
-        work.progress(self._progress(reading))
+            names = describe_children(reading.children)
+            work.log(f"The command exited with status {reading.exit_status}. Its children are still running: {names}")
+        self._children, self._exit_status = reading.children, reading.exit_status
+        work.show_progress(self._describe_progress(reading))
         return reading
 
-    async def _log(self, reading: Reading) -> None:
+    async def _log_output(self, reading: CommandReading) -> None:
         output = reading.output
-        self._position = output.position
-        if output.missed:
-            self._log_gap(f"{output.missed} bytes of output are omitted here")
-        for first in range(0, len(output.lines), LINES_AT_ONCE):
-            lines = [_as_last_drawn(line) for line in output.lines[first : first + LINES_AT_ONCE]]
+        self._output_position = output.next_position
+        if output.missed_bytes:
+            self._log_gap(f"{output.missed_bytes} bytes of output are omitted here")
+        for first in range(0, len(output.lines), LOG_BATCH_LINES):
+            lines = [_as_last_drawn(line) for line in output.lines[first : first + LOG_BATCH_LINES]]
             self._work.log("\n".join(lines))
             self._last_lines.extend(filter(None, lines))
             await asyncio.sleep(0)
-        if reading.is_cut and reading.state is not State.RUNS:
+        if reading.is_output_truncated and reading.state is not CommandState.RUNS:
             self._log_gap("the rest of the output is omitted, because it could not be written to /run")
 
     def _log_gap(self, text: str) -> None:
         self._work.log(f"... {text}")
         self._last_lines.append(f"... {text}")
 
-    def _progress(self, reading: Reading) -> str:
+    def _describe_progress(self, reading: CommandReading) -> str:
         if reading.children:
-            return f"waiting for the command's children: {name_children(reading.children)}"
+            return f"waiting for the command's children: {describe_children(reading.children)}"
         last_line = self._last_lines[-1] if self._last_lines else "it has printed nothing yet"
-        return _as_last_drawn(reading.output.unfinished) or last_line
+        return _as_last_drawn(reading.output.unfinished_line) or last_line
 
-    async def _hold(self, why: str) -> None:
+    async def _ask_whether_to_wait(self, why: str) -> None:
         work = self._work
-        work.keep(START, True)  # a restarted engine must not continue without the answer
+        work.save_step_value(START_COMMAND_STEP, True)  # a restarted engine must not continue without the answer
         danger = "The command may be writing firmware"
-        answers = {WAIT: "wait for the command to exit, and then finish this node"}
+        answers = {ANSWER_WAIT: "wait for the command to exit, and then finish this node"}
         if self._children:
             danger = (
-                f"The command exited with status {self._status}, but its children are still running, and may be "
-                f"writing firmware: {name_children(self._children)}"
+                f"The command exited with status {self._exit_status}, but its children are still running, and may be "
+                f"writing firmware: {describe_children(self._children)}"
             )
-            answers[DONE] = "continue, even though a reboot will kill them"
-        answer = await work.ask(f"{work.node}: {why} {danger}", answers | _LEAVE)
-        work.keep(START, False)
-        if answer == STOP:
-            raise self._left_running()
-        self._is_released = answer == DONE
+            answers[ANSWER_DONE] = "continue, even though a reboot will kill them"
+        answer = await work.ask_operator(f"{work.node}: {why} {danger}", answers | _STOP_WITHOUT_REBOOT_CHOICE)
+        work.save_step_value(START_COMMAND_STEP, False)
+        if answer == ANSWER_STOP:
+            raise self._still_running_error()
+        self._may_ignore_children = answer == ANSWER_DONE
         self._has_asked_after_cancel = work.is_cancelled
         self._deadline = time.monotonic() + self._timeout
 
     async def _ask_about_outcome(self) -> str:
         work = self._work
         question = f"{work.node}: the command has left no exit status, because it was killed or the node restarted"
-        if await work.ask(question, {DONE: "treat it as successful, and continue", **_LEAVE}) == STOP:
-            raise self._left("it is unknown whether the command has finished")
+        if (
+            await work.ask_operator(
+                question, {ANSWER_DONE: "treat it as successful, and continue", **_STOP_WITHOUT_REBOOT_CHOICE}
+            )
+            == ANSWER_STOP
+        ):
+            raise self._not_rebooted_error("it is unknown whether the command has finished")
         return "the operator answered that it has succeeded"
 
-    def _left_running(self) -> NodeFailedError:
+    def _still_running_error(self) -> NodeFailedError:
         if not self._children:
-            return self._left("the command was not stopped, and may still be running")
-        names = name_children(self._children)
-        if self._status != 0:
-            return self._left(f"the command exited with status {self._status}, and left {names} running")
-        return self._left(f"the command succeeded, but left {names} running", RUN_LEFT_PROCESSES)
+            return self._not_rebooted_error("the command was not stopped, and may still be running")
+        names = describe_children(self._children)
+        if self._exit_status != 0:
+            return self._not_rebooted_error(
+                f"the command exited with status {self._exit_status}, and left {names} running"
+            )
+        return self._not_rebooted_error(f"the command succeeded, but left {names} running", RUN_LEFT_PROCESSES)
 
-    def _left(self, why: str, error: str = RUN_UNFINISHED) -> NodeFailedError:
+    def _not_rebooted_error(self, why: str, error: str = RUN_UNFINISHED) -> NodeFailedError:
         text = f"{self._work.node}: {why}, so the node was not rebooted"
         return NodeFailedError(error, text, tuple(self._last_lines))

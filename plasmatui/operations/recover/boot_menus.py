@@ -12,46 +12,52 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
 from plasmatui.nix import boot_entries, boot_loader, grub
-from plasmatui.nix.boot_loader import Kind, Loader
-from plasmatui.nix.disks.disks import Disk, FileSystem, find_disk, is_lasting
+from plasmatui.nix.boot_loader import BootLoader, LoaderKind
+from plasmatui.nix.disks.disks import Disk, FileSystem, find_disk, is_stable_name
 from plasmatui.nix.fallback_entries import system_of_entry
 from plasmatui.operations.install.disks import read_disks
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.remote.batch import Guard, ask_batch
-from plasmatui.remote.retrying import ask
+from plasmatui.remote.batch import StopIfFails, run_batch_with_retries
+from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import last_lines
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-TIMEOUT: Final = 90.0
+MOUNT_TIMEOUT: Final = 90.0
 """Seconds for one file system: as long as systemd gives a mount (DefaultTimeoutStartSec)."""
 
-_READ_ONLY: Final = {"vfat": "ro", "ext2": "ro", "ext3": "ro,noload", "ext4": "ro,noload", "xfs": "ro,norecovery"}
+_READ_ONLY_MOUNT_OPTIONS: Final = {
+    "vfat": "ro",
+    "ext2": "ro",
+    "ext3": "ro,noload",
+    "ext4": "ro,noload",
+    "xfs": "ro,norecovery",
+}
 """Mount options by file system. With `ro` alone, Linux would replay a journal (ext4(5), xfs(5))."""
 
-_ENTER_ROOT: Final = ("sh", "-c", f"test ! -e /boot{grub.MENU} || mount --bind /boot/boot /boot")
+_BIND_NESTED_BOOT_ARGV: Final = ("sh", "-c", f"test ! -e /boot{grub.MENU_PATH} || mount --bind /boot/boot /boot")
 """Mounts the directory `boot` of the mounted file system over /boot. GRUB's /boot may be a directory of the root file
 system."""
 
-_UNMOUNT: Final = ("umount", "/boot")
+_UNMOUNT_ARGV: Final = ("umount", "/boot")
 
 
 @dataclass(frozen=True)
-class Menu:
+class BootMenu:
     """A boot menu, and the file system that holds it. A mirror has one on each disk."""
 
-    place: FileSystem
-    loader: Loader
+    file_system: FileSystem
+    loader: BootLoader
 
     @property
     def systems(self) -> frozenset[str]:
         return frozenset(map(system_of_entry, self.loader.entries))
 
 
-async def read_menus(
+async def read_boot_menus(
     host: Host, disk_names: Sequence[str], known_systems: Collection[str], expected: str = ""
-) -> list[Menu]:
+) -> list[BootMenu]:
     """Return the menus of the node's own installation, the most recent first. Another disk may hold an old one.
 
     Args:
@@ -63,49 +69,55 @@ async def read_menus(
     """
     disks = [disk for disk in await read_disks(host.node, host) if not disk.virtual and not disk.shared]
     own_disks = disks
-    if disk_names and all(map(is_lasting, disk_names)):
+    if disk_names and all(map(is_stable_name, disk_names)):
         own_disks = [disk for name in disk_names for disk in find_disk(name, disks)]
 
-    def known(menus: list[Menu]) -> list[Menu]:
+    def known(menus: list[BootMenu]) -> list[BootMenu]:
         return [menu for menu in menus if not menu.systems.isdisjoint(known_systems)]
 
-    def current(menus: list[Menu]) -> list[Menu]:
+    def current(menus: list[BootMenu]) -> list[BootMenu]:
         return [menu for menu in menus if expected in menu.systems]
 
-    menus = await _menus_on(host, own_disks, ("vfat",), expected)
+    menus = await _read_menus_on_disks(host, own_disks, ("vfat",), expected)
     if not menus or (expected and not current(menus)):
-        menus += await _menus_on(host, own_disks, _READ_ONLY.keys() - {"vfat"}, expected)
+        menus += await _read_menus_on_disks(host, own_disks, _READ_ONLY_MOUNT_OPTIONS.keys() - {"vfat"}, expected)
     if not menus:
         other_disks = [disk for disk in disks if disk not in own_disks]
-        menus = known(await _menus_on(host, other_disks, ("vfat",), expected))
+        menus = known(await _read_menus_on_disks(host, other_disks, ("vfat",), expected))
     if not menus:
         why = "its disks have no readable menu of GRUB or systemd-boot" if own_disks else "its disk is missing"
-        raise _error(host, why)
-    menus = sorted(current(menus) or known(menus) or menus, key=lambda menu: menu.loader.progress, reverse=True)
+        raise _bootloader_error(host, why)
+    menus = sorted(
+        current(menus) or known(menus) or menus, key=lambda menu: menu.loader.newest_generations_sum, reverse=True
+    )
     if any(menu.systems.isdisjoint(menus[0].systems) for menu in menus):
-        places = " and ".join(menu.place.path for menu in menus)
-        raise _error(host, f"{places} belong to different installations. Name its `disks` by /dev/disk/by-id")
+        places = " and ".join(menu.file_system.path for menu in menus)
+        raise _bootloader_error(
+            host, f"{places} belong to different installations. Name its `disks` by /dev/disk/by-id"
+        )
     return menus
 
 
-async def _menus_on(host: Host, disks: Iterable[Disk], kinds: Collection[str], expected: str) -> list[Menu]:
+async def _read_menus_on_disks(
+    host: Host, disks: Iterable[Disk], kinds: Collection[str], expected: str
+) -> list[BootMenu]:
     menus = []
     places = dict.fromkeys(place for disk in disks for place in disk.file_systems if place.kind in kinds)
     # On RAID, GRUB cannot clear its choice. That does no harm here, since the default does not boot anyway.
-    programs = [("true",) if argv == grub.STORAGE_ARGV else argv for argv in boot_loader.ARGVS]
+    programs = [("true",) if argv == grub.PROBE_STORAGE_ARGV else argv for argv in boot_loader.READ_LOADER_ARGVS]
     for place in places:
-        results = await _while_mounted(host, place, _READ_ONLY[place.kind], programs)
-        found = boot_loader.parse_loader([each.out for each in results], expected) if results else Loader()
+        results = await _run_while_mounted(host, place, _READ_ONLY_MOUNT_OPTIONS[place.kind], programs)
+        found = boot_loader.parse_loader([each.out for each in results], expected) if results else BootLoader()
         if any(entry.number for entry in found.entries):
-            menus.append(Menu(place, found))
+            menus.append(BootMenu(place, found))
     return menus
 
 
-async def select_once(host: Host, menus: Sequence[Menu], entry_id: str) -> None:
+async def select_for_one_boot(host: Host, menus: Sequence[BootMenu], entry_id: str) -> None:
     """Select an entry of the first menu for the next boot, and read that back. Raises `NodeFailedError`."""
-    if obstacle := menus[0].loader.obstacle:
-        raise _error(host, obstacle)
-    if menus[0].loader.kind is Kind.SYSTEMD_BOOT:
+    if obstacle := menus[0].loader.why_no_boot_once:
+        raise _bootloader_error(host, obstacle)
+    if menus[0].loader.kind is LoaderKind.SYSTEMD_BOOT:
         await _select_in_firmware(host, entry_id)
         return
     # The firmware may start the GRUB of any disk of a mirror, and one of those disks may be failing.
@@ -121,36 +133,36 @@ async def select_once(host: Host, menus: Sequence[Menu], entry_id: str) -> None:
 
 
 async def _select_in_firmware(host: Host, entry_id: str) -> None:
-    value = boot_entries.once_variable(entry_id)
-    ran = await ask(host, boot_entries.WRITE_ONCE_ARGV, input=value, limit=TIMEOUT)
+    value = boot_entries.one_shot_variable(entry_id)
+    ran = await run_with_retries(host, boot_entries.WRITE_ONE_SHOT_ARGV, input=value, timeout=MOUNT_TIMEOUT)
     if ran.out != value:
-        raise _error(host, f"its EFI variables cannot be written ({' '.join(last_lines(ran.err))})")
+        raise _bootloader_error(host, f"its EFI variables cannot be written ({' '.join(last_lines(ran.err))})")
 
 
-async def _select_in_grub(host: Host, menu: Menu, entry_id: str) -> None:
+async def _select_in_grub(host: Host, menu: BootMenu, entry_id: str) -> None:
     try:
-        choose = menu.loader.once_argv(entry_id)
+        choose = menu.loader.boot_once_argv(entry_id)
     except ValueError as error:
-        raise _error(host, str(error)) from error
-    results = await _while_mounted(host, menu.place, "rw", (choose, grub.ENVIRONMENTS_ARGV))
+        raise _bootloader_error(host, str(error)) from error
+    results = await _run_while_mounted(host, menu.file_system, "rw", (choose, grub.READ_ENVIRONMENTS_ARGV))
     if not results:
-        raise _error(host, f"{menu.place.path} cannot be mounted for writing")
+        raise _bootloader_error(host, f"{menu.file_system.path} cannot be mounted for writing")
     written, block = results
-    if grub.next_entries(block.out.decode(errors="replace")) != (entry_id,):
+    if grub.parse_next_entries(block.out.decode(errors="replace")) != (entry_id,):
         cause = " ".join(last_lines(written.err)) or "it does not keep what was written"
-        raise _error(host, f"GRUB's environment on {menu.place.path} cannot be written ({cause})")
+        raise _bootloader_error(host, f"GRUB's environment on {menu.file_system.path} cannot be written ({cause})")
 
 
-async def _while_mounted(
-    host: Host, place: FileSystem, options: str, programs: Sequence[Sequence[str]]
+async def _run_while_mounted(
+    host: Host, file_system: FileSystem, options: str, programs: Sequence[Sequence[str]]
 ) -> list[Completed]:
     """Return the results of the programs, or none if the file system cannot be mounted."""
-    mount = Guard(("mount", "-t", place.kind, "-o", options, "--", place.path, "/boot"))
-    before = (("mkdir", "-p", "/boot"), mount, _ENTER_ROOT)
-    after = (_UNMOUNT, _UNMOUNT)  # `_ENTER_ROOT` may have added a second mount
-    results = await ask_batch(host, (*before, *programs, *after), limit=TIMEOUT)
+    mount = StopIfFails(("mount", "-t", file_system.kind, "-o", options, "--", file_system.path, "/boot"))
+    before = (("mkdir", "-p", "/boot"), mount, _BIND_NESTED_BOOT_ARGV)
+    after = (_UNMOUNT_ARGV, _UNMOUNT_ARGV)  # `_BIND_NESTED_BOOT_ARGV` may have added a second mount
+    results = await run_batch_with_retries(host, (*before, *programs, *after), timeout=MOUNT_TIMEOUT)
     return results[len(before) : len(before) + len(programs)]
 
 
-def _error(host: Host, why: str) -> NodeFailedError:
+def _bootloader_error(host: Host, why: str) -> NodeFailedError:
     return NodeFailedError("bootloader-failed", f"{host.node}: {why}")

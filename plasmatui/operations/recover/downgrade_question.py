@@ -5,17 +5,17 @@ from __future__ import annotations
 from typing import Final
 
 from plasmatui.model.diagnosis import Cause
-from plasmatui.operations.recover.fresh_readings import Condition
+from plasmatui.operations.recover.fresh_readings import NodeCondition
 from plasmatui.operations.recover.unresponsive_node import may_be_booting
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 
-DOWNGRADE: Final = "downgrade"
+ANSWER_DOWNGRADE: Final = "downgrade"
 
-RISK: Final = "Its last known generation has worked, so an older one would run on newer data"
+DOWNGRADE_RISK_TEXT: Final = "Its last known generation has worked, so an older one would run on newer data"
 
 
-def is_started_for_failed_boot(work: NodeWork, found: Condition) -> bool:
+def was_started_for_failed_boot(work: NodeWork, found: NodeCondition) -> bool:
     """Whether the person ran `recover` because the node does not boot, and so has accepted a downgrade.
 
     Args:
@@ -27,7 +27,7 @@ def is_started_for_failed_boot(work: NodeWork, found: Condition) -> bool:
     if found.cause in (Cause.BOOT, Cause.BOOT_STALLED):
         return not state.has_crashed
     if found.evidence.is_off:
-        boot = work.site.boots.current(work.node)
+        boot = work.site.boots.current_boot(work.node)
         if boot is not None and boot.dead_end:
             return not boot.has_crashed
     # If no console has shown the failed boot, a script is taken at its word. No suggested command gets here.
@@ -37,7 +37,7 @@ def is_started_for_failed_boot(work: NodeWork, found: Condition) -> bool:
     return work.unattended and is_unclear and may_be_booting(state)
 
 
-async def confirm_downgrade(work: NodeWork, now: Condition) -> None:
+async def confirm_downgrade(work: NodeWork, now: NodeCondition) -> None:
     """Return if an older generation may be tried.
 
     Raises:
@@ -45,7 +45,7 @@ async def confirm_downgrade(work: NodeWork, now: Condition) -> None:
     """
     if not work.site.state(work.node).default_has_worked:
         return
-    text = f"{work.node} does not boot: {now.boot.removesuffix('.') or now.ssh}. {RISK}"
-    if await work.ask(text, {DOWNGRADE: "boot an older generation", **LEAVE}) == STOP:
+    text = f"{work.node} does not boot: {now.boot_problem.removesuffix('.') or now.ssh_problem}. {DOWNGRADE_RISK_TEXT}"
+    if await work.ask_operator(text, {ANSWER_DOWNGRADE: "boot an older generation", **STOP_CHOICE}) == ANSWER_STOP:
         advice = f"Check its disks. To downgrade it on purpose, run `plasmatui recover {work.node}` again."
         raise NodeFailedError("not-recovered", f"{text}. {advice}", now.lines())

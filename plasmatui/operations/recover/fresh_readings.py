@@ -25,122 +25,125 @@ from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.words import Health, Power
 from plasmatui.nix import boot_loader
 from plasmatui.nix.fallback_entries import system_of_entry
-from plasmatui.operations.install.joining import groups_of
+from plasmatui.operations.install.joining import voting_groups_of
 from plasmatui.operations.recover import provider_rescue
 from plasmatui.operations.recover.migration_risk import has_worked_on_system
-from plasmatui.operations.recover.service_units import service_units, units_down
-from plasmatui.operations.recover.unresponsive_node import Life, signs_of
-from plasmatui.operations.runner.confirmed_down import is_seen_down
+from plasmatui.operations.recover.service_units import find_down_units, service_unit_names
+from plasmatui.operations.recover.unresponsive_node import Liveness, read_liveness
+from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.update.generation_marks import known_marks
-from plasmatui.operations.update.generations import nixos_facts
-from plasmatui.remote.batch import ask_batch
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.update.generation_marks import load_known_generations
+from plasmatui.operations.update.generations import parse_nixos_facts
+from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.facts import FACTS_ARGV
-from plasmatui.remote.unit_endings import without_idle_gettys
+from plasmatui.remote.unit_endings import without_portless_gettys
 from plasmatui.remote.units import read_units
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
 
-LOOK_LIMIT = 20.0
+NODE_QUERY_TIMEOUT = 20.0
 """Seconds for one query to the node."""
 
-_INSTEAD_OF_SSH = {
+_SSH_PROBLEM_BY_INSTALLER = {
     Installer.SEEN: "it is running the installer",
     Installer.OF_HOSTER: "it shows a different host key, as the provider's rescue system would",
 }
 
 
 @dataclass(frozen=True)
-class Condition:
+class NodeCondition:
     """A node's condition: the evidence for its diagnosis, and the same in words.
 
     Attributes:
-        power: power state reported by the BMC; `bmc` says why it is unknown, or "".
-        boot: why its last boot stopped, or "".
-        ssh: why its system does not answer, or "".
-        units: failed units, and services of its profile that do not run.
-        ill: unhealthy services, each with what it reports.
-        missed: raft groups in which it is not a healthy member, each with what they report.
+        power: power state reported by the BMC; `bmc_problem` says why it is unknown, or "".
+        boot_problem: why its last boot stopped, or "".
+        ssh_problem: why its system does not answer, or "".
+        down_units: failed units, and services of its profile that do not run.
+        unhealthy_services: unhealthy services, each with what it reports.
+        raft_problems: raft groups in which it is not a healthy member, each with what they report.
         down_voters: other voters that are seen to be down, while a group of the node has no leader.
-        faults: what monitoring has found and no restart fixes, such as a dead disk.
+        lasting_faults: what monitoring has found and no restart fixes, such as a dead disk.
         unit_faults: what monitoring last said of its units. One that crashes in a loop runs at most moments.
         why_off: why it is off according to its BMC, as a sentence; "" if it is not off.
-        has_worked: a service that fails has worked on the present system, whose data an older one may not read.
+        has_worked_on_system: a service that fails has worked on the present system, whose data an older one may not
+            read.
     """
 
     evidence: Evidence = field(default_factory=Evidence)
     power: Power = Power.UNKNOWN
-    bmc: str = ""
-    boot: str = ""
-    ssh: str = ""
-    units: tuple[str, ...] = ()
-    ill: tuple[str, ...] = ()
-    missed: tuple[str, ...] = ()
+    bmc_problem: str = ""
+    boot_problem: str = ""
+    ssh_problem: str = ""
+    down_units: tuple[str, ...] = ()
+    unhealthy_services: tuple[str, ...] = ()
+    raft_problems: tuple[str, ...] = ()
     down_voters: tuple[str, ...] = ()
-    faults: tuple[str, ...] = ()
+    lasting_faults: tuple[str, ...] = ()
     unit_faults: tuple[str, ...] = ()
     why_off: str = ""
-    has_worked: bool = False
+    has_worked_on_system: bool = False
 
     @property
     def accepts_login(self) -> bool:
-        return not self.ssh
+        return not self.ssh_problem
 
     @property
-    def serves(self) -> bool:
+    def is_serving(self) -> bool:
         """Whether its system and its services run, and its raft groups report no problem."""
-        return self.accepts_login and not self.evidence.has_failed_service and not self.missed
+        return self.accepts_login and not self.evidence.has_failed_service and not self.raft_problems
 
     @property
-    def works(self) -> bool:
+    def is_fully_working(self) -> bool:
         """Whether it is serving and all its other units run, too. It may still need a part, or fail its next boot."""
-        return self.serves and not self.units
+        return self.is_serving and not self.down_units
 
     @property
     def cause(self) -> Cause | None:
         """Its diagnosis. None if it works, and no repair concerns what is left, such as a dead disk."""
         causes = (each for each in causes_of(self.evidence) if not TREATMENTS[each].is_beside_repairs)
         cause = next(causes, None)
-        return None if cause is None or (self.works and not self._repairs_of(cause)) else cause
+        return None if cause is None or (self.is_fully_working and not self._possible_repairs(cause)) else cause
 
-    def _repairs_of(self, cause: Cause) -> tuple[Repair, ...]:
-        is_impossible = {Repair.RESTART: not self.units, Repair.ROLLBACK: self.has_worked}
+    def _possible_repairs(self, cause: Cause) -> tuple[Repair, ...]:
+        is_impossible = {Repair.RESTART: not self.down_units, Repair.ROLLBACK: self.has_worked_on_system}
         return tuple(each for each in TREATMENTS[cause].repairs if not is_impossible.get(each))
 
     @property
     def repairs(self) -> tuple[Repair, ...]:
         """What may be tried against its cause, from the smallest."""
-        return () if (cause := self.cause) is None else self._repairs_of(cause)
+        return () if (cause := self.cause) is None else self._possible_repairs(cause)
 
-    def untried_repair(self, tried: Collection[Repair] = ()) -> Repair | None:
+    def next_untried_repair(self, tried: Collection[Repair] = ()) -> Repair | None:
         return next((each for each in self.repairs if each not in tried), None)
 
     def lines(self) -> tuple[str, ...]:
         """Return the condition in words, one problem per line."""
-        found = [f"power: {self.power}" + (f" ({self.bmc})" if self.bmc else "")]
+        found = [f"power: {self.power}" + (f" ({self.bmc_problem})" if self.bmc_problem else "")]
         if self.why_off:
             found.append(self.why_off)
-        if self.boot:
-            found.append(f"boot: {self.boot}")
+        if self.boot_problem:
+            found.append(f"boot: {self.boot_problem}")
         if self.evidence.waits_for_passphrase:
             found.append("disk: it is waiting for its passphrase")
-        found.append(f"SSH: {self.ssh or 'answers'}")
-        if self.units:
-            found.append(f"units that are not running: {', '.join(self.units)}")
+        found.append(f"SSH: {self.ssh_problem or 'answers'}")
+        if self.down_units:
+            found.append(f"units that are not running: {', '.join(self.down_units)}")
         if self.evidence.default_is_broken:
             found.append("default generation: it does not boot")
         if self.down_voters:
             found.append(f"voters that are down: {fold(self.down_voters)}")
-        found += self.faults
-        found += self.ill or ("services: all that can be queried are healthy",)
-        found += self.missed or ("raft groups: no problems",)
+        found += self.lasting_faults
+        found += self.unhealthy_services or ("services: all that can be queried are healthy",)
+        found += self.raft_problems or ("raft groups: no problems",)
         return tuple(found)
 
 
-async def observe(node: str, site: Site, *, with_storage: bool = True, stopped_boot: str = "") -> Condition:
+async def read_condition(
+    node: str, site: SiteAccess, *, with_storage: bool = True, stopped_boot: str = ""
+) -> NodeCondition:
     """Query BMC, node, services and raft groups at the same time. Raises nothing: missing answers are part of the
     result.
 
@@ -149,59 +152,61 @@ async def observe(node: str, site: Site, *, with_storage: bool = True, stopped_b
         stopped_boot: why a boot that was just waited for has stopped. After a panic, the next one may have begun.
     """
     (power, bmc), (ssh, units), _ = await asyncio.gather(
-        _power(node, site), _units(node, site), site.monitoring.read_services(node)
+        _read_power(node, site), _read_down_units(node, site), site.monitoring.read_services(node)
     )
-    services = _asked_services(node, site)
+    services = _checkable_services(node, site)
     failed = frozenset(each.service for each in services if each.has_failed)
-    missed = _missed(site.groups(), node, groups_of(node, site))
+    missed = _raft_problems(site.raft_groups(), node, voting_groups_of(node, site))
     if ssh:
         await _read_signs_of_life(node, site, power)
     else:
-        site.monitoring.login_worked(node)
+        site.monitoring.note_successful_login(node)
         may_be_installer = site.state(node).in_rescue  # one that kexec has started keeps the node's host key
         if may_be_installer or (with_storage and (failed or missed or units != UnitsDown())):
             await site.monitoring.read_system(node)
-        site.ledger.tell(node, "ssh", UnitsSeen(units))
+        site.recorder.record_event(node, "ssh", UnitsSeen(units))
     is_in_rescue = site.state(node).in_rescue
     may_be_hosters = bool(ssh) and power is not Power.OFF and not is_in_rescue
-    shows_other_host_key = may_be_hosters and await provider_rescue.may_run(node, site)
+    shows_other_host_key = may_be_hosters and await provider_rescue.may_be_running(node, site)
     has_no_system = is_in_rescue or shows_other_host_key
     boot = "" if has_no_system or not ssh else why_boot_stopped(node, site) or stopped_boot
     readings = Readings(
-        expected=_expected(site.state(node)),
+        expected=_expected_state(site.state(node)),
         power=None if bmc else power,
         accepts_login=not ssh,
         failed_services=failed.union(units.of_services),
         has_failed_unit=bool(units.others),
         boot_has_stopped=bool(boot),
         shows_other_host_key=shows_other_host_key,
-        default_is_broken=not ssh and await _default_is_broken(node, site),
+        default_is_broken=not ssh and await _is_default_broken(node, site),
     )
-    state, is_rented = site.state(node), provider_rescue.applies_to(node, site)
-    evidence = evidence_of(state, site.groups(), time.time(), is_rented=is_rented, readings=readings)
+    state, is_rented = site.state(node), provider_rescue.is_rented_server(node, site)
+    evidence = evidence_of(state, site.raft_groups(), time.time(), is_rented=is_rented, readings=readings)
     unwell = [each for each in services if each.status is not Health.OK]
     faults, workloads = judge(state).faults, failed_workloads(state)
     lasting = (
         each for each in faults if each.verdict is Verdict.NEEDS_PART or (each.part and each.part.name in workloads)
     )
-    return Condition(
+    return NodeCondition(
         evidence=evidence,
         power=power,
-        bmc=bmc,
-        boot=boot,
-        ssh=ssh and _INSTEAD_OF_SSH.get(evidence.installer, ssh),
-        units=tuple(sorted((*units.of_services, *units.others))),
-        ill=tuple(f"{each.service} {each.status}: {each.message}" for each in unwell),
-        missed=missed,
-        down_voters=await down_voters(node, site, site.groups()),
-        faults=tuple(map(_describe, lasting)),
-        unit_faults=tuple(_describe(fault) for fault in faults if fault.finding.id == UNIT_FAILED),
+        bmc_problem=bmc,
+        boot_problem=boot,
+        ssh_problem=ssh and _SSH_PROBLEM_BY_INSTALLER.get(evidence.installer, ssh),
+        down_units=tuple(sorted((*units.of_services, *units.others))),
+        unhealthy_services=tuple(f"{each.service} {each.status}: {each.message}" for each in unwell),
+        raft_problems=missed,
+        down_voters=await find_down_voters(node, site, site.raft_groups()),
+        lasting_faults=tuple(map(_describe_fault, lasting)),
+        unit_faults=tuple(_describe_fault(fault) for fault in faults if fault.finding.id == UNIT_FAILED),
         why_off=state.why_off.sentence() if evidence.is_off and state.why_off is not None else "",
-        has_worked=has_worked_on_system(state, _names_of_failing(node, site, failed, units), site.memory),
+        has_worked_on_system=has_worked_on_system(
+            state, _failing_service_names(node, site, failed, units), site.memory
+        ),
     )
 
 
-async def _read_signs_of_life(node: str, site: Site, power: Power) -> None:
+async def _read_signs_of_life(node: str, site: SiteAccess, power: Power) -> None:
     """Read what a node without a login still shows, and pass that to monitoring."""
     if power is Power.OFF:
         await site.monitoring.read_why_off(node)
@@ -209,75 +214,77 @@ async def _read_signs_of_life(node: str, site: Site, power: Power) -> None:
     await site.workloads.facts_of((node,))
     if site.state(node).in_rescue:
         return
-    signs = await signs_of(node, site)
-    if signs.life is not Life.ANSWERS:
-        site.monitoring.login_failed(
+    signs = await read_liveness(node, site)
+    if signs.liveness is not Liveness.ACCEPTS_LOGIN:
+        site.monitoring.note_failed_login(
             node,
             refuses_connections=signs.refuses_connections,
-            is_denied=signs.life is Life.LOCKED,
-            is_in_initrd=signs.life is Life.PASSPHRASE,
+            is_denied=signs.liveness is Liveness.LOCKED_OUT,
+            is_in_initrd=signs.liveness is Liveness.WAITS_FOR_PASSPHRASE,
         )
 
 
-def _asked_services(node: str, site: Site) -> tuple[ServiceState, ...]:
+def _checkable_services(node: str, site: SiteAccess) -> tuple[ServiceState, ...]:
     known = site.services(node)
     return tuple(each for each in (known.services if known is not None else ()) if each.askable)
 
 
-def _names_of_failing(node: str, site: Site, failed: Collection[str], units: UnitsDown) -> set[str]:
+def _failing_service_names(node: str, site: SiteAccess, failed: Collection[str], units: UnitsDown) -> set[str]:
     """Return the services that fail their check, do not run, or that their raft group misses."""
     of_units = (name for name, each in site.inventory().services.items() if each.unit_name in units.of_services)
-    groups = (group for group in site.groups() if _missed((group,), node, groups_of(node, site)))
+    groups = (group for group in site.raft_groups() if _raft_problems((group,), node, voting_groups_of(node, site)))
     return {*failed, *of_units, *(group.name for group in groups)}
 
 
-def _expected(state: NodeState) -> Expected:
+def _expected_state(state: NodeState) -> Expected:
     """Return the state that `recover` expects of a node. A person who runs `recover` wants the node back, even if they
     have switched it off. An installer that an operation has booted is nobody's rescue."""
     is_rescue = state.in_rescue and state.finding(IN_INSTALLER) is None and not state.expected.is_changing
     return Expected.RESCUE if is_rescue else Expected.SERVING
 
 
-async def down_voters(node: str, site: Site, groups: Sequence[RaftGroup | GroupState]) -> tuple[str, ...]:
+async def find_down_voters(node: str, site: SiteAccess, groups: Sequence[RaftGroup | GroupState]) -> tuple[str, ...]:
     """Return the other voters that are seen to be down, if a raft group of the node has no leader."""
-    leaderless = {group.name for group in groups if not group.leader} & set(groups_of(node, site))
+    leaderless = {group.name for group in groups if not group.leader} & set(voting_groups_of(node, site))
     if not leaderless:
         return ()
     others = (name for name, each in site.inventory().nodes.items() if each.voter and name != node)
-    voters = [name for name in others if not leaderless.isdisjoint(groups_of(name, site))]
-    return tuple([name for name in voters if await is_seen_down(name, site)])
+    voters = [name for name in others if not leaderless.isdisjoint(voting_groups_of(name, site))]
+    return tuple([name for name in voters if await is_confirmed_down(name, site)])
 
 
-def _describe(fault: Fault) -> str:
+def _describe_fault(fault: Fault) -> str:
     return f"{fault.finding.id}: {fault.describe(time.time())}"
 
 
-async def _default_is_broken(node: str, site: Site) -> bool:
+async def _is_default_broken(node: str, site: SiteAccess) -> bool:
     """Whether an earlier `recover` has left the default as it was, and nobody has changed the system since."""
-    broken = known_marks(node, site.memory).broken
+    broken = load_known_generations(node, site.memory).broken
     if not broken:
         return False
     try:
-        first, *results = await ask_batch(site.hosts().system(node), (FACTS_ARGV, *boot_loader.ARGVS), limit=LOOK_LIMIT)
-        facts = nixos_facts(node, site, first)
+        first, *results = await run_batch_with_retries(
+            site.hosts().system(node), (FACTS_ARGV, *boot_loader.READ_LOADER_ARGVS), timeout=NODE_QUERY_TIMEOUT
+        )
+        facts = parse_nixos_facts(node, site, first)
     except (CommandError, NodeFailedError):
         return False
-    default = boot_loader.parse_loader([each.out for each in results], broken).default
+    default = boot_loader.parse_loader([each.out for each in results], broken).default_entry
     if default is None or system_of_entry(default) != broken:
         return False
     return facts.running == facts.booted and facts.booted != broken
 
 
-async def _power(node: str, site: Site) -> tuple[Power, str]:
+async def _read_power(node: str, site: SiteAccess) -> tuple[Power, str]:
     try:
-        return await site.machines.controller(node).power(), ""
+        return await site.bmcs.controller(node).power(), ""
     except BmcError as error:
         return Power.UNKNOWN, clean_line(error.message)
 
 
-def why_boot_stopped(node: str, site: Site) -> str:
+def why_boot_stopped(node: str, site: SiteAccess) -> str:
     """Return where and why the node's last boot has stopped, or ""."""
-    boot = site.boots.current(node)
+    boot = site.boots.current_boot(node)
     if boot is None or not (boot.outcome == "stopped" or boot.dead_end):
         return ""
     if restarts_after_crash(site.state(node), time.time()):
@@ -286,17 +293,17 @@ def why_boot_stopped(node: str, site: Site) -> str:
     return f"stopped after {boot.reached or 'the beginning'}: {cause}"
 
 
-async def _units(node: str, site: Site) -> tuple[str, UnitsDown]:
+async def _read_down_units(node: str, site: SiteAccess) -> tuple[str, UnitsDown]:
     """Return why the node does not answer, and its units that should run but do not."""
     try:
         host = site.hosts().system(node)
-        units = await read_units(host, service_units(site.inventory(), node), LOOK_LIMIT)
-        return "", units_down(await without_idle_gettys(host, units), site.inventory(), node)
+        units = await read_units(host, service_unit_names(site.inventory(), node), NODE_QUERY_TIMEOUT)
+        return "", find_down_units(await without_portless_gettys(host, units), site.inventory(), node)
     except CommandError as error:
         return clean_line(error.message), UnitsDown()
 
 
-def _missed(groups: Sequence[GroupState], node: str, votes: Collection[str]) -> tuple[str, ...]:
+def _raft_problems(groups: Sequence[GroupState], node: str, votes: Collection[str]) -> tuple[str, ...]:
     found: list[str] = []
     for group in groups:
         member = next((each for each in group.members if each.node == node), None)

@@ -9,43 +9,46 @@ import msgspec
 
 from plasmatui.model.node import NodeState
 from plasmatui.model.system import Mark
-from plasmatui.operations.runner.interfaces import Memory
-from plasmatui.operations.update.generation_marks import known_marks
+from plasmatui.operations.runner.interfaces import KeyValueStore
+from plasmatui.operations.update.generation_marks import load_known_generations
 
-WORKED: Final = "worked:"
+WORKED_SERVICES_KEY_PREFIX: Final = "worked:"
 """Journal key prefix, before a node's name."""
 
 
-class _Worked(msgspec.Struct, frozen=True):
+class _WorkedServices(msgspec.Struct, frozen=True):
     system: str = ""
     services: frozenset[str] = frozenset()
 
 
-_DECODER: Final = msgspec.msgpack.Decoder(_Worked)
+_DECODER: Final = msgspec.msgpack.Decoder(_WorkedServices)
 
 
-def note_working(state: NodeState, services: Collection[str], memory: Memory) -> None:
+def note_working_services(state: NodeState, services: Collection[str], memory: KeyValueStore) -> None:
     """Note services that are healthy now."""
     system = state.facts.system
     if system is None or not system.running:
         return
-    known = _services(state.name, system.running, memory)
+    known = _load_worked_services(state.name, system.running, memory)
     if not known.issuperset(services):
-        memory.put(WORKED + state.name, msgspec.msgpack.encode(_Worked(system.running, known.union(services))))
+        memory.put(
+            WORKED_SERVICES_KEY_PREFIX + state.name,
+            msgspec.msgpack.encode(_WorkedServices(system.running, known.union(services))),
+        )
 
 
-def has_worked_on_system(state: NodeState, services: Collection[str], memory: Memory) -> bool:
+def has_worked_on_system(state: NodeState, services: Collection[str], memory: KeyValueStore) -> bool:
     """Whether one of these services has worked on the system that runs, or that system has passed a health gate."""
     system = state.facts.system
     if system is None:
         return False
-    has_passed_gate = known_marks(state.name, memory).marks.get(system.base) is Mark.GOOD
-    return has_passed_gate or not _services(state.name, system.running, memory).isdisjoint(services)
+    has_passed_gate = load_known_generations(state.name, memory).marks.get(system.base) is Mark.GOOD
+    return has_passed_gate or not _load_worked_services(state.name, system.running, memory).isdisjoint(services)
 
 
-def _services(node: str, system: str, memory: Memory) -> frozenset[str]:
+def _load_worked_services(node: str, system: str, memory: KeyValueStore) -> frozenset[str]:
     try:
-        stored = _DECODER.decode(memory.get(WORKED + node) or b"")
+        stored = _DECODER.decode(memory.get(WORKED_SERVICES_KEY_PREFIX + node) or b"")
     except msgspec.DecodeError:
         return frozenset()
     return stored.services if stored.system == system else frozenset()

@@ -13,101 +13,101 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Phase
 from plasmatui.nix.disks.disks import find_disk
-from plasmatui.nix.running_network import NETWORK_ARGV, parse_network
+from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
 from plasmatui.operations.install.disks import read_disks
-from plasmatui.operations.power.started_boot import remember_boot
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.power.started_boot import remember_current_boot
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.remote.retrying import ask
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.remote.retrying import run_with_retries
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-TRUST: Final = "trust"
-TIMEOUT: Final = 60.0
-_PROBE_TIMEOUT: Final = 20.0
+ANSWER_TRUST: Final = "trust"
+SSH_COMMAND_TIMEOUT: Final = 60.0
+_HOST_KEY_PROBE_TIMEOUT: Final = 20.0
 
-_REBOOT: Final = ("sh", "-c", "sync; PATH=$PATH:/usr/sbin:/sbin; reboot")
+_REBOOT_ARGV: Final = ("sh", "-c", "sync; PATH=$PATH:/usr/sbin:/sbin; reboot")
 
 
-def applies_to(node: str, site: Site) -> bool:
+def is_rented_server(node: str, site: SiteAccess) -> bool:
     inventory = site.inventory()
     return inventory.is_ssh_only(node) and node not in inventory.bmcs
 
 
-async def may_run(node: str, site: Site) -> bool:
+async def may_be_running(node: str, site: SiteAccess) -> bool:
     """Whether a system answers that is not the installed one. Nothing logs in to it."""
-    if not applies_to(node, site):
+    if not is_rented_server(node, site):
         return False
     try:
-        async with asyncio.timeout(_PROBE_TIMEOUT):
-            return await _foreign_key(node, site) is not None
+        async with asyncio.timeout(_HOST_KEY_PROBE_TIMEOUT):
+            return await _read_foreign_host_key(node, site) is not None
     except (CommandError, TimeoutError):
         return False
 
 
-async def _foreign_key(node: str, site: Site) -> str | None:
+async def _read_foreign_host_key(node: str, site: SiteAccess) -> str | None:
     """Return the fingerprint that answers at the node's address, unless the node's own system has that key."""
     from plasmatui.remote.console_fingerprints import fingerprint_of
 
     hosts = site.hosts()
-    shown = await hosts.offered_by_rescue(node)
-    if any(fingerprint_of(key).sha256 == shown.sha256 for key in hosts.keys.keys(node)):
+    shown = await hosts.read_rescue_fingerprint(node)
+    if any(fingerprint_of(key).sha256 == shown.sha256 for key in hosts.host_key_file.keys_of(node)):
         return None
-    if not hosts.keys.keys(node):  # it was found running, so its key is in the user's files
+    if not hosts.host_key_file.keys_of(node):  # it was found running, so its key is in the user's files
         try:
-            await hosts.system(node).boot_id()
+            await hosts.system(node).read_boot_id()
         except CommandError as error:
             return shown.sha256 if error.id == "ssh-hostkey-changed" else None
         return None
     return shown.sha256
 
 
-def steps(node: str) -> tuple[Step, ...]:
+def plan_steps(node: str) -> tuple[Step, ...]:
     return (
         Step(
             "trust-rescue",
             "Ask you whether the other host key is that of the provider's rescue system",
             f"ssh-keyscan {node}",
-            TIMEOUT,
+            SSH_COMMAND_TIMEOUT,
             phase=Phase.BOOT,
         ),
         Step(
             "check-rescue",
             "Check that it is this server, and that none of its disks is in use",
             f"ssh {node} (rescue) ip -json address; lsblk --json ...",
-            4 * TIMEOUT,
+            4 * SSH_COMMAND_TIMEOUT,
         ),
     )
 
 
-async def enter(work: NodeWork) -> None:
-    """Let a person trust the rescue system, and check it; see `steps`. Raises NodeFailedError, NodeLeftError or
+async def trust_and_check(work: NodeWork) -> None:
+    """Let a person trust the rescue system, and check it; see `plan_steps`. Raises NodeFailedError, NodeLeftError or
     CommandError."""
-    await work.remember("trust-rescue", lambda: _trust(work), str)
-    await work.look("check-rescue", lambda: _check(work))
+    await work.run_cached_read_step("trust-rescue", lambda: _ask_to_trust_host_key(work), str)
+    await work.run_read_step("check-rescue", lambda: _check_machine_and_disks(work))
 
 
-def host_of(work: NodeWork) -> Host:
+def trusted_host(work: NodeWork) -> Host:
     """Return the rescue system that a person has trusted in this operation."""
-    fingerprint = work.recall("trust-rescue", str)
+    fingerprint = work.saved_step_value("trust-rescue", str)
     assert fingerprint is not None
-    return work.site.hosts().rescue(work.node, fingerprint)
+    return work.site.hosts().rescue_system(work.node, fingerprint)
 
 
 async def reboot(work: NodeWork) -> None:
-    remember_boot(work)
-    host = host_of(work)
+    remember_current_boot(work)
+    host = trusted_host(work)
     try:
-        await host.run(_REBOOT, limit=TIMEOUT)
+        await host.run(_REBOOT_ARGV, timeout=SSH_COMMAND_TIMEOUT)
     except CommandError as error:
         work.log(f"{error.message}; the reboot may be the cause")
-    await host.drop()
+    await host.abort_connection()
 
 
-async def _trust(work: NodeWork) -> str:
-    fingerprint = await _foreign_key(work.node, work.site)
+async def _ask_to_trust_host_key(work: NodeWork) -> str:
+    fingerprint = await _read_foreign_host_key(work.node, work.site)
     if fingerprint is None:
         raise NodeFailedError(
             "refused", f"{work.node} shows its own host key again, so it is not running a rescue system"
@@ -118,20 +118,20 @@ async def _trust(work: NodeWork) -> str:
     )
     if work.unattended:
         raise NodeFailedError("refused", f"{text}. Then run `plasmatui recover {work.node}` without --yes")
-    answers = {TRUST: "log in to that rescue system, for this operation", **LEAVE}
-    if await work.ask(text, answers, undisturbed=True) == STOP:
-        raise NodeLeftError("stopped, because the operator rejected its host key")
+    answers = {ANSWER_TRUST: "log in to that rescue system, for this operation", **STOP_CHOICE}
+    if await work.ask_operator(text, answers, undisturbed=True) == ANSWER_STOP:
+        raise NodeCancelledError("stopped, because the operator rejected its host key")
     return fingerprint
 
 
-async def _check(work: NodeWork) -> None:
-    from plasmatui.remote.connection_errors import ConnectError, Why
+async def _check_machine_and_disks(work: NodeWork) -> None:
+    from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
-    host, node = host_of(work), work.site.inventory().nodes[work.node]
+    host, node = trusted_host(work), work.site.inventory().nodes[work.node]
     try:
-        output = (await ask(host, NETWORK_ARGV, limit=TIMEOUT)).out
+        output = (await run_with_retries(host, READ_NETWORK_ARGV, timeout=SSH_COMMAND_TIMEOUT)).out
     except ConnectError as error:
-        if error.why is not Why.DENIED:
+        if error.why is not ConnectFailure.DENIED:
             raise
         way = f"To add it there, run `plasmatui setup --machines root@{node.outside_address}`"
         raise NodeFailedError("refused", f"{node.name}: its rescue system does not accept our key. {way}") from None

@@ -4,24 +4,28 @@ from __future__ import annotations
 
 from plasmatui.inventory.inventory import NO_UNIT, Inventory
 from plasmatui.model.units_down import UnitsDown
-from plasmatui.remote.units import Units, is_ignored
+from plasmatui.remote.units import UnitsSnapshot, is_ignored
 
 
-def service_units(inventory: Inventory, node: str) -> tuple[str, ...]:
+def service_unit_names(inventory: Inventory, node: str) -> tuple[str, ...]:
     entry = inventory.nodes.get(node)
     profile = inventory.profiles.get(entry.profile) if entry is not None else None
     services = (inventory.services.get(name) for name in (profile.services if profile is not None else ()))
     return tuple(each.unit_name for each in services if each is not None and each.unit_name != NO_UNIT)
 
 
-def units_down(units: Units, inventory: Inventory, node: str) -> UnitsDown:
-    own = {name: unit for name in service_units(inventory, node) if (unit := units.get(name)) is not None}
+def find_down_units(units: UnitsSnapshot, inventory: Inventory, node: str) -> UnitsDown:
+    own = {name: unit for name in service_unit_names(inventory, node) if (unit := units.get(name)) is not None}
     own_names = {*own, *(unit.id for unit in own.values())}
     others = (name for name in units.failed if name not in own_names)
     return UnitsDown(
-        failed=tuple(name for name, unit in own.items() if unit.active == "failed" and not unit.is_stopped),
+        failed=tuple(name for name, unit in own.items() if unit.active_state == "failed" and not unit.is_stopped),
         stopped=tuple(name for name, unit in own.items() if unit.is_stopped),
-        crashing=tuple(name for name, unit in own.items() if unit.crashed),
+        crashing=tuple(name for name, unit in own.items() if unit.is_restarting_after_crash),
         others=tuple(name for name in others if not is_ignored(name, inventory.policy.ignore_units)),
-        endings=tuple((name, unit.ending) for name, unit in own.items() if unit.ending and unit.active == "failed"),
+        endings=tuple(
+            (name, unit.failure_description)
+            for name, unit in own.items()
+            if unit.failure_description and unit.active_state == "failed"
+        ),
     )

@@ -16,132 +16,140 @@ from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Power, PowerAction
 from plasmatui.operations.disk_unlock.passphrase import wait_for_system
-from plasmatui.operations.disk_unlock.unattended_unlock import is_in_initrd
-from plasmatui.operations.power.power import restart
+from plasmatui.operations.disk_unlock.unattended_unlock import is_locked_in_initrd
+from plasmatui.operations.power.power import cycle_or_power_on
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.timeouts import CYCLE_LIMIT
-from plasmatui.remote.answers import until_answered
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.timeouts import POWER_CYCLE_TIMEOUT
+from plasmatui.remote.answers import retry_until_answered
 
-SILENCE: Final = 900.0
+MAX_SELF_TEST_SECONDS: Final = 900.0
 """Seconds without any sign of life after which a machine is no longer taken to be in its self-test. Servers with much
 memory train it for ten minutes and more, and print nothing meanwhile."""
 
 SHUTDOWN_TIMEOUT: Final = 300.0
 """Seconds for an orderly shutdown: systemd waits 90 s for each unit that does not stop (DefaultTimeoutStopSec)."""
 
-RESTART_TIMEOUT: Final = SHUTDOWN_TIMEOUT + CYCLE_LIMIT + 120.0
-INTERVAL: Final = 5.0
+RESTART_BY_BMC_TIMEOUT: Final = SHUTDOWN_TIMEOUT + POWER_CYCLE_TIMEOUT + 120.0
+POLL_INTERVAL: Final = 5.0
 
 
-class Life(Enum):
+class Liveness(Enum):
     """What is known about a node, from the best to the worst."""
 
-    ANSWERS = "answers"
-    LOCKED = "locked"
+    ACCEPTS_LOGIN = "answers"
+    LOCKED_OUT = "locked"
     """sshd refuses our login, or the way to the node is broken on our side. A restart would fix neither."""
 
-    RUNS = "runs"
+    RUNS_WITHOUT_SSH = "runs"
     """Its system runs, but not its SSH."""
 
-    PASSPHRASE = "passphrase"  # noqa: S105 - the name of a state
+    WAITS_FOR_PASSPHRASE = "passphrase"  # noqa: S105 - the name of a state
     """It waits for the passphrase of its disk. A restart would end at the same prompt."""
 
-    SILENT = "silent"
+    UNRESPONSIVE = "silent"
     DEAD = "dead"
     """Its boot has ended in a way that needs a reset, or it is off."""
 
 
 @dataclass(frozen=True)
-class Signs:
-    """A node's `Life`, and the evidence in words. `refuses_connections`: see `LifeSigns`."""
+class LivenessReading:
+    """A node's `Liveness`, and the evidence in words. `refuses_connections`: see `LifeSigns`."""
 
-    life: Life
+    liveness: Liveness
     text: str = ""
     refuses_connections: bool = False
 
 
-async def signs_of(node: str, site: Site) -> Signs:
+async def read_liveness(node: str, site: SiteAccess) -> LivenessReading:
     """Ask SSH, the node's services and its BMC, and read its last boot."""
     from plasmatui.cluster.health import HealthChecks
-    from plasmatui.remote.connection_errors import ConnectError, Why
+    from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
     try:
-        await until_answered(site.hosts().system(node).boot_id)
+        await retry_until_answered(site.hosts().system(node).read_boot_id)
     except CommandError as error:
-        silent = (Why.REFUSED, Why.UNREACHABLE, Why.SILENT, Why.DROPPED)
+        silent = (ConnectFailure.REFUSED, ConnectFailure.UNREACHABLE, ConnectFailure.SILENT, ConnectFailure.DROPPED)
         if error.lasting or (isinstance(error, ConnectError) and error.why not in silent):
-            return Signs(Life.LOCKED, error.message)
-        is_refused = isinstance(error, ConnectError) and error.why is Why.REFUSED
+            return LivenessReading(Liveness.LOCKED_OUT, error.message)
+        is_refused = isinstance(error, ConnectError) and error.why is ConnectFailure.REFUSED
     else:
-        return Signs(Life.ANSWERS)
+        return LivenessReading(Liveness.ACCEPTS_LOGIN)
     for each in await HealthChecks(site.cluster()).node(node):
         if each.askable and each.status is not Health.UNKNOWN:
-            return Signs(Life.RUNS, f"its service {each.service} answers")
-    if await _power(node, site) is Power.OFF:
-        return Signs(Life.DEAD, "it is off")
+            return LivenessReading(Liveness.RUNS_WITHOUT_SSH, f"its service {each.service} answers")
+    if await _read_power(node, site) is Power.OFF:
+        return LivenessReading(Liveness.DEAD, "it is off")
     if site.state(node).signs.is_locked_up:
-        return Signs(Life.DEAD, "its kernel is locked up")
-    boot = site.boots.current(node)
-    if (boot is not None and boot.passphrase_prompt) or await is_in_initrd(node, site):
-        return Signs(Life.PASSPHRASE, "it is waiting for the passphrase of its disk")
+        return LivenessReading(Liveness.DEAD, "its kernel is locked up")
+    boot = site.boots.current_boot(node)
+    if (boot is not None and boot.passphrase_prompt) or await is_locked_in_initrd(node, site):
+        return LivenessReading(Liveness.WAITS_FOR_PASSPHRASE, "it is waiting for the passphrase of its disk")
     if restarts_after_crash(site.state(node), time.time()):
-        return Signs(Life.SILENT, "it is restarting after a kernel panic", is_refused)
+        return LivenessReading(Liveness.UNRESPONSIVE, "it is restarting after a kernel panic", is_refused)
     if boot is not None and boot.dead_end and boot.findings:
-        return Signs(Life.DEAD, (boot.error or boot.findings[0]).cause)
-    return Signs(Life.SILENT, "neither SSH nor a service answers", is_refused)
+        return LivenessReading(Liveness.DEAD, (boot.error or boot.findings[0]).cause)
+    return LivenessReading(Liveness.UNRESPONSIVE, "neither SSH nor a service answers", is_refused)
 
 
-def is_booting(node: str, site: Site) -> bool:
+def is_booting(node: str, site: SiteAccess) -> bool:
     """Whether a boot is under way that has not outlasted a long self-test."""
-    boot = site.boots.current(node)
-    return boot is not None and boot.outcome == "running" and abs(time.time() - (boot.begin or 0.0)) < SILENCE
+    boot = site.boots.current_boot(node)
+    return (
+        boot is not None
+        and boot.outcome == "running"
+        and abs(time.time() - (boot.begin or 0.0)) < MAX_SELF_TEST_SECONDS
+    )
 
 
-async def _power(node: str, site: Site) -> Power:
+async def _read_power(node: str, site: SiteAccess) -> Power:
     try:
-        return await site.machines.controller(node).power()
+        return await site.bmcs.controller(node).power()
     except BmcError:
         return Power.UNKNOWN
 
 
-async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Signs:
+async def wait_until_up_or_dead(work: NodeWork, alive_timeout: float, unresponsive_timeout: float) -> LivenessReading:
     """Wait until the node answers on SSH or is known to be dead, and return the last signs.
 
     Args:
-        patience: seconds to wait for a node that is alive, such as one whose timer will bring its old system back.
-        silence: seconds to wait for one that shows nothing.
+        alive_timeout: seconds to wait for a node that is alive, such as one whose timer will bring its old system back.
+        unresponsive_timeout: seconds to wait for one that shows nothing.
 
     Raises: as `wait_for_system`, for a node that asks for the passphrase of its disk.
     """
     loop = asyncio.get_running_loop()
     begin = loop.time()
-    async for poll in Polls(INTERVAL):
-        signs = await signs_of(work.node, work.site)
-        if signs.life is Life.SILENT:
-            work.site.monitoring.login_failed(work.node, refuses_connections=signs.refuses_connections, is_denied=False)
-        if signs.life is Life.PASSPHRASE:
-            with work.unlimited():
-                await wait_for_system(work, SILENCE)
-            return Signs(Life.ANSWERS)
-        left = begin + (silence if signs.life is Life.SILENT else patience) - loop.time()
-        if signs.life in (Life.ANSWERS, Life.DEAD) or left <= 0:
+    async for poll in PollLoop(POLL_INTERVAL):
+        signs = await read_liveness(work.node, work.site)
+        if signs.liveness is Liveness.UNRESPONSIVE:
+            work.site.monitoring.note_failed_login(
+                work.node, refuses_connections=signs.refuses_connections, is_denied=False
+            )
+        if signs.liveness is Liveness.WAITS_FOR_PASSPHRASE:
+            with work.pause_timeout():
+                await wait_for_system(work, MAX_SELF_TEST_SECONDS)
+            return LivenessReading(Liveness.ACCEPTS_LOGIN)
+        left = (
+            begin + (unresponsive_timeout if signs.liveness is Liveness.UNRESPONSIVE else alive_timeout) - loop.time()
+        )
+        if signs.liveness in (Liveness.ACCEPTS_LOGIN, Liveness.DEAD) or left <= 0:
             break
-        why = "it may be in its self-test" if signs.life is Life.SILENT else "it is still running"
-        work.progress(f"{signs.text}; waiting up to {left:.0f} s more, because {why}")
+        why = "it may be in its self-test" if signs.liveness is Liveness.UNRESPONSIVE else "it is still running"
+        work.show_progress(f"{signs.text}; waiting up to {left:.0f} s more, because {why}")
         # sshd shuts a host out that keeps failing to log in (PerSourcePenalties).
-        poll.interval = min(left, 3 * INTERVAL if signs.life is Life.LOCKED else INTERVAL)
+        poll.interval = min(left, 3 * POLL_INTERVAL if signs.liveness is Liveness.LOCKED_OUT else POLL_INTERVAL)
     return signs
 
 
-def require_restartable(work: NodeWork, signs: Signs) -> None:
+def require_restartable(work: NodeWork, signs: LivenessReading) -> None:
     """Raise `NodeFailedError` unless the BMC may, and can, restart the node."""
-    if signs.life is Life.LOCKED:
+    if signs.liveness is Liveness.LOCKED_OUT:
         text = f"it may still be running, so its power was not cut: {signs.text}"
         raise NodeFailedError("ssh-refused", text, (signs.text,))
-    if (problem := work.site.machines.unusable(work.node)) is not None:
+    if (problem := work.site.bmcs.why_unusable(work.node)) is not None:
         raise NodeFailedError(
             problem.id, f"it is not responding, and has no BMC to switch its power: {problem.message}"
         )
@@ -150,10 +158,10 @@ def require_restartable(work: NodeWork, signs: Signs) -> None:
 async def restart_for_rollback(
     work: NodeWork,
     id_: str,
-    signs: Signs,
-    observe: Callable[[], Awaitable[Signs]],
+    signs: LivenessReading,
+    observe: Callable[[], Awaitable[LivenessReading]],
     *,
-    seen: Callable[[], Awaitable[bool | None]] | None = None,
+    took_effect: Callable[[], Awaitable[bool | None]] | None = None,
 ) -> None:
     """Run a step that restarts a node which has lost its login in an update. `observe` renews the `signs`.
 
@@ -164,16 +172,16 @@ async def restart_for_rollback(
 
     async def why_not() -> str:
         now = await observe()
-        is_same = now.life in (signs.life, Life.DEAD)
+        is_same = now.liveness in (signs.liveness, Liveness.DEAD)
         return "" if is_same else f"it has changed meanwhile: {now.text or 'it answers'}"
 
-    if signs.life is not Life.DEAD and not work.history.was_begun(id_):
+    if signs.liveness is not Liveness.DEAD and not work.history.was_started_earlier(id_):
         state = work.site.state(work.node)
         if state.signs.console_moves and may_be_booting(state):
             text = "its console is still printing, as during a file system check, so its power was not cut"
             raise NodeFailedError("ssh-lost", text, (signs.text,))
-    with work.provided(why_not):
-        await work.act(id_, lambda: restart_by_bmc(work, signs), seen=seen, restores=True)
+    with work.require_precondition(why_not):
+        await work.run_change_step(id_, lambda: restart_by_bmc(work, signs), took_effect=took_effect, restores=True)
 
 
 def may_be_booting(state: NodeState) -> bool:
@@ -183,7 +191,7 @@ def may_be_booting(state: NodeState) -> bool:
     return state.console.since > last_login or (state.stage is not None and state.stage.outcome != "healthy")
 
 
-async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:
+async def restart_by_bmc(work: NodeWork, signs: LivenessReading) -> None:
     """Boot a node that does not answer. Unless it is known to be dead, its power button is pressed first. Only a node
     that has been unresponsive and ignores the button as well loses its power.
 
@@ -193,17 +201,17 @@ async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:
     """
     controller = work.controller()
     power = await controller.power()
-    if signs.life is not Life.DEAD and power is not Power.OFF:
-        work.progress("pressing its power button")
+    if signs.liveness is not Liveness.DEAD and power is not Power.OFF:
+        work.show_progress("pressing its power button")
         with contextlib.suppress(BmcError):  # a power strip has no button
             await controller.order_power(PowerAction.SOFT)
-            await work.site.machines.wait_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
-        signs, power = await signs_of(work.node, work.site), await controller.power()
-        if signs.life not in (Life.SILENT, Life.DEAD) and power is not Power.OFF:
+            await work.site.bmcs.wait_for_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
+        signs, power = await read_liveness(work.node, work.site), await controller.power()
+        if signs.liveness not in (Liveness.UNRESPONSIVE, Liveness.DEAD) and power is not Power.OFF:
             text = (
                 "it is still running and did not shut down, so its power was not cut. Look at `plasmatui console "
                 f"{work.node}`."
             )
             raise NodeFailedError("ssh-lost", text, (signs.text,))
     work.log(f"{work.node} is being restarted through its BMC: {signs.text}")
-    await restart(work, power)
+    await cycle_or_power_on(work, power)

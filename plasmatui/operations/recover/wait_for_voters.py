@@ -5,40 +5,46 @@ from __future__ import annotations
 from typing import Final
 
 from plasmatui.inventory.nodesets import fold
-from plasmatui.operations.install.joining import groups_of
-from plasmatui.operations.members.membership_checks import groups_now
+from plasmatui.operations.install.joining import voting_groups_of
+from plasmatui.operations.members.membership_checks import read_raft_groups
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.update.trial_reboot import BACK_LIMIT
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT
 
-INTERVAL: Final = 5.0
+POLL_INTERVAL: Final = 5.0
 
-TIMEOUT: Final = 3 * BACK_LIMIT
+VOTER_BOOT_TIMEOUT: Final = 3 * REBOOT_TIMEOUT
 """Seconds for the three boots of a voter that needs another generation: its default, the installer, and that one."""
 
 
 async def wait_for_voters(work: NodeWork) -> None:
     """Wait while a raft group of the node has no leader, and this operation still boots another of its voters. That
     time does not count against the running step."""
-    with work.unlimited():
-        async for _ in Polls(INTERVAL, TIMEOUT):
+    with work.pause_timeout():
+        async for _ in PollLoop(POLL_INTERVAL, VOTER_BOOT_TIMEOUT):
             booting = await _booting_voters(work)
             if not booting:
                 return
-            work.progress(f"its raft group has no majority yet, so it is waiting for {fold(booting)}")
+            work.show_progress(f"its raft group has no majority yet, so it is waiting for {fold(booting)}")
 
 
 async def _booting_voters(work: NodeWork) -> list[str]:
     site = work.site
-    own_groups = set(groups_of(work.node, site))
-    peers = (node for node in sorted(work.peers - {work.node}) if site.state(node).operation == work.number)
-    booting = [node for node in peers if not own_groups.isdisjoint(groups_of(node, site)) and not _is_up(node, work)]
+    own_groups = set(voting_groups_of(work.node, site))
+    peers = (
+        node for node in sorted(work.all_nodes - {work.node}) if site.state(node).operation == work.operation_number
+    )
+    booting = [
+        node
+        for node in peers
+        if not own_groups.isdisjoint(voting_groups_of(node, site)) and not _has_finished_booting(node, work)
+    ]
     if not booting:
         return []
-    lacks_leader = any(group.name in own_groups and not group.leader for group in await groups_now(site))
+    lacks_leader = any(group.name in own_groups and not group.leader for group in await read_raft_groups(site))
     return booting if lacks_leader else []
 
 
-def _is_up(node: str, work: NodeWork) -> bool:
-    boot = work.site.boots.current(node)
+def _has_finished_booting(node: str, work: NodeWork) -> bool:
+    boot = work.site.boots.current_boot(node)
     return boot is None or boot.outcome == "healthy"

@@ -8,27 +8,32 @@ import re
 from typing import Final
 
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.update.generations import LIMIT
-from plasmatui.remote.batch import ask_batch
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
-_KEY: Final = re.compile(r"^([^:\n]+):(?!\s*#)(?:.*?\s)??((?:ssh|ecdsa|sk)-\S+ AAAA\S+) ?(.*)")
-_DECLARED: Final = ("sh", "-c", 'grep -sH . "$1"/etc/ssh/authorized_keys.d/*', "sh")
-_IN_HOME: Final = ("sh", "-c", 'grep -sH . "$HOME/.ssh/authorized_keys"')
-MAX_NAMED: Final = 3
+_AUTHORIZED_KEY_RE: Final = re.compile(r"^([^:\n]+):(?!\s*#)(?:.*?\s)??((?:ssh|ecdsa|sk)-\S+ AAAA\S+) ?(.*)")
+_DECLARED_KEYS_ARGV: Final = ("sh", "-c", 'grep -sH . "$1"/etc/ssh/authorized_keys.d/*', "sh")
+_HOME_KEYS_ARGV: Final = ("sh", "-c", 'grep -sH . "$HOME/.ssh/authorized_keys"')
+MAX_LISTED_KEYS: Final = 3
 
 
-async def key_notes(node: str, site: Site, running: str, earlier: str) -> list[str]:
+async def ssh_key_warnings(node: str, site: SiteAccess, running: str, earlier: str) -> list[str]:
     """Return the warnings for a node that rolls back to the system `earlier`. Raises `CommandError`."""
     from plasmatui.certs.sshkeys import public_half  # cryptography would slow the engine's start
 
     host, notes = site.hosts().system(node), []
-    results = await ask_batch(host, ((*_DECLARED, running), (*_DECLARED, earlier), _IN_HOME), limit=LIMIT, sudo=False)
-    now, then, in_home = (_keys(each.out) for each in results)
+    results = await run_batch_with_retries(
+        host,
+        ((*_DECLARED_KEYS_ARGV, running), (*_DECLARED_KEYS_ARGV, earlier), _HOME_KEYS_ARGV),
+        timeout=QUERY_TIMEOUT,
+        sudo=False,
+    )
+    now, then, in_home = (_parse_authorized_keys(each.out) for each in results)
     if retired := [f"...{key[-8:]} {then[user, key]} for {user}" for user, key in then if (user, key) not in now]:
-        named = clean_line(first_few(retired, MAX_NAMED), 400)
+        named = clean_line(first_few(retired, MAX_LISTED_KEYS), 400)
         notes.append(f"{node}: that system accepts SSH keys that have since been retired: {named}")
     ours = await asyncio.to_thread(public_half, host.target.key) if host.target.key else ""
     if (host.target.user, ours) in now.keys() - then.keys():
@@ -43,7 +48,7 @@ async def key_notes(node: str, site: Site, running: str, earlier: str) -> list[s
     return notes
 
 
-def _keys(output: bytes) -> dict[tuple[str, str], str]:
+def _parse_authorized_keys(output: bytes) -> dict[tuple[str, str], str]:
     """Return the comment of each key, by the name of its file and the key."""
-    found = (_KEY.match(line[:4096]) for line in output.decode(errors="replace").splitlines())
+    found = (_AUTHORIZED_KEY_RE.match(line[:4096]) for line in output.decode(errors="replace").splitlines())
     return {(os.path.basename(each[1]), each[2]): each[3] for each in found if each}

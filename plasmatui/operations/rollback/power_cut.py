@@ -12,33 +12,35 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.words import Power, Stage
 from plasmatui.operations.runner.node_work import NodeWork
 
-MOST_ASKED: Final = 16
+MAX_NODES_ASKED: Final = 16
 """Nodes that are asked for their uptime. Without a console, the engine learns of a restart only minutes later."""
 
-ASK_TIMEOUT: Final = 10.0
+UPTIME_TIMEOUT: Final = 10.0
 
 
-async def fellow_victims(work: NodeWork, since: float) -> list[str]:
+async def find_other_downed_nodes(work: NodeWork, since: float) -> list[str]:
     """Return nodes that went off or restarted after `since` (Unix seconds) without a command. Nodes that have got the
     new system prove nothing: it may crash them all."""
-    changed = {*work.turns.before(work.node), *work.turns.together(work.node)}
-    others = [node for node in work.site.inventory().nodes if node not in changed and _is_left_alone(work, node, since)]
+    changed = {*work.turns.nodes_before(work.node), *work.turns.wave_of(work.node)}
+    others = [
+        node for node in work.site.inventory().nodes if node not in changed and _had_no_command_since(work, node, since)
+    ]
     if seen := [node for node in others if _was_seen_to_go_down(work, node, since)]:
         return seen
-    asked = [node for node in others if work.site.state(node).facts.system is not None][:MOST_ASKED]
-    starts = await asyncio.gather(*(_start_of(work, node) for node in asked))
+    asked = [node for node in others if work.site.state(node).facts.system is not None][:MAX_NODES_ASKED]
+    starts = await asyncio.gather(*(_read_boot_time(work, node) for node in asked))
     return [node for node, start in zip(asked, starts, strict=True) if start >= since]
 
 
-def _is_left_alone(work: NodeWork, node: str, since: float) -> bool:
+def _had_no_command_since(work: NodeWork, node: str, since: float) -> bool:
     state = work.site.state(node)
     was_switched = bool(state.power.by) and state.power.since >= since
-    boot = work.site.boots.current(node)
-    was_booted = boot is not None and (boot.begin or 0.0) >= since and _is_ordered(boot)
-    return state.operation in (0, work.number) and not was_switched and not was_booted
+    boot = work.site.boots.current_boot(node)
+    was_booted = boot is not None and (boot.begin or 0.0) >= since and _was_booted_by_operation(boot)
+    return state.operation in (0, work.operation_number) and not was_switched and not was_booted
 
 
-def _is_ordered(boot: BootTimeline) -> bool:
+def _was_booted_by_operation(boot: BootTimeline) -> bool:
     """Whether an operation is among the sources of a boot."""
     return any(line.is_of_operation for span in boot.stages for line in span.evidence)
 
@@ -48,16 +50,16 @@ def _was_seen_to_go_down(work: NodeWork, node: str, since: float) -> bool:
     if state.power.value is Power.OFF:
         # A machine that a new engine finds switched off has a new `since`, but no new event.
         return min(state.power.since, state.last_event_at) >= since
-    boot = work.site.boots.current(node)
+    boot = work.site.boots.current_boot(node)
     # A login prompt alone begins a timeline too, if the machine was found running.
     stages = () if boot is None else boot.stages
     return any(span.stage in (Stage.POWERING_ON, Stage.FIRMWARE) and (span.begin or 0.0) >= since for span in stages)
 
 
-async def _start_of(work: NodeWork, node: str) -> float:
+async def _read_boot_time(work: NodeWork, node: str) -> float:
     """Return the Unix seconds at which a node's kernel started, 0 if it does not say."""
     with contextlib.suppress(CommandError, TimeoutError, ValueError):
-        async with asyncio.timeout(ASK_TIMEOUT):
-            ran = await work.site.hosts().system(node).run(("cat", "/proc/uptime"), limit=ASK_TIMEOUT, sudo=False)
+        async with asyncio.timeout(UPTIME_TIMEOUT):
+            ran = await work.site.hosts().system(node).run(("cat", "/proc/uptime"), timeout=UPTIME_TIMEOUT, sudo=False)
         return time.time() - float(ran.out.partition(b" ")[0])
     return 0.0

@@ -14,28 +14,41 @@ from plasmatui.model.step import Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Lifecycle, RebootRule
 from plasmatui.nix import system_history
-from plasmatui.nix.system_history import Entry
-from plasmatui.operations.drain.rolling_steps import is_canary, turn_step, wait_turn, was_drained, waves_of, with_turns
-from plasmatui.operations.health_gate.gate import sample_of, soak_of
-from plasmatui.operations.health_gate.verdict import ailments
-from plasmatui.operations.kind import does
-from plasmatui.operations.rollback.declared_ssh_keys import key_notes
+from plasmatui.nix.system_history import HistoryEntry
+from plasmatui.operations.drain.rolling_steps import (
+    is_canary,
+    plan_rolling_waves,
+    run_wait_turn_step,
+    wait_turn_step,
+    was_drained_by_user,
+    with_waves_and_drains,
+)
+from plasmatui.operations.health_gate.gate import read_health_sample, soak_seconds_of
+from plasmatui.operations.health_gate.verdict import why_not_working
+from plasmatui.operations.kind import implements
+from plasmatui.operations.rollback.declared_ssh_keys import ssh_key_warnings
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.plan_contract import Contract
+from plasmatui.operations.runner.plan_contract import PlanContract
 from plasmatui.operations.runner.rollout import Waves
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.update.activation import ended
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.update.activation import wait_for_activation
 from plasmatui.operations.update.boot_state import read_boot_state
-from plasmatui.operations.update.change_method import Method, Purpose, Target
-from plasmatui.operations.update.change_system import change_steps, change_system, has_begun, pin_step, pinned
-from plasmatui.operations.update.consequences import with_consequences
-from plasmatui.operations.update.generations import LIMIT, observe_nixos, read_history
-from plasmatui.operations.update.package_diff import with_changes_on_node
-from plasmatui.operations.update.trial_reboot import BACK_LIMIT
+from plasmatui.operations.update.change_method import ChangeMethod, ChangePurpose, TargetSystem
+from plasmatui.operations.update.change_system import (
+    change_system,
+    has_change_begun,
+    pinned_against_gc,
+    plan_change_steps,
+    plan_pin_step,
+)
+from plasmatui.operations.update.consequences import with_reboot_and_rollback
+from plasmatui.operations.update.generations import QUERY_TIMEOUT, read_marked_generations, read_nixos_facts
+from plasmatui.operations.update.package_diff import with_package_diff_on_node
+from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT
 
-_MARKS = {
+_TEXT_BY_MARK = {
     Mark.GOOD: "it was healthy",
     Mark.NONE: "plasmatui has not checked its health",
     Mark.UNTRIED: "it never finished its trial",
@@ -43,8 +56,8 @@ _MARKS = {
 }
 
 
-class Chosen(msgspec.Struct, frozen=True):
-    """The generation that a node rolls back to; see `Target`."""
+class ChosenGeneration(msgspec.Struct, frozen=True):
+    """The generation that a node rolls back to; see `TargetSystem`."""
 
     number: int
     system: str
@@ -54,76 +67,84 @@ class Chosen(msgspec.Struct, frozen=True):
         return f"generation {self.number}: {self.system}" if self.number else self.system
 
 
-def _method(order: RollbackOrder, node: str, *, soaks: bool = True) -> Method:
+def _change_method(order: RollbackOrder, node: str, *, soaks: bool = True) -> ChangeMethod:
     """Return how a node is rolled back. An unhealthy one is drained only for a reboot, and has no soak time."""
     unhealthy = node in order.unhealthy
-    return Method(
+    return ChangeMethod(
         (RebootRule.INSTEAD if order.next_boot else RebootRule.AUTO) if order.reboot else RebootRule.NEVER,
         order.drain and (order.reboot or not unhealthy),
         order.settle,
         order.confirm,
-        soak_of(order.soak, order.settle) if soaks and not unhealthy else 0,
-        next_boot=_only_next_boot(order),
-        purpose=Purpose.RESCUE if unhealthy else Purpose.CHANGE,
+        soak_seconds_of(order.soak, order.settle) if soaks and not unhealthy else 0,
+        is_for_next_boot=_is_only_for_next_boot(order),
+        purpose=ChangePurpose.RESCUE if unhealthy else ChangePurpose.ROUTINE,
         lifecycle=Lifecycle.ROLLING_BACK,
-        without_way_back=order.without_way_back,
+        without_rollback=order.without_way_back,
         ignore_units=order.ignore_units,
     )
 
 
-def _only_next_boot(order: RollbackOrder) -> bool:
+def _is_only_for_next_boot(order: RollbackOrder) -> bool:
     return order.next_boot and not order.reboot
 
 
-def target_step(node: str) -> Step:
-    """Return the step of `remember_target`."""
-    command = f"ssh {node} find {system_history.PROFILES} {system_history.MARKS}"
-    return Step("read-generations", "Choose the generation", command, BACK_LIMIT + LIMIT, phase=Phase.PREPARE)
+def choose_target_step(node: str) -> Step:
+    """Return the step of `choose_target_once`."""
+    command = f"ssh {node} find {system_history.PROFILES_DIR} {system_history.MARKS_DIR}"
+    return Step(
+        "read-generations", "Choose the generation", command, REBOOT_TIMEOUT + QUERY_TIMEOUT, phase=Phase.PREPARE
+    )
 
 
-def steps(order: RollbackOrder, node: str, site: Site) -> tuple[Step, ...]:
+def plan_steps(order: RollbackOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: choose, pin, wait for its turn, change."""
-    method = _method(order, node)
-    turn = () if method.next_boot else (turn_step(method, site, "every node answers"),)
-    return (target_step(node), pin_step(node), *turn, *change_steps(method, node, site))
+    method = _change_method(order, node)
+    turn = () if method.is_for_next_boot else (wait_turn_step(method, site, "every node answers"),)
+    return (choose_target_step(node), plan_pin_step(node), *turn, *plan_change_steps(method, node, site))
 
 
-def _waves(order: RollbackOrder, nodes: tuple[str, ...], site: Site) -> Waves:
-    return () if _only_next_boot(order) else waves_of(order, nodes, site)
+def _plan_waves(order: RollbackOrder, nodes: tuple[str, ...], site: SiteAccess) -> Waves:
+    return () if _is_only_for_next_boot(order) else plan_rolling_waves(order, nodes, site)
 
 
-async def look(order: RollbackOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
+async def complete_plans(
+    order: RollbackOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan the generation that the node would roll back to, whether it is unhealthy, and its turn."""
-    stored = _targets(order)
-    looked = await asyncio.gather(*(_look(order, plan, stored.get(plan.node), site) for plan in plans))
+    stored = _stored_targets(order)
+    looked = await asyncio.gather(*(_complete_node_plan(order, plan, stored.get(plan.node), site) for plan in plans))
     order = msgspec.structs.replace(
         order,
         unhealthy=tuple(plan.node for plan, _, unhealthy in looked if unhealthy),
         targets=tuple(target for _, target, _ in looked if target is not None),
     )
     plans = tuple(
-        msgspec.structs.replace(plan, steps=steps(order, plan.node, site)) if unhealthy else plan
+        msgspec.structs.replace(plan, steps=plan_steps(order, plan.node, site)) if unhealthy else plan
         for plan, _, unhealthy in looked
     )
-    return (order, plans) if _only_next_boot(order) else await with_turns(order, plans, site)
+    return (order, plans) if _is_only_for_next_boot(order) else await with_waves_and_drains(order, plans, site)
 
 
-def _targets(order: RollbackOrder) -> dict[str, RollbackTarget]:
+def _stored_targets(order: RollbackOrder) -> dict[str, RollbackTarget]:
     """Return what an earlier plan has chosen, unless the user has named another generation since."""
     return {each.node: each for each in order.targets if order.to in (0, each.generation)}
 
 
-async def _look(
-    order: RollbackOrder, plan: NodePlan, stored: RollbackTarget | None, site: Site
+async def _complete_node_plan(
+    order: RollbackOrder, plan: NodePlan, stored: RollbackTarget | None, site: SiteAccess
 ) -> tuple[NodePlan, RollbackTarget | None, bool]:
     """Return the plan, its target, and whether the node is unhealthy."""
     node = plan.node
     try:
         await site.hosts().system(node).check_sudo()
-        facts, entry = await _choose(node, site, order.to, stored)
-        wrong = [] if _only_next_boot(order) or was_drained(node, site) else ailments(await sample_of(node, site))
+        facts, entry = await _choose_generation(node, site, order.to, stored)
+        wrong = (
+            []
+            if _is_only_for_next_boot(order) or was_drained_by_user(node, site)
+            else why_not_working(await read_health_sample(node, site))
+        )
         state = await read_boot_state(node, site, entry.system)
-        keys = await key_notes(node, site, facts.running, entry.system)
+        keys = await ssh_key_warnings(node, site, facts.running, entry.system)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(node, skipped=error.message, cause=error.id), stored, False
     if stored is not None and facts.base == facts.next == entry.system:
@@ -131,33 +152,37 @@ async def _look(
         return NodePlan(node, skipped=text, error="refused"), stored, False
     target = RollbackTarget(node, 0 if entry.profile else entry.number, entry.system)
     to = entry if entry.profile else entry.number
-    chosen = f"{node}: generation {facts.generation} to {to} ({entry.system.partition('-')[2]}; {_MARKS[entry.mark]})"
+    chosen = (
+        f"{node}: generation {facts.generation} to {to} ({entry.system.partition('-')[2]}; {_TEXT_BY_MARK[entry.mark]})"
+    )
     doubtful = bool(entry.profile) or entry.mark in (Mark.REJECTED, Mark.UNTRIED)
     notes = [chosen, *keys] if doubtful else keys
     if wrong:
         notes.append(f"{node} is unhealthy, so it will go first, without waiting: {wrong[0].text}")
     details = plan.details if doubtful else (*plan.details, chosen)
     plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes), details=details)
-    method = _method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)
-    plan = with_consequences(plan, method, state, Contract(order, site))
-    return await with_changes_on_node(plan, facts.base, entry.system, site), target, bool(wrong)
+    method = _change_method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)
+    plan = with_reboot_and_rollback(plan, method, state, PlanContract(order, site))
+    return await with_package_diff_on_node(plan, facts.base, entry.system, site), target, bool(wrong)
 
 
-async def _choose(node: str, site: Site, number: int, stored: RollbackTarget | None) -> tuple[SystemFacts, Entry]:
+async def _choose_generation(
+    node: str, site: SiteAccess, number: int, stored: RollbackTarget | None
+) -> tuple[SystemFacts, HistoryEntry]:
     """Return what a node runs, and its generation of this number; for 0 the previous one. A stored target wins.
 
     Raises:
         NodeFailedError: "generation-missing", "not-nixos".
     """
-    facts = await observe_nixos(node, site)
-    known = await read_history(site.hosts().system(node))
+    facts = await read_nixos_facts(node, site)
+    known = await read_marked_generations(site.hosts().system(node))
     if stored is not None:
-        if (entry := system_history.entry_of(known, stored.system, stored.generation)) is None:
+        if (entry := system_history.generation_of(known, stored.system, stored.generation)) is None:
             text = f"{node} no longer has the system that the plan named: {stored.system}. Run the command again."
             raise NodeFailedError("generation-missing", text)
         return facts, entry
     own = {each.number: each for each in reversed(known) if not each.profile}
-    if (entry := own.get(number) if number else system_history.previous(known, facts)) is not None:
+    if (entry := own.get(number) if number else system_history.previous_system(known, facts)) is not None:
         return facts, entry
     listed = [
         f"{each.number}{' (rejected)' if each.mark in (Mark.REJECTED, Mark.UNTRIED) else ''}" for each in own.values()
@@ -169,7 +194,9 @@ async def _choose(node: str, site: Site, number: int, stored: RollbackTarget | N
     raise NodeFailedError("generation-missing", f"{node} has no {wanted}; it has {there}")
 
 
-async def remember_target(work: NodeWork, number: int = 0, stored: RollbackTarget | None = None) -> tuple[Target, bool]:
+async def choose_target_once(
+    work: NodeWork, number: int = 0, stored: RollbackTarget | None = None
+) -> tuple[TargetSystem, bool]:
     """Choose a generation once: after a restart "the previous" may be another. Return it, and whether it is known to
     have run healthy.
 
@@ -177,32 +204,40 @@ async def remember_target(work: NodeWork, number: int = 0, stored: RollbackTarge
         NodeFailedError: "generation-missing", "not-nixos".
     """
 
-    async def choose() -> Chosen:
-        wanted = await _chosen_by_version_020(work) if work.history.was_done("choose") else number
-        facts, entry = await _choose(work.node, work.site, wanted, stored)
-        work.update(before=work.record.before or f"generation {facts.generation}")
-        return Chosen(0 if entry.profile else entry.number, entry.system, entry.mark is Mark.GOOD)
+    async def choose() -> ChosenGeneration:
+        wanted = await _generation_chosen_by_0_2_0(work) if work.history.was_done_earlier("choose") else number
+        facts, entry = await _choose_generation(work.node, work.site, wanted, stored)
+        work.update_record(before=work.record.before or f"generation {facts.generation}")
+        return ChosenGeneration(0 if entry.profile else entry.number, entry.system, entry.mark is Mark.GOOD)
 
-    if (earlier := work.history.before("read-generations")) is not None and not earlier.value:
+    if (earlier := work.history.from_earlier_run("read-generations")) is not None and not earlier.value:
         work.history.forget("read-generations", "activate", "check-reboot", "read-boot", "reboot", "verify-system")
-    chosen = await work.remember("read-generations", choose, Chosen)
-    return Target(chosen.system, chosen.number), chosen.ran_healthy
+    chosen = await work.run_cached_read_step("read-generations", choose, ChosenGeneration)
+    return TargetSystem(chosen.system, chosen.number), chosen.ran_healthy
 
 
-async def _chosen_by_version_020(work: NodeWork) -> int:
+async def _generation_chosen_by_0_2_0(work: NodeWork) -> int:
     """Return the generation to which version 0.2.0 has pointed the profile, once its activation or reboot is over."""
-    await system(work).wait_up(BACK_LIMIT, on_try=lambda each: work.log_attempt(each.reason))
-    await ended(work, f"plasmatui-rollback-{work.mark}.service")
-    return (await observe_nixos(work.node, work.site)).generation
+    await system_host(work).wait_until_up(REBOOT_TIMEOUT, on_try=lambda each: work.log_ssh_wait(each.reason))
+    await wait_for_activation(work, f"plasmatui-rollback-{work.operation_mark}.service")
+    return (await read_nixos_facts(work.node, work.site)).generation
 
 
-@does(RollbackOrder, steps, bmc=False, look=look, waves=_waves, on_system=True, canary=True)
+@implements(
+    RollbackOrder,
+    plan_steps,
+    needs_bmc=False,
+    complete_plans=complete_plans,
+    waves=_plan_waves,
+    depends_on_running_system=True,
+    uses_canary=True,
+)
 async def rollback(work: NodeWork, order: RollbackOrder) -> None:
     """Roll the node back to the generation, or leave it as it was."""
-    target, good = await remember_target(work, order.to, _targets(order).get(work.node))
-    method = _method(order, work.node)
-    async with pinned(work, target):
-        if not method.next_boot:
-            await wait_turn(work, method, "nothing was changed on it", had_turn=has_begun(work))
-        soaks = bool(order.soak) or not (good and work.turns.is_last(work.node))
-        await change_system(work, _method(order, work.node, soaks=soaks and is_canary(work)), target)
+    target, good = await choose_target_once(work, order.to, _stored_targets(order).get(work.node))
+    method = _change_method(order, work.node)
+    async with pinned_against_gc(work, target):
+        if not method.is_for_next_boot:
+            await run_wait_turn_step(work, method, "nothing was changed on it", had_turn=has_change_begun(work))
+        soaks = bool(order.soak) or not (good and work.turns.is_in_last_wave(work.node))
+        await change_system(work, _change_method(order, work.node, soaks=soaks and is_canary(work)), target)

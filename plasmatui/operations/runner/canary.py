@@ -14,11 +14,11 @@ from typing import Final
 
 from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import StepResult
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.rollout import Turns
+from plasmatui.operations.runner.rollout import WaveScheduler
 
-WAIT: Final = Step(
+WAIT_TURN_STEP: Final = Step(
     "wait-turn",
     "Wait for its turn: one BMC goes first, and the others follow if it succeeds",
     "-",
@@ -31,47 +31,47 @@ class _Canary:
     """Each success lets one more node be changed at the same time."""
 
     def __init__(self) -> None:
-        self.failed = ""
-        self.proven = 0
-        self.changing: set[str] = set()
-        self.news = asyncio.Event()
+        self.failed_node = ""
+        self.success_count = 0
+        self.nodes_in_progress: set[str] = set()
+        self.changed = asyncio.Event()
 
-    async def enter(self, node: str) -> None:
-        while not self.failed and len(self.changing) > self.proven:
-            self.news.clear()
-            await self.news.wait()
-        self.changing.add(node)
+    async def wait_for_slot(self, node: str) -> None:
+        while not self.failed_node and len(self.nodes_in_progress) > self.success_count:
+            self.changed.clear()
+            await self.changed.wait()
+        self.nodes_in_progress.add(node)
 
 
-_OF_RUN: Final[weakref.WeakKeyDictionary[Turns, _Canary]] = weakref.WeakKeyDictionary()
+_CANARY_BY_OPERATION: Final[weakref.WeakKeyDictionary[WaveScheduler, _Canary]] = weakref.WeakKeyDictionary()
 
 
 @contextlib.asynccontextmanager
-async def turn(work: NodeWork, *, begun: bool = False) -> AsyncIterator[None]:
-    """Run the step `WAIT`, and then the block, which makes the change and proves it.
+async def take_turn(work: NodeWork, *, was_started: bool = False) -> AsyncIterator[None]:
+    """Run the step `WAIT_TURN_STEP`, and then the block, which makes the change and proves it.
 
     Args:
-        begun: the change was started before the engine restarted, so it is finished at once.
+        was_started: the change was started before the engine restarted, so it is finished at once.
 
     Raises:
         NodeLeftError: the change has failed on another node.
     """
-    canary = _OF_RUN.setdefault(work.turns, _Canary())
+    canary = _CANARY_BY_OPERATION.setdefault(work.turns, _Canary())
     try:
-        if begun:
-            canary.changing.add(work.node)
-            work.done_before(WAIT.id)
+        if was_started:
+            canary.nodes_in_progress.add(work.node)
+            work.record_as_done_earlier(WAIT_TURN_STEP.id)
         else:
-            await work.look(WAIT.id, lambda: canary.enter(work.node))
-            if canary.failed:
-                why = f"not started, because {canary.failed} failed"
-                work.amend(StepResult.SKIPPED, why)
-                raise NodeLeftError(f"{why}; nothing was changed on it")
+            await work.run_read_step(WAIT_TURN_STEP.id, lambda: canary.wait_for_slot(work.node))
+            if canary.failed_node:
+                why = f"not started, because {canary.failed_node} failed"
+                work.correct_last_step(StepResult.SKIPPED, why)
+                raise NodeCancelledError(f"{why}; nothing was changed on it")
         yield
-        canary.proven += 1
+        canary.success_count += 1
     except NodeFailedError:
-        canary.failed = canary.failed or work.node
+        canary.failed_node = canary.failed_node or work.node
         raise
     finally:
-        canary.changing.discard(work.node)
-        canary.news.set()
+        canary.nodes_in_progress.discard(work.node)
+        canary.changed.set()

@@ -15,19 +15,19 @@ class CheckedBmc:
 
     def __init__(self, controller: Controller, check: Callable[[], Awaitable[None]]) -> None:
         self._controller = controller
-        self._check = check
+        self._check_identity = check
 
     async def order_power(self, action: PowerAction) -> str:
-        await self._checked()
+        await self._run_check()
         return await self._controller.order_power(action)
 
     async def set_boot_device(self, boot: BootDevice) -> None:
-        await self._checked()
+        await self._run_check()
         await self._controller.set_boot_device(boot)
 
-    async def _checked(self) -> None:
+    async def _run_check(self) -> None:
         with sent.listening(None):  # what the check reads is not the step's command
-            await self._check()
+            await self._check_identity()
 
     def __getattr__(self, name: str) -> object:
         return getattr(self._controller, name)

@@ -7,23 +7,23 @@ from typing import Final
 
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.words import Power
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-RESET_LOOP: Final = 900.0
+RESET_LOOP_WINDOW: Final = 900.0
 """Seconds for which the boot after a crash counts as one more that will crash. A self-test may take that long."""
 
 
-async def is_seen_down(node: str, site: Site) -> bool:
+async def is_confirmed_down(node: str, site: SiteAccess) -> bool:
     """Whether there is evidence that the node's system is not running. Being unreachable is no evidence."""
     state = site.state(node)
     if state.power.value is Power.OFF or state.runs_installer or state.signs.is_locked_up:
         return True
-    boot = site.boots.current(node)
+    boot = site.boots.current_boot(node)
     if boot is None or restarts_after_crash(state, time.time()):
         return False
     if boot.dead_end:
         return True
-    has_just_begun = boot.outcome == "running" and abs(time.time() - (boot.begin or 0.0)) < RESET_LOOP
+    has_just_begun = boot.outcome == "running" and abs(time.time() - (boot.begin or 0.0)) < RESET_LOOP_WINDOW
     if not has_just_begun:
         return False
     # A system that resets after each panic is in its firmware most of the time.

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
 
-def without_own_typing(site: Site, user: str, origin: Origin, *, until: float) -> Site:
+def without_own_typing(site: SiteAccess, user: str, origin: Origin, *, until: float) -> SiteAccess:
     """Return the site without the keystrokes that this person has sent up to a time in Unix seconds."""
 
     def state_of(node: str) -> NodeState:

@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from plasmatui.model.operation import NodeRecord, Origin, Pace, Step
-from plasmatui.operations.runner.interfaces import Absence
-from plasmatui.operations.runner.plan_contract import Contract
-from plasmatui.operations.runner.rollout import OneAtATime, Turns
+from plasmatui.operations.runner.interfaces import RaftAbsence
+from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.rollout import OneAtATime, WaveScheduler
 
 
 @dataclass(frozen=True)
@@ -17,45 +17,47 @@ class OperationContext:
 
     Attributes:
         mark: same as `OperationRecord.mark`.
-        word: the kind of operation ("install").
-        override: a person overrode the guard by typing the cluster's name. overridden: only that of these workloads.
+        command_name: the kind of operation ("install").
+        is_guard_overridden: a person overrode the guard by typing the cluster's name. overridden_workloads: only that
+            of these workloads.
         absence: how the operation takes its nodes out of their raft groups.
-        revives, decides, urgent, is_rollout: see `Kind`.
+        revives_node, chooses_own_steps, is_urgent, is_rollout: see `OperationKind`.
         one_at_a_time: for steps that the nodes take one after the other, although they have no turns.
-        keep: saves the node's record in the operation's record. show: the same, for changes that need not be saved.
-        peers: all nodes of the operation. again: it retries nodes that failed in another operation.
+        save_record: saves the node's record in the operation's record. publish_record: the same, for changes that need
+            not be saved.
+        all_nodes: all nodes of the operation. is_retry: it retries nodes that failed in another operation.
         origin: where the request came from. break_lock: an admin ignores the locks that the plan named.
         pace: how fast the operation runs. turns: which nodes may start now, where nodes take turns.
-        intent: awaited before a step starts, so that the step is in the journal first.
-        gate: awaited before a step starts; blocks while the operation is held. held: whether it is held.
-        regain: awaited after `gate`; blocks while the node is lent to another operation. If it was, returns its steps
-            as they are now. Raises `NodeFailedError` if another engine has taken it.
+        flush_journal: awaited before a step starts, so that the step is in the journal first.
+        wait_while_held: awaited before a step starts; blocks while the operation is held. is_held: whether it is held.
+        wait_while_lent: awaited after `wait_while_held`; blocks while the node is lent to another operation. If it was,
+            returns its steps as they are now. Raises `NodeFailedError` if another engine has taken it.
         contract: compares a node with the confirmed plan. unattended: nobody can answer if it differs.
     """
 
     number: int
     mark: str
-    word: str
-    by: str
-    override: bool
-    peers: frozenset[str]
-    again: bool
+    command_name: str
+    user: str
+    is_guard_overridden: bool
+    all_nodes: frozenset[str]
+    is_retry: bool
     origin: Origin
     pace: Pace
-    turns: Turns
-    absence: Absence
-    keep: Callable[[NodeRecord], None]
-    show: Callable[[NodeRecord], None]
-    intent: Callable[[], Awaitable[bool]]
-    gate: Callable[[], Awaitable[None]]
-    regain: Callable[[], Awaitable[tuple[Step, ...] | None]]
-    held: Callable[[], bool]
-    contract: Contract
+    turns: WaveScheduler
+    absence: RaftAbsence
+    save_record: Callable[[NodeRecord], None]
+    publish_record: Callable[[NodeRecord], None]
+    flush_journal: Callable[[], Awaitable[bool]]
+    wait_while_held: Callable[[], Awaitable[None]]
+    wait_while_lent: Callable[[], Awaitable[tuple[Step, ...] | None]]
+    is_held: Callable[[], bool]
+    contract: PlanContract
     unattended: bool
-    overridden: frozenset[str]
+    overridden_workloads: frozenset[str]
     break_lock: bool
-    revives: bool = False
-    decides: bool = False
-    urgent: bool = False
+    revives_node: bool = False
+    chooses_own_steps: bool = False
+    is_urgent: bool = False
     is_rollout: bool = False
     one_at_a_time: OneAtATime = field(default_factory=OneAtATime)

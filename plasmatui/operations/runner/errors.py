@@ -9,18 +9,18 @@ from plasmatui.model.words import Stage
 
 if TYPE_CHECKING:
     from plasmatui.nix.failures import Failure
-    from plasmatui.nix.rules.rule import Place
+    from plasmatui.nix.rules.rule import FailurePlace
 
-EVIDENCE = 8
+MAX_EVIDENCE_LINES = 8
 """Maximum number of evidence lines in a record."""
 
-LAST_PRINTED = 40
+MAX_OUTPUT_LINES_FOR_DIAGNOSIS = 40
 """Lines of a step's output that may say why it did not finish."""
 
-AGAIN, DONE, STOP = "again", "done", "stop"
+ANSWER_REPEAT, ANSWER_DONE, ANSWER_STOP = "again", "done", "stop"
 """Possible answers when it is unknown whether an interrupted step took effect."""
 
-LEAVE = {STOP: "leave the node as it is"}
+STOP_CHOICE = {ANSWER_STOP: "leave the node as it is"}
 
 
 class NodeFailedError(Exception):
@@ -39,7 +39,7 @@ class NodeFailedError(Exception):
         super().__init__(message)
         self.id = id
         self.message = message
-        self.evidence = evidence[-EVIDENCE:]
+        self.evidence = evidence[-MAX_EVIDENCE_LINES:]
         self.remedy = remedy
 
 
@@ -57,28 +57,31 @@ class LastingHazardError(NodeFailedError):
         super().__init__("refused", message)
 
 
-def failed(node: str, failure: Failure) -> NodeFailedError:
+def error_from_nix_failure(node: str, failure: Failure) -> NodeFailedError:
     """Return the error for a node on which a nix program failed."""
     return NodeFailedError(failure.id, f"{node}: {failure.message}", failure.evidence, failure.remedy)
 
 
-async def explained(
-    node: str, code: int | None, output: bytes | str, stage: Stage | Place | None = None
+async def error_from_nix_output(
+    node: str, code: int | None, output: bytes | str, stage: Stage | FailurePlace | None = None
 ) -> NodeFailedError:
     """Return the error for a nix program that failed on a node, given its exit code and output. Runs in a thread,
     because parsing a long output takes time."""
-    from plasmatui.nix.failures import explain  # its rules are loaded when something fails
+    from plasmatui.nix.failures import explain_failure  # its rules are loaded when something fails
 
-    return failed(node, await asyncio.to_thread(explain, code, output, stage))
+    return error_from_nix_failure(node, await asyncio.to_thread(explain_failure, code, output, stage))
 
 
-def unfinished(message: str, output: bytes | str) -> tuple[str, tuple[str, ...], str]:
+def explain_hanging_step(message: str, output: bytes | str) -> tuple[str, tuple[str, ...], str]:
     """Return message, evidence and remedy for a step that hangs: its suspicious lines, and a guess from them."""
-    from plasmatui.nix.failures import find_unfinished, lines_of  # its rules are loaded when something fails
+    from plasmatui.nix.failures import (  # its rules are loaded when something fails
+        explain_unfinished_output,
+        last_clean_lines,
+    )
 
-    found = find_unfinished(lines_of(output), None)
+    found = explain_unfinished_output(last_clean_lines(output), None)
     return (message, (), "") if found is None else (f"{message}. {found.message}", found.evidence, found.remedy)
 
 
-class NodeLeftError(Exception):
+class NodeCancelledError(Exception):
     """The node's part was cancelled. The message says what had been done by then."""

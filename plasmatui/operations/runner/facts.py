@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.facts import read_facts
 from plasmatui.trace.surprises import check_skipped
 
@@ -17,22 +17,22 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 
-async def observe_system(node: str, site: Site) -> SystemFacts:
+async def read_system_facts(node: str, site: SiteAccess) -> SystemFacts:
     """Return what the node runs. Its identity is in `site.state(node).facts` afterwards.
 
     Raises:
         CommandError: it does not answer on SSH.
     """
-    identity, system = await read_facts(site.hosts().system(node), quiet=True)
-    site.ledger.tell(node, "ssh", FactsSeen(identity, system))
+    identity, system = await read_facts(site.hosts().system(node), require_quiet_shell=True)
+    site.recorder.record_event(node, "ssh", FactsSeen(identity, system))
     return system
 
 
-async def observe_installer(node: str, host: Host, site: Site) -> None:
+async def record_installer_identity(node: str, host: Host, site: SiteAccess) -> None:
     """Record which machine a node's installer runs on, if it can tell."""
     try:
         identity, _ = await read_facts(host)
     except CommandError as error:
         check_skipped(node, "which machine the installer runs on", error.fault)
     else:
-        site.ledger.tell(node, "ssh", FactsSeen(replace(identity, source="installer")))
+        site.recorder.record_event(node, "ssh", FactsSeen(replace(identity, source="installer")))

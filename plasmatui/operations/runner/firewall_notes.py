@@ -9,25 +9,25 @@ from typing import TYPE_CHECKING
 from plasmatui.flake.firewall import generated_firewall
 from plasmatui.flake.firewall_warnings import lockout_warnings, missing_rule_warnings, offline_lockout_warnings
 from plasmatui.model.operation import InstallOrder, Order, UpdateOrder
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import installer_host
-from plasmatui.remote.node_firewall import read_sources
+from plasmatui.remote.node_firewall import read_source_addresses
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 
-async def plan_notes(order: Order, nodes: Collection[str], site: Site) -> list[str]:
+async def firewall_notes_for_plan(order: Order, nodes: Collection[str], site: SiteAccess) -> list[str]:
     if isinstance(order, InstallOrder) and not order.kexec:
-        return await firewall_notes(site, nodes, nodes, lambda node: installer_host(site, node, "plan"))
+        return await firewall_warnings(site, nodes, nodes, lambda node: installer_host(site, node, "plan"))
     running = nodes
     if not isinstance(order, InstallOrder | UpdateOrder):
         running = [node for node in nodes if site.state(node).holds_system]
-    return await firewall_notes(site, nodes, running, lambda node: site.hosts().system(node))
+    return await firewall_warnings(site, nodes, running, lambda node: site.hosts().system(node))
 
 
-async def firewall_notes(
-    site: Site, nodes: Collection[str], running: Collection[str], host_of: Callable[[str], Host]
+async def firewall_warnings(
+    site: SiteAccess, nodes: Collection[str], running: Collection[str], host_of: Callable[[str], Host]
 ) -> list[str]:
     """Return warnings about lockouts and missing rules in the generated firewall. The `running` nodes are asked which
     address this host connects from. For the others, this host's own routes must do."""
@@ -35,7 +35,7 @@ async def firewall_notes(
     firewall = await asyncio.to_thread(generated_firewall, inventory)
     if firewall is None:
         return []
-    sources = await read_sources(inventory, firewall.services.keys() & running, host_of)
+    sources = await read_source_addresses(inventory, firewall.services.keys() & running, host_of)
 
     def warnings() -> list[str]:
         return [

@@ -22,37 +22,37 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Order, UpdateOrder
 from plasmatui.model.system import LockedFlake, Pin, Renewal, flake_of
-from plasmatui.operations.runner.flake_regeneration import refresh_flake, unsettled_nodes
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.flake_regeneration import nodes_with_pending_moves, regenerate_flake
+from plasmatui.operations.runner.site_access import SiteAccess
 
-ISSUED: Final = "flake:"
+ISSUED_LOCK_KEY_PREFIX: Final = "flake:"
 """Journal key prefix, before a digest: this engine made that lock. A request comes from a client, and may not name
 another source than the inventory does."""
 
-_KEY_FIELDS: Final = ("reference", "revision", "dirty", "path", "directory")
+_FIELDS_IN_LOCK_KEY: Final = ("reference", "revision", "dirty", "path", "directory")
 
-_COMPLETE: Final = ".git/plasmatui"
+_CHECKOUT_MARKER_FILE: Final = ".git/plasmatui"
 """The file that marks a finished checkout."""
 
-TIMEOUT: Final = 600.0
+LOCK_TIMEOUT: Final = 600.0
 """Seconds for copying the flake to the store, and for fetching inputs that its lock file lacks."""
 
-_NEW_LAYOUT: Final = (
+_NEW_LAYOUT_NOTE: Final = (
     "The inventory's layout will replace the disko.nix of {}. An edited one will be kept in flake.replaced."
 )
-_NOT_LOCKED: Final = (
+_NOT_LOCKED_NOTE: Final = (
     "The flake is not locked, so nodes that are built later would get any edit that you make during the operation: "
 )
 
 
-def builds(order: Order) -> bool:
+def builds_from_flake(order: Order) -> bool:
     return hasattr(order, "flake")
 
 
-async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Order, str]:
+async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteAccess) -> tuple[Order, str]:
     """Return the order with its flake locked as it is now. Also return a note if the flake was regenerated, or cannot
     be locked. Raises EditConflictError."""
-    if not builds(order):
+    if not builds_from_flake(order):
         return order, ""
     inventory = site.inventory()
     others = all(node in inventory.nodes and inventory.installer_of(node) for node in nodes)
@@ -63,40 +63,41 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
 
     if isinstance(order, UpdateOrder):  # its nodes are installed, whoever has done that
         installed = await asyncio.to_thread(layouts_in, inventory.flake_directory, nodes)
-        is_ours, generated = await refresh_flake(site, installed=installed, building=nodes)
+        is_ours, generated = await regenerate_flake(site, installed=installed, building=nodes)
     else:
-        is_ours, generated = await refresh_flake(site, wiping=nodes, building=nodes)
+        is_ours, generated = await regenerate_flake(site, wiping=nodes, building=nodes)
     generated = f"{generated} {_nix_path_note(order, nodes, inventory)}".strip()
     try:
-        found, latest = await _lock(site), (site.latest or site.inventory)()
+        found, latest = await _lock_flake(site), (site.latest_inventory or site.inventory)()
         files: dict[str, str] = {}
         if is_ours and not isinstance(order, UpdateOrder):
             files = await asyncio.to_thread(files_to_install, latest, nodes)
             if renewed := [node for node in nodes if f"nodes/{node}/disko.nix" in files]:
-                generated = f"{generated} {_NEW_LAYOUT.format(fold(renewed))}".strip()
+                generated = f"{generated} {_NEW_LAYOUT_NOTE.format(fold(renewed))}".strip()
         elif is_ours and site.read_only:
             files = (await asyncio.to_thread(draft_of, latest, installed)).changes
         if files or (site.read_only and found.unlocked):
-            found = await _with_files(found, files, latest)
+            found = await _copy_with_files(found, files, latest)
         if isinstance(order, UpdateOrder):
-            found = await _renewed(found, site) if order.renew_lock else found
-            found = await asyncio.to_thread(_described, found)
-        found = await _kept_as_checkout(found, site)
+            found = await _with_renewed_lock(found, site) if order.renew_lock else found
+            found = await asyncio.to_thread(_with_package_facts, found)
+        found = await _copy_to_own_checkout(found, site)
     except (CommandError, OSError, ValueError) as error:
-        why = str(error) or f"timed out after {TIMEOUT:g} s"
-        return with_flake(order, None), f"{generated} {_NOT_LOCKED}{why}".strip()
+        why = str(error) or f"timed out after {LOCK_TIMEOUT:g} s"
+        return with_flake(order, None), f"{generated} {_NOT_LOCKED_NOTE}{why}".strip()
     if found.unlocked:
-        site.evaluated.pop(found.reference, None)  # so an evaluation lasts only from a plan to its operation
-        generated = f"{generated} {_NOT_LOCKED}{_unlocked_text(found)}".strip()
+        site.evaluation_cache.pop(found.reference, None)  # so an evaluation lasts only from a plan to its operation
+        generated = f"{generated} {_NOT_LOCKED_NOTE}{_describe_unlocked_inputs(found)}".strip()
     if is_ours:
         found = msgspec.structs.replace(found, copies=await asyncio.to_thread(unchecked_copies, inventory, nodes))
         generated = " ".join((generated, *found.warnings)).strip()
-    if not (is_ours and unsettled_nodes(site).intersection(nodes)):  # otherwise it lacks their files, and is only shown
-        site.memory.put(_key(found, site), b"1")
+    # Otherwise it lacks their files, and is only shown.
+    if not (is_ours and nodes_with_pending_moves(site).intersection(nodes)):
+        site.memory.put(_issued_lock_key(found, site), b"1")
     return with_flake(order, found), generated
 
 
-def _unlocked_text(flake: LockedFlake) -> str:
+def _describe_unlocked_inputs(flake: LockedFlake) -> str:
     return f"flake.lock does not name the input {', '.join(flake.unlocked)}. Commit the changes in that input."
 
 
@@ -106,7 +107,7 @@ def _nix_path_note(order: Order, nodes: tuple[str, ...], inventory: Inventory) -
 
     own, files = os.environ.get("NIX_PATH"), (inventory.configurations.get(node) for node in nodes)
     impure = "--impure" in inventory.policy.nix_options or any(each and each.file for each in files)
-    if not own or _nix_path_of(order) or not (impure or flake.default_file(inventory)):
+    if not own or _nix_path_of(order) or not (impure or flake.default_nix_file(inventory)):
         return ""
     return f"Nix uses the engine's NIX_PATH: {own}."
 
@@ -124,22 +125,22 @@ def with_nix_path(order: Order, given: str | None, planned: Order | None = None)
 
 def with_flake(order: Order, flake: LockedFlake | None) -> Order:
     """Return an order with another lock, if it is one that builds."""
-    return msgspec.structs.replace(order, flake=flake or msgspec.UNSET) if builds(order) else order
+    return msgspec.structs.replace(order, flake=flake or msgspec.UNSET) if builds_from_flake(order) else order
 
 
-def is_foreign(order: Order, site: Site) -> bool:
+def has_foreign_flake_lock(order: Order, site: SiteAccess) -> bool:
     """Whether the order has a flake lock that this engine did not make from the flake that the inventory names now."""
     flake = flake_of(order)
-    return flake is not None and not site.memory.get(_key(flake, site))
+    return flake is not None and not site.memory.get(_issued_lock_key(flake, site))
 
 
-def building_from(site: Site, order: Order) -> Site:
+def site_for_order(site: SiteAccess, order: Order) -> SiteAccess:
     """Return the site for an order: everything that is evaluated or built through it uses the order's lock."""
     flake, nix_path = flake_of(order), _nix_path_of(order)
-    return with_source(site, flake.reference if flake else "", nix_path) if flake or nix_path else site
+    return site_with_flake(site, flake.reference if flake else "", nix_path) if flake or nix_path else site
 
 
-def with_source(site: Site, reference: str, nix_path: str = "") -> Site:
+def site_with_flake(site: SiteAccess, reference: str, nix_path: str = "") -> SiteAccess:
     """Return a site that builds from a flake reference."""
     made: list[Inventory] = []  # the engine's inventory, and its copy
 
@@ -152,42 +153,42 @@ def with_source(site: Site, reference: str, nix_path: str = "") -> Site:
     return dataclasses.replace(site, inventory=inventory)
 
 
-def _key(flake: LockedFlake, site: Site) -> str:
+def _issued_lock_key(flake: LockedFlake, site: SiteAccess) -> str:
     # Keys are stored, so the fields that came later count only if they can change what is done.
-    fields = ", ".join(f"{name}={getattr(flake, name)!r}" for name in _KEY_FIELDS)
+    fields = ", ".join(f"{name}={getattr(flake, name)!r}" for name in _FIELDS_IN_LOCK_KEY)
     text = f"({site.inventory().flake!r}, LockedFlake({fields})){flake.renewal or ''}"
-    return ISSUED + hashlib.sha256(text.encode()).hexdigest()[:32]
+    return ISSUED_LOCK_KEY_PREFIX + hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
-async def _metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
+async def _read_flake_metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
     """Let nix copy a flake to the store, and complete its lock file. Raises ValueError with nix's reason."""
     from plasmatui.nix import flake, lockfile, programs
-    from plasmatui.nix.failures import explain
+    from plasmatui.nix.failures import explain_failure
     from plasmatui.nix.tools import find_tool, nix_environment
 
     argv = (*flake.metadata_argv(str(find_tool("nix", inventory)), reference), *options)
     messages = bytearray()
     ran = await programs.run_local(argv, nix_environment(inventory), messages.extend)
     if ran.code != 0:
-        failure = explain(ran.code, bytes(messages))
+        failure = explain_failure(ran.code, bytes(messages))
         raise ValueError(f"{failure.message}. {failure.remedy}" if failure.remedy else failure.message)
-    found = flake.parse_locked(ran.out)
-    return msgspec.structs.replace(found, unlocked=await asyncio.to_thread(lockfile.unlocked, found, ran.out))
+    found = flake.parse_locked_flake(ran.out)
+    return msgspec.structs.replace(found, unlocked=await asyncio.to_thread(lockfile.unlocked_inputs, found, ran.out))
 
 
-async def _lock(site: Site) -> LockedFlake:
+async def _lock_flake(site: SiteAccess) -> LockedFlake:
     from plasmatui.nix import flake, programs
 
     inventory = site.inventory()
-    if file := flake.default_file(inventory):
+    if file := flake.default_nix_file(inventory):
         raise ValueError(f"{file} is not a flake")
-    reference = flake.reference(inventory)
-    if site.progress is not None:
-        site.progress("locking the flake")
-    async with asyncio.timeout(TIMEOUT):
-        found = await _metadata(reference, inventory, *(["--no-write-lock-file"] if site.read_only else []))
+    reference = flake.flake_reference(inventory)
+    if site.show_plan_progress is not None:
+        site.show_plan_progress("locking the flake")
+    async with asyncio.timeout(LOCK_TIMEOUT):
+        found = await _read_flake_metadata(reference, inventory, *(["--no-write-lock-file"] if site.read_only else []))
         if found.unlocked and not site.read_only:  # nix 2.26 describes a clean repository without the lock it wrote
-            found = await _metadata(reference, inventory)
+            found = await _read_flake_metadata(reference, inventory)
         if found.dirty and not found.revision and inventory.flake_directory is not None:  # nix before 2.17
             head = ("git", "-C", str(inventory.flake_directory), "rev-parse", "--verify", "--quiet", "HEAD")
             revision = (await programs.run_local(head, os.environ, lambda _: None)).out.decode(errors="replace").strip()
@@ -195,25 +196,25 @@ async def _lock(site: Site) -> LockedFlake:
     return found
 
 
-async def _kept_as_checkout(flake: LockedFlake, site: Site) -> LockedFlake:
+async def _copy_to_own_checkout(flake: LockedFlake, site: SiteAccess) -> LockedFlake:
     """Return a flake with uncommitted changes as a checkout of the engine's own, which nobody edits."""
     from plasmatui.nix import checkouts
 
     if not (flake.dirty and flake.revision):
         return flake
-    kept = site.jobs / "checkouts" / f"{flake.revision[:12]}-{Path(flake.path).name}"
-    async with site.writing, asyncio.timeout(TIMEOUT):
-        if not (kept / _COMPLETE).exists():
+    kept = site.jobs_dir / "checkouts" / f"{flake.revision[:12]}-{Path(flake.path).name}"
+    async with site.flake_write_lock, asyncio.timeout(LOCK_TIMEOUT):
+        if not (kept / _CHECKOUT_MARKER_FILE).exists():
             await asyncio.to_thread(copy_flake, flake, Path(flake.path), kept, {})
-            if not await as_checkout(kept, flake, site.inventory()):
+            if not await turn_into_git_checkout(kept, flake, site.inventory()):
                 await asyncio.to_thread(shutil.rmtree, kept)
                 return flake
         kept.touch()
-        await asyncio.to_thread(checkouts.prune, kept.parent)
-    return msgspec.structs.replace(flake, reference=reference_to(kept, flake))
+        await asyncio.to_thread(checkouts.prune_checkouts, kept.parent)
+    return msgspec.structs.replace(flake, reference=flake_reference_to(kept, flake))
 
 
-async def as_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
+async def turn_into_git_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
     """Turn a copy of a flake into a git checkout, so that it knows its revision as `self.dirtyRev`. Return whether nix
     accepts that."""
     from plasmatui.nix import checkouts
@@ -222,28 +223,28 @@ async def as_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> b
     if not flake.revision or original is None:
         return False
     with contextlib.suppress(ValueError):
-        if await checkouts.make(copy, original, flake.revision):
-            await _metadata(reference_to(copy, flake, "git+file://"), inventory)
-            (copy / _COMPLETE).touch()
+        if await checkouts.make_checkout(copy, original, flake.revision):
+            await _read_flake_metadata(flake_reference_to(copy, flake, "git+file://"), inventory)
+            (copy / _CHECKOUT_MARKER_FILE).touch()
             return True
     shutil.rmtree(copy / ".git", ignore_errors=True)
     return False
 
 
-def _described(flake: LockedFlake) -> LockedFlake:
+def _with_package_facts(flake: LockedFlake) -> LockedFlake:
     """Return a flake with the facts on which the offer of new packages rests, as far as they can be read."""
     from plasmatui.flake.deployed import was_rendered
     from plasmatui.nix import lockfile
 
-    lock = lockfile.stored(flake)
+    lock = lockfile.stored_lock_path(flake)
     try:
-        date = lockfile.pins(lockfile.read(lock)).get("nixpkgs", Pin()).date
+        date = lockfile.pinned_inputs(lockfile.read_lock(lock)).get("nixpkgs", Pin()).date
     except (OSError, ValueError):
         return flake
     return msgspec.structs.replace(flake, generated=was_rendered(lock.parent), packages_date=date)
 
 
-async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
+async def _with_renewed_lock(flake: LockedFlake, site: SiteAccess) -> LockedFlake:
     """Return a copy of a flake with a new lock. If nothing is newer or the renewal fails, return the flake itself with
     that result. The flake's own files stay as they are."""
     from plasmatui.nix import lockfile
@@ -260,22 +261,24 @@ async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
             raise ValueError(
                 f"the engine may not write to {directory}. Run `nix flake update` there as the directory's owner."
             )
-        if site.progress is not None:
-            site.progress("fetching the newest inputs of the flake")
-        old = lockfile.read(lockfile.stored(flake))
+        if site.show_plan_progress is not None:
+            site.show_plan_progress("fetching the newest inputs of the flake")
+        old = lockfile.read_lock(lockfile.stored_lock_path(flake))
         # Without --refresh, nix trusts what it fetched within an hour.
-        new = await _lock_copy(partial(_without_lock, flake), inventory, "--refresh")
+        new = await _lock_copy(partial(_copy_without_lock_file, flake), inventory, "--refresh")
         if new.unlocked:
-            raise ValueError(_unlocked_text(new))
-        changes = lockfile.changes(old, lockfile.read(lockfile.stored(new)))
+            raise ValueError(_describe_unlocked_inputs(new))
+        changes = lockfile.input_changes(old, lockfile.read_lock(lockfile.stored_lock_path(new)))
     except (OSError, ValueError) as error:
-        return msgspec.structs.replace(flake, renewal=Renewal(problem=str(error) or f"timed out after {TIMEOUT:g} s"))
+        return msgspec.structs.replace(
+            flake, renewal=Renewal(problem=str(error) or f"timed out after {LOCK_TIMEOUT:g} s")
+        )
     if changes:
         flake = msgspec.structs.replace(flake, reference=new.reference, path=new.path, dirty=bool(flake.revision))
     return msgspec.structs.replace(flake, renewal=Renewal(changes, lockfile.digest(old)))
 
 
-async def _with_files(flake: LockedFlake, files: Mapping[str, str], inventory: Inventory) -> LockedFlake:
+async def _copy_with_files(flake: LockedFlake, files: Mapping[str, str], inventory: Inventory) -> LockedFlake:
     """Return a copy of a flake that has these files, and a complete lock."""
     new = await _lock_copy(partial(copy_flake, flake, Path(flake.path), files=files), inventory)
     return msgspec.structs.replace(
@@ -287,14 +290,14 @@ async def _lock_copy(make: Callable[[Path], str], inventory: Inventory, *options
     """Lock a copy of a flake. `make` writes it into a directory, and returns a reference to it."""
     with tempfile.TemporaryDirectory(prefix="plasmatui-lock-") as temporary:
         copy = await asyncio.to_thread(make, Path(temporary, "source"))
-        async with asyncio.timeout(TIMEOUT):
-            return await _metadata(copy, inventory, *options)
+        async with asyncio.timeout(LOCK_TIMEOUT):
+            return await _read_flake_metadata(copy, inventory, *options)
 
 
-def _without_lock(flake: LockedFlake, target: Path) -> str:
+def _copy_without_lock_file(flake: LockedFlake, target: Path) -> str:
     from plasmatui.nix import lockfile
 
-    return copy_flake(flake, Path(flake.path), target, {lockfile.NAME: None})
+    return copy_flake(flake, Path(flake.path), target, {lockfile.LOCK_FILE_NAME: None})
 
 
 def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[str, str | None]) -> str:
@@ -312,9 +315,9 @@ def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[st
         file.unlink(missing_ok=True)
         if text is not None:
             file.write_text(text, "utf-8", "surrogateescape")
-    return reference_to(target, flake)
+    return flake_reference_to(target, flake)
 
 
-def reference_to(copy: Path, flake: LockedFlake, scheme: str = "") -> str:
-    scheme = scheme or ("git+file://" if (copy / _COMPLETE).exists() else "path:")
+def flake_reference_to(copy: Path, flake: LockedFlake, scheme: str = "") -> str:
+    scheme = scheme or ("git+file://" if (copy / _CHECKOUT_MARKER_FILE).exists() else "path:")
     return f"{scheme}{quote(str(copy))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")

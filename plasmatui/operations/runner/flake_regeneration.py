@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import Collection, Mapping
 
 from plasmatui.inventory.renames import machines_of, new_names
-from plasmatui.operations.runner.pending_folder_moves import DUE_MOVES, due_moves, names_in
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.pending_folder_moves import PENDING_MOVES_KEY, decode_pending_moves, old_and_new_names
+from plasmatui.operations.runner.site_access import SiteAccess
 
 
-async def refresh_flake(
-    site: Site,
+async def regenerate_flake(
+    site: SiteAccess,
     *,
     installed: Mapping[str, str] | None = None,
     wiping: Collection[str] = (),
@@ -27,24 +27,29 @@ async def refresh_flake(
 
     if not await asyncio.to_thread(is_generated, site.inventory()):
         return False, ""
-    async with site.writing:
-        inventory = (site.latest or site.inventory)()
+    async with site.flake_write_lock:
+        inventory = (site.latest_inventory or site.inventory)()
         try:
             if site.read_only:
                 notes = (await asyncio.to_thread(draft_of, inventory, installed or {})).check_edits(building)
                 notes += await asyncio.to_thread(module_notes, place_of(inventory))
             else:
                 notes = await asyncio.to_thread(
-                    generate_again, inventory, installed, wiping, building=building, untouched=unsettled_nodes(site)
+                    generate_again,
+                    inventory,
+                    installed,
+                    wiping,
+                    building=building,
+                    untouched=nodes_with_pending_moves(site),
                 )
             return True, " ".join(notes)
         except (SiteError, RefusedError, WriteError, OSError) as error:
             return False, f"The flake could not be regenerated, and is used as it is: {error}"
 
 
-def unsettled_nodes(site: Site) -> set[str]:
+def nodes_with_pending_moves(site: SiteAccess) -> set[str]:
     """Return the names whose folders have yet to follow their machines, now or when an operation has ended."""
-    names = names_in(due_moves(site.memory.get(DUE_MOVES)))
-    if site.latest is not None and site.latest().nodes is not site.inventory().nodes:
-        names |= names_in(new_names(machines_of(site.inventory()), machines_of(site.latest())))
+    names = old_and_new_names(decode_pending_moves(site.memory.get(PENDING_MOVES_KEY)))
+    if site.latest_inventory is not None and site.latest_inventory().nodes is not site.inventory().nodes:
+        names |= old_and_new_names(new_names(machines_of(site.inventory()), machines_of(site.latest_inventory())))
     return names

@@ -13,23 +13,23 @@ from typing import Final
 
 from plasmatui.model.step import Step
 from plasmatui.operations.runner.context import OperationContext
-from plasmatui.operations.runner.interfaces import Ends, Guard
+from plasmatui.operations.runner.interfaces import Guard, RefusalEnds
 
-LONG: Final = 600.0
+LONG_STEP_SECONDS: Final = 600.0
 """Seconds from which a step counts as long. The raft group may change during such a step, so later steps wait instead
 of being refused."""
 
-PATIENCE: Final = 900.0
+LOST_VOTER_TIMEOUT: Final = 900.0
 """Seconds to wait for a lost voter to come back before giving up: a server may need that long to boot."""
 
-STOPPED_PATIENCE: Final = 20.0
+STOPPED_SERVICE_TIMEOUT: Final = 20.0
 """Seconds to wait for a lost voter while the operation has stopped a service of the node, which its group misses."""
 
-PACE: Final = 2.0
+GUARD_POLL_INTERVAL: Final = 2.0
 """Seconds between two requests to the guard."""
 
 
-WATCH_PACE: Final = 5.0
+RISK_POLL_INTERVAL: Final = 5.0
 """Seconds between two checks of the raft groups while a long step runs."""
 
 
@@ -37,9 +37,10 @@ class GuardCheck:
     """Asks the guard before each of one node's steps.
 
     Args:
-        taken: the node was already disrupted, and the guard counts it as lost.
-        gate: blocks while the operation is held. must_finish: whether the node's part must be finished even then.
-        say: called with the reason for waiting, and with "" when the wait is over.
+        counts_as_lost: the node was already disrupted, and the guard counts it as lost.
+        wait_while_held: blocks while the operation is held. must_finish: whether the node's part must be finished even
+            then.
+        show_waiting_reason: called with the reason for waiting, and with "" when the wait is over.
     """
 
     def __init__(
@@ -48,86 +49,88 @@ class GuardCheck:
         guard: Guard,
         context: OperationContext,
         *,
-        taken: bool,
-        gate: Callable[[], Awaitable[None]],
+        counts_as_lost: bool,
+        wait_while_held: Callable[[], Awaitable[None]],
         must_finish: Callable[[], bool],
-        say: Callable[[str], None],
+        show_waiting_reason: Callable[[str], None],
     ) -> None:
         self._node = node
         self._guard = guard
         self._context = context
-        self._taken = taken
-        self._gate = gate
+        self._counts_as_lost = counts_as_lost
+        self._wait_while_held = wait_while_held
         self._must_finish = must_finish
-        self._say = say
+        self._show_waiting_reason = show_waiting_reason
 
     @property
-    def taken(self) -> bool:
-        return self._taken
+    def counts_as_lost(self) -> bool:
+        return self._counts_as_lost
 
-    def resume(self) -> None:
+    def resume_as_lost(self) -> None:
         """Count the node as lost, because a step took effect before the engine restarted."""
-        self._taken = True
-        self._guard.resume(self._node, self._context.number)
+        self._counts_as_lost = True
+        self._guard.resume_as_lost(self._node, self._context.number)
 
     @contextlib.asynccontextmanager
-    async def watched(self, limit: float, say: Callable[[str], None]) -> AsyncIterator[None]:
+    async def monitor_quorum_risk(self, step_timeout: float, show_risk: Callable[[str], None]) -> AsyncIterator[None]:
         """While a long step runs on a disrupted node, report if its raft groups cannot do without it, and report ""
-        when they can again. `limit` is the seconds that the step may take."""
-        if limit < LONG or not self._taken:
+        when they can again. `step_timeout` is the seconds that the step may take."""
+        if step_timeout < LONG_STEP_SECONDS or not self._counts_as_lost:
             yield
             return
-        watch = asyncio.create_task(self._watch(say), name=f"raft groups of {self._node}")
+        watch = asyncio.create_task(self._poll_quorum_risk(show_risk), name=f"raft groups of {self._node}")
         try:
             yield
         finally:
             watch.cancel()
             await asyncio.gather(watch, return_exceptions=True)
 
-    async def _watch(self, say: Callable[[str], None]) -> None:
+    async def _poll_quorum_risk(self, show_risk: Callable[[str], None]) -> None:
         shown = ""
         while True:
-            await asyncio.sleep(WATCH_PACE)
-            risk = await self._guard.risk(self._node)
+            await asyncio.sleep(RISK_POLL_INTERVAL)
+            risk = await self._guard.describe_risk(self._node)
             if risk != shown:
-                say(risk)
+                show_risk(risk)
                 shown = risk
 
-    async def ask(self, patience: float, *, restores: bool = False, step: Step | None = None) -> str:
+    async def wait_for_permission(self, timeout: float, *, restores: bool = False, step: Step | None = None) -> str:
         """Wait until the node may be disrupted. Return "", or the reason for a refusal. For the rest, see
-        `Guard.enter`."""
+        `Guard.admit_node`."""
         loop = asyncio.get_running_loop()
         begin = loop.time()
         context = self._context
         try:
             while True:
-                await self._gate()
-                refusal = await self._guard.enter(
+                await self._wait_while_held()
+                refusal = await self._guard.admit_node(
                     self._node,
                     context.number,
-                    override=context.override,
+                    override=context.is_guard_overridden,
                     absence=context.absence,
                     restores=restores,
                     step=step,
-                    overridden=context.overridden,
+                    overridden=context.overridden_workloads,
                 )
                 if refusal is None:
-                    if self._must_finish() or not context.held():
-                        self._taken = True
+                    if self._must_finish() or not context.is_held():
+                        self._counts_as_lost = True
                         return ""
-                    if not self._taken:  # held meanwhile: another voter may fail before it is released
-                        self._guard.leave(self._node, context.number)
+                    if not self._counts_as_lost:  # held meanwhile: another voter may fail before it is released
+                        self._guard.release_node(self._node, context.number)
                     continue
                 waited = loop.time() - begin
-                turns = refusal.ends is Ends.TURN and not self._taken
-                if refusal.ends is Ends.PERSON or (waited >= patience and not turns):
+                turns = refusal.ends is RefusalEnds.WHEN_NODE_IS_RELEASED and not self._counts_as_lost
+                if refusal.ends is RefusalEnds.WHEN_PERSON_ACTS or (waited >= timeout and not turns):
                     return refusal.text + (
-                        f" The step waited {waited:.0f} s for this to change." if waited >= PACE else ""
+                        f" The step waited {waited:.0f} s for this to change." if waited >= GUARD_POLL_INTERVAL else ""
                     )
-                self._say(f"waiting its turn: {refusal.text}" if turns else f"waiting: {refusal.risk or refusal.text}")
+                self._show_waiting_reason(
+                    f"waiting its turn: {refusal.text}" if turns else f"waiting: {refusal.risk or refusal.text}"
+                )
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(PACE):
-                        if not await self._guard.turn(self._node):
-                            await asyncio.sleep(PACE)
+                    async with asyncio.timeout(GUARD_POLL_INTERVAL):
+                        if not await self._guard.wait_for_release(self._node):
+                            await asyncio.sleep(GUARD_POLL_INTERVAL)
         finally:
-            self._say("")
+            self._show_waiting_reason("")

@@ -26,39 +26,45 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.traits import Subject
 from plasmatui.model.typist import TYPING_TIMEOUT
 from plasmatui.model.words import StepResult
-from plasmatui.operations.kind import Kind
-from plasmatui.operations.runner.confirmed_down import is_seen_down
+from plasmatui.operations.kind import OperationKind
+from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from plasmatui.operations.runner.context import OperationContext
-from plasmatui.operations.runner.errors import LEAVE, STOP, LastingHazardError, NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.plan_recheck import CONTINUE
+from plasmatui.operations.runner.errors import (
+    ANSWER_STOP,
+    STOP_CHOICE,
+    LastingHazardError,
+    NodeCancelledError,
+    NodeFailedError,
+)
+from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE
 from plasmatui.operations.runner.rollout_hazards import (
-    RECENT,
+    MAX_HAZARD_READING_AGE,
     RolloutHazards,
     RolloutWork,
+    effects_on_success,
     read_storage_and_units,
-    usual_effects,
 )
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.remote.answers import until_answered
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.remote.answers import retry_until_answered
 from plasmatui.trace.surprises import check_skipped
 
 BUSY_TIMEOUT: Final = 1800.0
 """Seconds for which a busy node is waited for. unattended-upgrades gives itself as long to finish at a shutdown
 (TimeoutStopSec of its unit)."""
 
-INTERVAL: Final = 10.0
+BUSY_POLL_INTERVAL: Final = 10.0
 READ_TIMEOUT: Final = 20.0
 
-CONVERGENCE: Final = 60.0
+HAZARD_CLEAR_DELAY: Final = 60.0
 """Seconds for which a hazard must stay away before a held step continues. After an outage, spanning tree may block the
 node's own port for 50 s longer than those of its neighbours (IEEE 802.1D)."""
 
-_END_BY_THEMSELVES: Final = (HazardKind.BUSY, HazardKind.SHARED_OUTAGE, HazardKind.CONSOLE_IN_USE)
+_TRANSIENT_HAZARDS: Final = (HazardKind.BUSY, HazardKind.SHARED_OUTAGE, HazardKind.CONSOLE_IN_USE)
 
-_SWITCHES_POWER: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
+_POWER_SWITCHING_EFFECTS: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 
 
-async def blockers_of(node: str, site: Site) -> tuple[Blocker, ...] | None:
+async def read_node_blockers(node: str, site: SiteAccess) -> tuple[Blocker, ...] | None:
     """Ask a node whether it is busy. Return None if it cannot be asked: such a node may need its restart most."""
     from plasmatui.remote.busy import read_blockers
 
@@ -71,7 +77,7 @@ async def blockers_of(node: str, site: Site) -> tuple[Blocker, ...] | None:
         return None
     try:
         async with asyncio.timeout(READ_TIMEOUT):
-            return await until_answered(lambda: read_blockers(site.hosts().system(node), READ_TIMEOUT))
+            return await retry_until_answered(lambda: read_blockers(site.hosts().system(node), READ_TIMEOUT))
     except CommandError as error:
         log_skipped(error.message)
     except TimeoutError:
@@ -84,7 +90,7 @@ def _has_just_logged_in(state: NodeState) -> bool:
     system, stopped = state.facts.system, boot_fault(state)
     if system is None or stopped is None:
         return False
-    return system.at > max(stopped.finding.since, time.time() - RECENT)
+    return system.at > max(stopped.finding.since, time.time() - MAX_HAZARD_READING_AGE)
 
 
 def _needs_idle_node(step: Step) -> bool:
@@ -94,22 +100,22 @@ def _needs_idle_node(step: Step) -> bool:
     return is_command or (step.effect is Effect.STOPS_MACHINE and step.case is None)
 
 
-async def with_hazards(plans: Sequence[NodePlan], kind: Kind, site: Site) -> tuple[NodePlan, ...]:
+async def with_hazard_notes(plans: Sequence[NodePlan], kind: OperationKind, site: SiteAccess) -> tuple[NodePlan, ...]:
     """Return the plans with notes that name the hazards of their steps."""
-    return tuple(await asyncio.gather(*(_with_hazards(plan, kind, site) for plan in plans)))
+    return tuple(await asyncio.gather(*(_plan_with_hazard_notes(plan, kind, site) for plan in plans)))
 
 
-async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
-    effects = usual_effects(plan.steps)
+async def _plan_with_hazard_notes(plan: NodePlan, kind: OperationKind, site: SiteAccess) -> NodePlan:
+    effects = effects_on_success(plan.steps)
     if plan.skipped or plan.consequences.unchanged or not any(effect.changes for effect in effects):
         return plan
     if kind.is_rollout and not site.state(plan.node).operation:
         # Otherwise an old hazard would look new at the node's turn.
         await read_storage_and_units(plan.node, site, READ_TIMEOUT)
-    waits = Effect.STOPS_MACHINE in effects and not kind.urgent
-    blockers = (await blockers_of(plan.node, site) if waits else None) or ()
+    waits = Effect.STOPS_MACHINE in effects and not kind.is_urgent
+    blockers = (await read_node_blockers(plan.node, site) if waits else None) or ()
     state = site.state(plan.node)
-    hazards = hazards_of(effects, state, site.failed(), blockers=blockers)
+    hazards = hazards_of(effects, state, site.failed_operations(), blockers=blockers)
     is_wiped = Effect.DESTROYS in effects
     # Whoever runs a command on a node that is off or in a rescue means to end that.
     named = [each for each in hazards if each.kind is not HazardKind.TAKEN_OUT and not (is_wiped and each.is_lasting)]
@@ -124,7 +130,7 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
     return replace(plan, notes=(*plan.notes, *notes, *redundancy_notes(state, effects)), hazards=tuple(notes))
 
 
-class HeldWork(RolloutWork, Protocol):
+class HoldableWork(RolloutWork, Protocol):
     """The part of `NodeWork` with which a step is held."""
 
     @property
@@ -134,9 +140,9 @@ class HeldWork(RolloutWork, Protocol):
     def committed(self) -> bool: ...
 
     @property
-    def left(self) -> str: ...
+    def cancel_reason_in_effect(self) -> str: ...
 
-    async def ask(self, question: str, answers: Mapping[str, str], *, undisturbed: bool) -> str: ...
+    async def ask_operator(self, question: str, answers: Mapping[str, str], *, undisturbed: bool) -> str: ...
 
     def answer(self, answer: str) -> bool: ...
 
@@ -149,40 +155,44 @@ class HazardCheck:
         has_stopped_for_lost_storage: the node lost storage after its plan, and nobody has answered "continue".
     """
 
-    def __init__(self, work: HeldWork, context: OperationContext) -> None:
+    def __init__(self, work: HoldableWork, context: OperationContext) -> None:
         self.has_stopped_for_lost_storage = False
         self._work = work
         self._context = context
-        self._accepted: set[HazardKind] = {HazardKind.BUSY} if HazardKind.BUSY in context.overridden else set()
+        self._accepted_hazards: set[HazardKind] = (
+            {HazardKind.BUSY} if HazardKind.BUSY in context.overridden_workloads else set()
+        )
         self._blockers: tuple[Blocker, ...] = ()
-        self._rollout = RolloutHazards(work)
+        self._rollout_hazards = RolloutHazards(work)
 
     @property
     def ignores_busy_node(self) -> bool:
-        return HazardKind.BUSY in self._accepted
+        return HazardKind.BUSY in self._accepted_hazards
 
     async def hold_for_new_hazards(self, steps: Collection[Step], *, is_untouched: bool) -> bool:
         """Hold a node of a rollout for the hazards that its plan did not name. Return whether it was held.
 
-        Raises: as `before`.
+        Raises: as `check_before_step`.
         """
 
         def unnamed(found: Iterable[Hazard]) -> list[Hazard]:
-            named = self._named()
-            return [] if named is None else [each for each in found if each.kind not in {*named, *self._accepted}]
+            named = self._hazards_named_in_plan()
+            return (
+                [] if named is None else [each for each in found if each.kind not in {*named, *self._accepted_hazards}]
+            )
 
-        async def look_again() -> list[Hazard]:
-            return unnamed(self._rollout.known(steps, is_untouched=is_untouched))
+        async def recheck() -> list[Hazard]:
+            return unnamed(self._rollout_hazards.known_hazards(steps, is_untouched=is_untouched))
 
         was_held = False
         while True:
-            found = await self._rollout.read(steps, is_untouched=is_untouched)
+            found = await self._rollout_hazards.read_hazards(steps, is_untouched=is_untouched)
             if is_untouched and not self._work.committed:
                 self._skip_if_storage_is_lost(found)
             if not (hazards := unnamed(found)):
                 return was_held
             self.has_stopped_for_lost_storage = any(each.kind is HazardKind.LOST_STORAGE for each in hazards)
-            await self._hold(f"{_text(hazards)} The plan did not mention this", hazards, look_again)
+            await self._hold_and_ask(f"{_describe_hazards(hazards)} The plan did not mention this", hazards, recheck)
             self.has_stopped_for_lost_storage = False
             was_held = True
 
@@ -191,24 +201,24 @@ class HazardCheck:
         not accepted this. A retry names no node either."""
         node, context = self._work.node, self._context
         traits, state = traits_of(context.contract.order), self._work.site.state(node)
-        is_named_alone = len(context.peers) == 1 and not context.again
+        is_named_alone = len(context.all_nodes) == 1 and not context.is_retry
         if not (traits.skips_lost_storage and context.unattended) or is_named_alone:
             return
         if lost := [each for each in hazards if each.kind is HazardKind.LOST_STORAGE]:
-            error, why = next(filter(state.finding, OF_LOST_STORAGE)), _text(lost)
+            error, why = next(filter(state.finding, OF_LOST_STORAGE)), _describe_hazards(lost)
         elif Subject.GENERATION in traits.subjects and lacks_boot_partition(state):
             error, why = STORAGE_MISSING, f"{node} has lost a boot partition, so its boot loader cannot be written."
         else:
             return
-        context.turns.spare(node)
+        context.turns.mark_exempt(node)
         raise NodeFailedError(error, f"{why} It was skipped. To include it anyway, run the command for {node} alone")
 
-    def _named(self) -> tuple[str, ...] | None:
+    def _hazards_named_in_plan(self) -> tuple[str, ...] | None:
         """Return the kinds of the hazards that the plan has named. None if it has not recorded them."""
         basis = self._work.record.basis
         return None if basis is None else basis.hazards
 
-    async def before(self, step: Step, ahead: Collection[Step], *, is_untouched: bool) -> None:
+    async def check_before_step(self, step: Step, ahead: Collection[Step], *, is_untouched: bool) -> None:
         """Return when no hazard blocks a step, or a person has accepted those that do.
 
         Args:
@@ -222,154 +232,166 @@ class HazardCheck:
         effects = {step.effect}
         if is_untouched and step.disruptive and any(map(_needs_idle_node, ahead)):
             effects.add(Effect.STOPS_MACHINE)
-        against = partial(self._against, step, effects, is_untouched=is_untouched)
+        find_hazards = partial(self._find_blocking_hazards, step, effects, is_untouched=is_untouched)
         deadline = time.monotonic() + BUSY_TIMEOUT
         has_waited = True
         while has_waited:
-            if self._context.is_rollout and self._rollout.is_due(step, ahead):
+            if self._context.is_rollout and self._rollout_hazards.needs_check_before(step, ahead):
                 await self.hold_for_new_hazards(ahead, is_untouched=is_untouched)
-            has_waited = await self._wait_until_clear(step, against, deadline)
+            has_waited = await self._wait_until_clear(step, find_hazards, deadline)
 
     async def _wait_until_clear(
-        self, step: Step, against: Callable[[], Awaitable[Sequence[Hazard]]], deadline: float
+        self, step: Step, find_hazards: Callable[[], Awaitable[Sequence[Hazard]]], deadline: float
     ) -> bool:
         """Wait for a busy node until a monotonic deadline, and hold for anything else. Return whether it has waited."""
         work = self._work
         has_waited = False
         try:
-            while hazards := await against():
+            while hazards := await find_hazards():
                 has_waited = True
                 left = deadline - time.monotonic()
                 if left <= 0 or any(each.kind is not HazardKind.BUSY for each in hazards):
-                    work.say_waiting("")
-                    await self._hold(f'{_text(hazards)} The next step is "{step.text}"', hazards, against)
+                    work.show_waiting_reason("")
+                    await self._hold_and_ask(
+                        f'{_describe_hazards(hazards)} The next step is "{step.text}"', hazards, find_hazards
+                    )
                     continue
                 if work.is_cancelled:
-                    raise self._refusal(hazards) if work.committed else NodeLeftError(work.left)
-                work.say_waiting(f"waiting up to {units.age(BUSY_TIMEOUT)}: {_text(hazards)}")
-                await asyncio.sleep(min(INTERVAL, left))
+                    raise (
+                        self._refusal_error(hazards)
+                        if work.committed
+                        else NodeCancelledError(work.cancel_reason_in_effect)
+                    )
+                work.show_waiting_reason(f"waiting up to {units.age(BUSY_TIMEOUT)}: {_describe_hazards(hazards)}")
+                await asyncio.sleep(min(BUSY_POLL_INTERVAL, left))
         finally:
-            work.say_waiting("")
+            work.show_waiting_reason("")
         return has_waited
 
     async def require_not_busy(self) -> None:
         """Raise `NodeFailedError` with the id "refused" if the node says that it is busy."""
         work = self._work
-        blockers = await blockers_of(work.node, work.site) or ()
+        blockers = await read_node_blockers(work.node, work.site) or ()
         hazards = hazards_of((Effect.STOPS_MACHINE,), work.site.state(work.node), (), blockers=blockers)
         if busy := [each for each in hazards if each.kind is HazardKind.BUSY]:
-            raise self._refusal(busy)
+            raise self._refusal_error(busy)
 
-    async def _against(self, step: Step, effects: Collection[Effect], *, is_untouched: bool) -> tuple[Hazard, ...]:
+    async def _find_blocking_hazards(
+        self, step: Step, effects: Collection[Effect], *, is_untouched: bool
+    ) -> tuple[Hazard, ...]:
         work, context = self._work, self._context
         node, site = work.node, work.site
-        is_own_decision = context.decides or step.on_failure
-        stops = Effect.STOPS_MACHINE in effects and not context.urgent
+        is_own_decision = context.chooses_own_steps or step.on_failure
+        stops = Effect.STOPS_MACHINE in effects and not context.is_urgent
         if not (is_own_decision or stops):
             return ()
-        is_silent = stops and not await self._read_blockers()
-        is_cut_off = is_own_decision and is_silent and await self._is_cut_off()
+        is_silent = stops and not await self._refresh_blockers()
+        is_cut_off = is_own_decision and is_silent and await self._may_be_behind_dead_switch()
         if is_own_decision and site.state(node).why_off is None:
             await site.monitoring.read_why_off(node)
         found = hazards_of(
             effects,
             site.state(node),
-            site.failed(),
+            site.failed_operations(),
             blockers=self._blockers if stops else (),
             is_silent=is_silent,
             have_others_fallen_silent=is_cut_off,
-            decides_power=is_own_decision and step.effect in _SWITCHES_POWER and not self._was_interrupted(step),
+            decides_power=is_own_decision
+            and step.effect in _POWER_SWITCHING_EFFECTS
+            and not self._was_interrupted(step),
         )
-        open_ = (each for each in found if each.kind not in self._accepted)
+        open_ = (each for each in found if each.kind not in self._accepted_hazards)
         if not is_own_decision:
             return tuple(each for each in open_ if each.kind is HazardKind.BUSY)
-        return tuple(each for each in open_ if self._holds_own_decision(each, is_untouched=is_untouched))
+        return tuple(each for each in open_ if self._blocks_automatic_step(each, is_untouched=is_untouched))
 
     def _was_interrupted(self, step: Step) -> bool:
         """Whether an earlier run left the step without a certain result. An earlier engine may have ended between the
         "off" and the "on" of this step's restart."""
-        earlier = self._work.history.before(step.id)
+        earlier = self._work.history.from_earlier_run(step.id)
         return earlier is not None and earlier.result in (None, StepResult.UNCERTAIN)
 
-    async def _read_blockers(self) -> bool:
+    async def _refresh_blockers(self) -> bool:
         """Ask the node whether it is busy, and return whether it has answered. Its last answer stands until it is seen
         to be down, since an upgrade may restart sshd or the network."""
         node, site = self._work.node, self._work.site
-        answer = await blockers_of(node, site)
+        answer = await read_node_blockers(node, site)
         if answer is not None:
             self._blockers = answer
-        elif self._blockers and await is_seen_down(node, site):
+        elif self._blockers and await is_confirmed_down(node, site):
             self._blockers = ()
         return answer is not None
 
-    def _holds_own_decision(self, hazard: Hazard, *, is_untouched: bool) -> bool:
-        named = self._named() if self._context.decides else None
+    def _blocks_automatic_step(self, hazard: Hazard, *, is_untouched: bool) -> bool:
+        named = self._hazards_named_in_plan() if self._context.chooses_own_steps else None
         if hazard.keeps_off:  # a plan speaks only of the outage that it saw
-            return hazard.kind not in (named or ()) or self._last_restart() is not None
+            return hazard.kind not in (named or ()) or self._last_restart_at() is not None
         if hazard.kind is HazardKind.CONSOLE_IN_USE:  # our restart has ended whatever was typed before it
-            return self._last_keystroke() >= unless_future(self._last_restart() or 0.0, time.time())
+            return self._last_keystroke_at() >= unless_future(self._last_restart_at() or 0.0, time.time())
         if hazard.is_lasting:
             return is_untouched and named is not None and hazard.kind not in named
         return True
 
-    def _last_restart(self) -> float | None:
+    def _last_restart_at(self) -> float | None:
         """Return the Unix seconds at which this operation last restarted the machine or powered it on."""
-        steps = (step for step in self._work.record.steps if step.effect in _SWITCHES_POWER)
+        steps = (step for step in self._work.record.steps if step.effect in _POWER_SWITCHING_EFFECTS)
         return max((step.begin for step in steps if step.result is StepResult.DONE), default=None)
 
-    def _last_keystroke(self) -> float:
+    def _last_keystroke_at(self) -> float:
         typist = self._work.site.state(self._work.node).console.typist
         return 0.0 if typist is None else typist.typed_at
 
-    def _may_run_typed_command(self, typed_at: float) -> bool:
+    def _typed_command_may_be_running(self, typed_at: float) -> bool:
         """Whether a command that was typed on the console may still be running. A person who has left a console may
         have started a long repair there."""
         is_recent = abs(time.time() - typed_at) < TYPING_TIMEOUT
         return bool(typed_at) and (is_recent or self._work.site.state(self._work.node).signs.console_moves)
 
-    async def _is_cut_off(self) -> bool:
+    async def _may_be_behind_dead_switch(self) -> bool:
         """Whether an unreachable node may only be behind a dead switch. Evidence from the node itself counts for
         more."""
         node, site = self._work.node, self._work.site
-        return not await is_seen_down(node, site) and await site.monitoring.have_others_fallen_silent(node)
+        return not await is_confirmed_down(node, site) and await site.monitoring.are_neighbours_unreachable_too(node)
 
-    async def _hold(
-        self, question: str, hazards: Sequence[Hazard], look_again: Callable[[], Awaitable[Sequence[Hazard]]]
+    async def _hold_and_ask(
+        self, question: str, hazards: Sequence[Hazard], recheck: Callable[[], Awaitable[Sequence[Hazard]]]
     ) -> None:
         work = self._work
         has_ended = False
 
-        async def release() -> None:
+        async def continue_when_clear() -> None:
             nonlocal has_ended
             was_clear = False
             typed_at = 0.0
             while not has_ended:
-                typed_at = self._last_keystroke() or typed_at
-                await asyncio.sleep(CONVERGENCE)
-                is_clear = not await look_again() and not self._may_run_typed_command(typed_at)
+                typed_at = self._last_keystroke_at() or typed_at
+                await asyncio.sleep(HAZARD_CLEAR_DELAY)
+                is_clear = not await recheck() and not self._typed_command_may_be_running(typed_at)
                 has_ended, was_clear = is_clear and was_clear, is_clear
-            work.answer(CONTINUE)
+            work.answer(ANSWER_CONTINUE)
 
-        may_end = all(each.kind in _END_BY_THEMSELVES for each in hazards)
-        releasing = asyncio.create_task(release(), name=f"hazards of {work.node}") if may_end else None
+        may_end = all(each.kind in _TRANSIENT_HAZARDS for each in hazards)
+        releasing = asyncio.create_task(continue_when_clear(), name=f"hazards of {work.node}") if may_end else None
         try:
-            answer = await work.ask(question, {CONTINUE: "continue anyway", **LEAVE}, undisturbed=True)
+            answer = await work.ask_operator(
+                question, {ANSWER_CONTINUE: "continue anyway", **STOP_CHOICE}, undisturbed=True
+            )
         finally:
             if releasing is not None:
                 releasing.cancel()
                 await asyncio.gather(releasing, return_exceptions=True)
-        if answer == STOP:
-            raise self._refusal(hazards)
+        if answer == ANSWER_STOP:
+            raise self._refusal_error(hazards)
         if not has_ended:
-            self._accepted.update(each.kind for each in hazards)
+            self._accepted_hazards.update(each.kind for each in hazards)
 
-    def _refusal(self, hazards: Sequence[Hazard]) -> NodeFailedError:
-        text = f"{_text(hazards)} The node was left alone"
+    def _refusal_error(self, hazards: Sequence[Hazard]) -> NodeFailedError:
+        text = f"{_describe_hazards(hazards)} The node was left alone"
         if any(each.kind is HazardKind.BUSY for each in hazards):
             text += f". To restart it anyway, add `--override {HazardKind.BUSY}`"
         is_lasting = any(each.is_lasting for each in hazards)
         return LastingHazardError(text) if is_lasting else NodeFailedError("refused", text)
 
 
-def _text(hazards: Sequence[Hazard]) -> str:
+def _describe_hazards(hazards: Sequence[Hazard]) -> str:
     return " ".join(each.text for each in hazards)

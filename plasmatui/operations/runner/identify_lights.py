@@ -7,17 +7,17 @@ import asyncio
 from plasmatui.model.event import IdentifySeen
 from plasmatui.model.operation import IdentifyOrder, OperationRecord
 from plasmatui.model.words import OperationState
-from plasmatui.operations.runner.interfaces import Ledger
+from plasmatui.operations.runner.interfaces import OperationRecorder
 
 
-class Lights:
+class IdentifyLightTimers:
     """Tracks identify lights that switch off after a time. BMCs do not report this, so a timer updates the state."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
+    def __init__(self, recorder: OperationRecorder) -> None:
+        self._recorder = recorder
         self._timers: dict[str, asyncio.TimerHandle] = {}
 
-    def follow(self, record: OperationRecord, order: IdentifyOrder) -> None:
+    def on_operation_ended(self, record: OperationRecord, order: IdentifyOrder) -> None:
         """Update the lights when an identify operation has ended."""
         for node in record.nodes:
             if node.state is not OperationState.DONE:
@@ -27,12 +27,12 @@ class Lights:
                 earlier.cancel()
             if order.seconds > 0:
                 loop = asyncio.get_running_loop()
-                self._timers[node.node] = loop.call_later(order.seconds, self._out, node.node)
+                self._timers[node.node] = loop.call_later(order.seconds, self._record_light_off, node.node)
 
     def close(self) -> None:
         for timer in self._timers.values():
             timer.cancel()
 
-    def _out(self, node: str) -> None:
+    def _record_light_off(self, node: str) -> None:
         self._timers.pop(node, None)
-        self._ledger.tell(node, "engine", IdentifySeen(False))
+        self._recorder.record_event(node, "engine", IdentifySeen(False))

@@ -9,8 +9,8 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import OperationRecord
-from plasmatui.operations.runner.journal_keys import VIRTUAL_CD
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.journal_keys import VIRTUAL_CD_KEY_PREFIX
+from plasmatui.operations.runner.site_access import SiteAccess
 
 
 class InsertedIso(msgspec.Struct, frozen=True):
@@ -21,35 +21,35 @@ class InsertedIso(msgspec.Struct, frozen=True):
     stuck: bool = False
 
 
-def inserted_iso(site: Site, node: str, owner: str) -> InsertedIso | None:
+def find_inserted_iso(site: SiteAccess, node: str, owner: str) -> InsertedIso | None:
     with contextlib.suppress(msgspec.DecodeError):
-        found = msgspec.json.decode(site.memory.get(VIRTUAL_CD + node) or b"null", type=InsertedIso | None)
+        found = msgspec.json.decode(site.memory.get(VIRTUAL_CD_KEY_PREFIX + node) or b"null", type=InsertedIso | None)
         if found is not None and found.owner == owner:
             return found
     return None
 
 
-def has_iso(site: Site, node: str, operation: OperationRecord) -> bool:
+def has_inserted_iso(site: SiteAccess, node: str, operation: OperationRecord) -> bool:
     """Whether an operation has inserted an ISO, and has not ejected it yet."""
-    return inserted_iso(site, node, operation.mark) is not None
+    return find_inserted_iso(site, node, operation.mark) is not None
 
 
-async def eject_at_end(site: Site, node: str, operation: OperationRecord) -> str:
+async def eject_leftover_iso(site: SiteAccess, node: str, operation: OperationRecord) -> str:
     """Eject what an operation has left in a node's drive, however its part ended. Return why that failed, or ""."""
-    inserted = inserted_iso(site, node, operation.mark)
+    inserted = find_inserted_iso(site, node, operation.mark)
     if inserted is None:
         return ""
     problem = ""
     try:
-        await site.machines.controller(node, operation.by).set_boot_device(without_iso(inserted))
+        await site.bmcs.controller(node, operation.by).set_boot_device(boot_device_for_eject(inserted))
     except BmcError as error:
         problem = (
             f"its ISO may still be in the virtual CD ({error.message}). To eject it, run `plasmatui bootdev none "
             f"{node} --eject`"
         )
-    if inserted_iso(site, node, operation.mark) is not None:  # or the next operation has the node already
-        site.memory.put(VIRTUAL_CD + node, b"")
-    site.ledger.audit(
+    if find_inserted_iso(site, node, operation.mark) is not None:  # or the next operation has the node already
+        site.memory.put(VIRTUAL_CD_KEY_PREFIX + node, b"")
+    site.recorder.audit(
         operation.by,
         node,
         "eject the virtual CD",
@@ -62,5 +62,5 @@ async def eject_at_end(site: Site, node: str, operation: OperationRecord) -> str
     return problem
 
 
-def without_iso(inserted: InsertedIso) -> BootDevice:
+def boot_device_for_eject(inserted: InsertedIso) -> BootDevice:
     return BootDevice(Device.NONE, image=inserted.url)

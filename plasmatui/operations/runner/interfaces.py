@@ -22,54 +22,54 @@ from plasmatui.model.words import Power, PowerAction, Stage
 from plasmatui.watch.offers import BootOffer
 
 
-class Machines(Protocol):
+class BmcAccess(Protocol):
     """The nodes and their BMCs."""
 
     def controller(self, node: str, by: str = "") -> Controller:
         """Return the node's controller. Power changes are recorded as requested by `by`. Raises `BmcError` without a
         BMC."""
 
-    def own_session(self, node: str, password: Secret | None = None) -> Controller:
+    def separate_session(self, node: str, password: Secret | None = None) -> Controller:
         """Return a controller with a login of its own, by this password or the inventory's. The caller closes it."""
 
-    def paused(self, node: str) -> AbstractContextManager[None]:
+    def pause_polling(self, node: str) -> AbstractContextManager[None]:
         """Keep the engine from polling the node's BMC, and so from logging in to it, within the block."""
 
-    def unusable(self, node: str) -> Problem | None:
+    def why_unusable(self, node: str) -> Problem | None:
         """Return why a BMC command for `node` cannot work (no BMC, access refused), or None if it is worth a try."""
 
     def retry(self, node: str) -> None:
         """Retry the node's BMC now, even if it is in back-off or refused the login. Raises `BmcError` without a BMC."""
 
-    def describe(self, node: str, action: PowerAction | BootDevice | str) -> str:
+    def describe_call(self, node: str, action: PowerAction | BootDevice | str) -> str:
         """Return the exact BMC call that an action makes, for a plan."""
 
-    async def wait_power(self, node: str, wanted: Power, limit: float) -> bool:
-        """Whether the BMC reports `wanted` within `limit` seconds. Raises `BmcError` if it cannot be queried."""
+    async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
+        """Whether the BMC reports `wanted` within `timeout` seconds. Raises `BmcError` if it cannot be queried."""
 
 
-class Ledger(Protocol):
+class OperationRecorder(Protocol):
     """Where operations record what they do."""
 
-    async def intent(self) -> bool:
+    async def flush_journal(self) -> bool:
         """Save `record` before a step starts. Return True once it is on disk, False if it cannot be saved."""
 
-    async def trouble(self) -> str:
+    async def why_unwritable(self) -> str:
         """Return why nothing can be saved now, or ""."""
 
-    def changed(self, record: OperationRecord) -> None:
+    def save_operation(self, record: OperationRecord) -> None:
         """Save an operation's header and send it to the clients. If `record` has nodes, they are all of its rows."""
 
-    def row(self, number: int, index: int, row: NodeRecord) -> None:
+    def save_row(self, number: int, index: int, row: NodeRecord) -> None:
         """Save one node's row and send it to the clients. `index` is its position in the operation."""
 
-    def progress(self, number: int, row: NodeRecord) -> None:
+    def publish_progress(self, number: int, row: NodeRecord) -> None:
         """Send a step's progress to the clients. It need not be saved."""
 
     def log(self, number: int, node: str, text: str) -> None:
         """Send a step's output to the clients that follow the operation. `text`: clean lines."""
 
-    def tell(self, node: str, source: str, payload: Payload) -> None:
+    def record_event(self, node: str, source: str, payload: Payload) -> None:
         """Record a fact about a node."""
 
     def audit(
@@ -86,14 +86,14 @@ class Ledger(Protocol):
     ) -> None:
         """Write to the audit log who requested something, or its result."""
 
-    def standing(self, node: str) -> str:
+    def describe_status(self, node: str) -> str:
         """Return a node's lifecycle and flags in words, to show what an operation changed."""
 
-    def usual(self, word: str, step: str) -> float:
+    def typical_duration(self, command_name: str, step: str) -> float:
         """Return how many seconds a step of such an operation usually takes, 0 if unknown."""
 
 
-class Memory(Protocol):
+class KeyValueStore(Protocol):
     """Small facts that outlast the engine, by key."""
 
     def get(self, key: str) -> bytes | None: ...
@@ -101,16 +101,16 @@ class Memory(Protocol):
     def put(self, key: str, value: bytes) -> None: ...
 
 
-class ShortMemory(dict[str, bytes]):
-    """A `Memory` without a journal."""
+class VolatileStore(dict[str, bytes]):
+    """A `KeyValueStore` without a journal."""
 
     put = dict.__setitem__
 
 
-class Locks(Protocol):
+class NodeLocks(Protocol):
     """Records which operation holds a node. Two operations never share a node."""
 
-    def take(self, nodes: Iterable[str], number: int) -> dict[str, int]:
+    def acquire(self, nodes: Iterable[str], number: int) -> dict[str, int]:
         """Lock the nodes that are free. Return the others with the operation that holds each."""
 
     def release(self, node: str, number: int) -> None: ...
@@ -129,20 +129,20 @@ class Monitoring(Protocol):
         """Ask the BMC now why a machine is off, and publish `NodeState.why_off`. Nothing is asked if it is not."""
 
     async def read_services(self, node: str) -> None:
-        """Check a node's services and its raft groups now. See `Site.services` and `Site.groups`."""
+        """Check a node's services and its raft groups now. See `SiteAccess.services` and `SiteAccess.raft_groups`."""
 
-    def login_failed(
+    def note_failed_login(
         self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
     ) -> None:
         """Note a login that an operation has tried. See `LifeSigns`."""
 
-    def login_worked(self, node: str) -> None:
+    def note_successful_login(self, node: str) -> None:
         """Note that an operation has logged in to a node. See `LifeSigns`."""
 
-    def quiet_for(self, node: str) -> float:
+    def seconds_without_sign_of_life(self, node: str) -> float:
         """Return for how many seconds a node has shown no sign of life."""
 
-    async def have_others_fallen_silent(self, node: str) -> bool:
+    async def are_neighbours_unreachable_too(self, node: str) -> bool:
         """Log in to some of an unreachable node's neighbours. Return whether nodes have lost their logins along with
         it."""
 
@@ -160,34 +160,34 @@ class NoMonitoring:
     async def read_services(self, node: str) -> None:
         return None
 
-    def login_failed(
+    def note_failed_login(
         self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
     ) -> None:
         return None
 
-    def login_worked(self, node: str) -> None:
+    def note_successful_login(self, node: str) -> None:
         return None
 
-    def quiet_for(self, node: str) -> float:
+    def seconds_without_sign_of_life(self, node: str) -> float:
         return 0.0
 
-    async def have_others_fallen_silent(self, node: str) -> bool:
+    async def are_neighbours_unreachable_too(self, node: str) -> bool:
         return False
 
 
-class Boots(Protocol):
+class BootObserver(Protocol):
     """Gives operations what the boot watch has seen of a node, and takes their own observations."""
 
-    def current(self, node: str) -> BootTimeline | None:
+    def current_boot(self, node: str) -> BootTimeline | None:
         """Return the running boot, or else the last one."""
 
     async def timelines(self, node: str, limit: int) -> tuple[BootTimeline, ...]:
         """Return the last `limit` boots, the newest first."""
 
-    async def news(self, node: str, limit: float) -> None:
-        """Wait until the node's timeline changes, for at most `limit` seconds."""
+    async def wait_for_change(self, node: str, timeout: float) -> None:
+        """Wait until the node's timeline changes, for at most `timeout` seconds."""
 
-    def fingerprints(self, node: str) -> frozenset[str]:
+    def host_key_fingerprints(self, node: str) -> frozenset[str]:
         """Return the SSH host keys (SHA256:...) that the machine printed on its serial console in the current boot."""
 
     def serial_ports(self, node: str) -> frozenset[str]:
@@ -196,32 +196,32 @@ class Boots(Protocol):
     def unfollowed_offers(self, since: float, own_address: str) -> list[BootOffer]:
         """Return the DHCP offers to booting NICs since a time, after which no machine has asked for a file."""
 
-    def address(self, node: str) -> str:
+    def last_address(self, node: str) -> str:
         """Return the IPv4 address that the machine had last in its current boot, "" if none was seen."""
 
-    def vouch(self, node: str, fingerprint: str, text: str) -> None:
+    def trust_host_key(self, node: str, fingerprint: str, text: str) -> None:
         """Trust this host key for the node's current boot, because a person confirmed it; `text` says who."""
 
-    def stage(self, node: str, stage: Stage, state: str, text: str) -> None:
+    def record_stage(self, node: str, stage: Stage, state: str, text: str) -> None:
         """Record that an operation saw a stage begin ("running"), end ("done") or fail ("failed"). `text` is the
         evidence."""
 
-    def expect(self, node: str, toplevel: str, hostname: str) -> None:
+    def expect_system(self, node: str, toplevel: str, hostname: str) -> None:
         """Name the system that the node's disk should boot, so that another is recognised: its store path, and the
         name that it had until now. Each is "" if there is none."""
 
-    def cycled(self, node: str, text: str) -> None:
+    def record_power_cycle(self, node: str, text: str) -> None:
         """Record that a power cycle ended the node's boot, because "off" may be too short to be polled. `text` is the
         evidence."""
 
-    def boot_bytes(self, node: str) -> int:
+    def netboot_bytes(self, node: str) -> int:
         """Return the bytes that a network boot of the node's profile transferred in past boots, 0 if unknown."""
 
 
-class Depth(Enum):
+class IdentityCheckDepth(Enum):
     """How hard to find out which machine a node is."""
 
-    GLANCE = "glance"
+    QUICK = "glance"
     """The operation may be an emergency: only a system whose services answer is waited for."""
 
     BMC = "bmc"
@@ -237,14 +237,14 @@ class Depth(Enum):
 class Identities(Protocol):
     """Which machine each node is; see `model.identity`."""
 
-    async def survey(self, nodes: Collection[str], depth: Depth, among: int) -> None:
-        """Read what is missing, for a few seconds at most. `among`: number of nodes of the whole operation."""
+    async def read_identities(self, nodes: Collection[str], depth: IdentityCheckDepth, operation_size: int) -> None:
+        """Read what is missing, for a few seconds at most. `operation_size`: number of nodes of the whole operation."""
 
     async def reread_bmc(self, node: str, since: float) -> None:
         """Ask a BMC which machine it has, unless it has said so after the monotonic time `since`, or never did. Its
         address may lead to another one by now."""
 
-    def protocol(self, node: str) -> str:
+    def bmc_protocol(self, node: str) -> str:
         """Return by which protocol the BMC's hardware id was read."""
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
@@ -254,29 +254,29 @@ class Identities(Protocol):
     def is_own_host(self, node: str) -> bool:
         """Whether the engine itself runs on the node. See `identity.is_own_host`."""
 
-    def describe(self, node: str) -> tuple[str, str]:
+    def describe_machine(self, node: str) -> tuple[str, str]:
         """Return in words which machine a node is, and what proves it. See `identity.machine_and_proof`."""
 
-    def marks(self, node: str) -> tuple[str, str]:
+    def uuids(self, node: str) -> tuple[str, str]:
         """Return the UUIDs that the node's BMC and system report, "" if unknown."""
 
-    def wiped(self, node: str, *, replaced: bool) -> None:
+    def forget_wiped_system(self, node: str, *, replaced: bool) -> None:
         """Forget the node's old system, and its old hardware if that is `replaced`."""
 
-    async def accept(self, node: str) -> None:
+    async def accept_machine(self, node: str) -> None:
         """Read the node again, and take it to be that machine from now on, unless a proven contradiction stays."""
 
 
 class NoIdentities:
     """`Identities` where nothing is known."""
 
-    async def survey(self, nodes: Collection[str], depth: Depth, among: int) -> None:
+    async def read_identities(self, nodes: Collection[str], depth: IdentityCheckDepth, operation_size: int) -> None:
         pass
 
     async def reread_bmc(self, node: str, since: float) -> None:
         pass
 
-    def protocol(self, node: str) -> str:
+    def bmc_protocol(self, node: str) -> str:
         return ""
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
@@ -285,23 +285,23 @@ class NoIdentities:
     def is_own_host(self, node: str) -> bool:
         return False
 
-    def describe(self, node: str) -> tuple[str, str]:
+    def describe_machine(self, node: str) -> tuple[str, str]:
         return "", ""
 
-    def marks(self, node: str) -> tuple[str, str]:
+    def uuids(self, node: str) -> tuple[str, str]:
         return "", ""
 
-    def wiped(self, node: str, *, replaced: bool) -> None:
+    def forget_wiped_system(self, node: str, *, replaced: bool) -> None:
         pass
 
-    async def accept(self, node: str) -> None:
+    async def accept_machine(self, node: str) -> None:
         pass
 
 
-class Absence(Enum):
+class RaftAbsence(Enum):
     """How an operation takes a node out of its raft groups."""
 
-    AWAY = "away"
+    STAYS_MEMBER = "away"
     """The node stays a member of its raft groups."""
 
     REJOINS = "rejoins"
@@ -311,16 +311,16 @@ class Absence(Enum):
     """The node is removed for good."""
 
 
-class Ends(Enum):
+class RefusalEnds(Enum):
     """What has to happen before the guard stops refusing."""
 
-    TURN = "turn"
+    WHEN_NODE_IS_RELEASED = "turn"
     """Another operation releases its node."""
 
-    RECOVERY = "recovery"
+    WHEN_VOTER_RECOVERS = "recovery"
     """A voter that failed without an operation comes back."""
 
-    PERSON = "person"
+    WHEN_PERSON_ACTS = "person"
     """A person must act; waiting does not help."""
 
 
@@ -333,11 +333,11 @@ class Refusal:
     """
 
     text: str
-    ends: Ends = Ends.PERSON
+    ends: RefusalEnds = RefusalEnds.WHEN_PERSON_ACTS
     risk: str = ""
 
 
-class Judgement(NamedTuple):
+class GuardJudgement(NamedTuple):
     """A guard's verdict on a plan. `refused` says why no node at all may start, and how to override that; or it is
     ""."""
 
@@ -349,13 +349,15 @@ class Judgement(NamedTuple):
 class Guard(Protocol):
     """Refuses steps that would take a raft group below its majority, or that a workload cannot bear."""
 
-    async def ask_workloads(self, nodes: frozenset[str], steps: Collection[Step], *, together: bool) -> Judgement:
+    async def check_workloads(
+        self, nodes: frozenset[str], steps: Collection[Step], *, together: bool
+    ) -> GuardJudgement:
         """Return for a plan which nodes Kubernetes, Slurm and Ceph would refuse now, and what was seen. `steps` are the
         disruptive ones. `together` means that the nodes do not take turns."""
 
-    async def look(
-        self, nodes: Collection[str], absence: Absence = Absence.AWAY, *, stay_out: bool = False
-    ) -> Judgement:
+    async def check_plan(
+        self, nodes: Collection[str], absence: RaftAbsence = RaftAbsence.STAYS_MEMBER, *, stay_out: bool = False
+    ) -> GuardJudgement:
         """Return for a plan which of `nodes` would be refused now, and what was seen. Nodes that retire are checked
         together, because none of them comes back.
 
@@ -364,19 +366,19 @@ class Guard(Protocol):
             stay_out: nothing waits for a node to serve again, so each is judged without those before it.
         """
 
-    async def enter(
+    async def admit_node(
         self,
         node: str,
         number: int,
         *,
         override: bool,
-        absence: Absence = Absence.AWAY,
+        absence: RaftAbsence = RaftAbsence.STAYS_MEMBER,
         restores: bool = False,
         step: Step | None = None,
         overridden: Collection[str] = (),
     ) -> Refusal | None:
         """Check a node right before it is disrupted. Return why it must not be, or None. After None, the node counts as
-        lost until `leave`.
+        lost until `release_node`.
 
         Only one voter at a time may change the members of a group, even if the majority check is overridden.
 
@@ -387,22 +389,22 @@ class Guard(Protocol):
             overridden: workloads that are not asked.
         """
 
-    def act_begins(self, node: str, *, delayed: bool) -> None:
-        """Note that a disruptive step begins. If it is `Step.delayed`, a voter counts as lost even after `leave`:
-        until it was seen down, or a stated time has passed."""
+    def begin_disruption(self, node: str, *, delayed: bool) -> None:
+        """Note that a disruptive step begins. If it is `Step.delayed`, a voter counts as lost even after
+        `release_node`: until it was seen down, or a stated time has passed."""
 
-    def act_ends(self, node: str, *, effective: bool | None) -> None:
+    def end_disruption(self, node: str, *, effective: bool | None) -> None:
         """Note that a disruptive step has ended. If `effective` is False, it certainly did nothing. None means unknown,
         which counts as delayed."""
 
-    async def risk(self, node: str) -> str:
+    async def describe_risk(self, node: str) -> str:
         """Return in a few words why the node could not be disrupted now, or ""."""
 
-    async def turn(self, node: str) -> bool:
+    async def wait_for_release(self, node: str) -> bool:
         """Wait until an operation releases another node that counts as lost. Return False if there is no such node."""
 
-    def resume(self, node: str, number: int) -> None:
-        """Count a node as lost until `leave`, because it was disrupted before the engine restarted."""
+    def resume_as_lost(self, node: str, number: int) -> None:
+        """Count a node as lost until `release_node`, because it was disrupted before the engine restarted."""
 
-    def leave(self, node: str, number: int) -> None:
+    def release_node(self, node: str, number: int) -> None:
         """Stop counting the node as lost."""

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-VIRTUAL_CD: Final = "virtual-cd:"
+VIRTUAL_CD_KEY_PREFIX: Final = "virtual-cd:"
 """The ISO that may be in a node's drive."""
 
-UNPROVEN_LOGIN: Final = "bmc-password-unproven/"
+UNPROVEN_LOGIN_KEY_PREFIX: Final = "bmc-password-unproven/"
 """The file of a BMC password that was sent, and has not been seen to work."""

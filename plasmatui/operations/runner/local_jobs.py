@@ -11,20 +11,20 @@ from plasmatui.base import masking
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import SHOWN_OUTPUT
 from plasmatui.nix import job as jobs
-from plasmatui.nix.job import Ending, Job
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError, unfinished
+from plasmatui.nix.job import Job, JobResult
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, explain_hanging_step
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.trace import traced
 from plasmatui.trace.recording import MAX_ERRORS
 
-LOOK = 1.0
+STALL_CHECK_INTERVAL = 1.0
 """Seconds between two checks whether a job still prints output."""
 
 
-def last_argv(work: NodeWork, name: str) -> tuple[str, ...]:
+def last_job_argv(work: NodeWork, name: str) -> tuple[str, ...]:
     """Return the command of the job that a step started last, () if there is none."""
-    job = _last_job(work.site.jobs / str(work.number) / work.node / name)
-    return () if job is None else job.card.argv
+    job = _last_job(work.site.jobs_dir / str(work.operation_number) / work.node / name)
+    return () if job is None else job.info.argv
 
 
 def _last_job(base: Path) -> Job | None:
@@ -35,25 +35,25 @@ def _last_job(base: Path) -> Job | None:
         return None
 
 
-class JobRun:
+class StepJob:
     """A step's job: started, or attached again after the engine restarted.
 
     Args:
         name: name of the step. With number and node it forms the name of the job's directory.
-        stall: seconds without output after which the job counts as stuck; 0: only the step's timeout applies.
-        leaves: what a cancelled job leaves behind, in words for the user.
+        stall_timeout: seconds without output after which the job counts as stuck; 0: only the step's timeout applies.
+        left_behind: what a cancelled job leaves behind, in words for the user.
     """
 
     def __init__(
-        self, work: NodeWork, name: str, on_output: Callable[[bytes], None], *, stall: float, leaves: str
+        self, work: NodeWork, name: str, on_output: Callable[[bytes], None], *, stall_timeout: float, left_behind: str
     ) -> None:
         self._work = work
-        self._base = work.site.jobs / str(work.number) / work.node / name
+        self._base_directory = work.site.jobs_dir / str(work.operation_number) / work.node / name
         self._on_output = on_output
-        self._stall = stall
-        self._leaves = leaves
+        self._stall_timeout = stall_timeout
+        self._left_behind_text = left_behind
         self._job: Job | None = None
-        self._heard = 0.0
+        self._last_output_at = 0.0
 
     async def start(
         self,
@@ -63,7 +63,7 @@ class JobRun:
         remove: Sequence[Path] = (),
         mask: Sequence[Path] = (),
         parsed: bool = True,
-    ) -> Ending:
+    ) -> JobResult:
         """Start the job and follow it until it ends. For `remove` and `mask`, see `jobs.start`.
 
         Args:
@@ -72,14 +72,14 @@ class JobRun:
 
         Raises: as `follow`, and `CommandError` if the job cannot be started.
         """
-        directory = self._base
+        directory = self._base_directory
         attempt = 1
         while directory.exists():
             attempt += 1
-            directory = self._base.with_name(f"{self._base.name}-{attempt}")
+            directory = self._base_directory.with_name(f"{self._base_directory.name}-{attempt}")
         hide, largest = ([], 0) if parsed else (masking.forms(), SHOWN_OUTPUT)
-        self._job = await jobs.start(
-            directory, argv, env, remove=remove, mask=mask, hide=hide, largest=largest, light=not parsed
+        self._job = await jobs.start_job(
+            directory, argv, env, remove=remove, mask=mask, hide=hide, max_log_bytes=largest, may_share_scope=not parsed
         )
         # Output that we do not parse is that of the user's own command.
         with traced.local(argv if parsed else argv[:1], is_private=not parsed) as record:
@@ -90,9 +90,9 @@ class JobRun:
                 record.answered(record.status, errors=self._job.tail(MAX_ERRORS))
         return ending
 
-    async def attach(self) -> Ending | None:
+    async def attach(self) -> JobResult | None:
         """Follow the job that was started last. Return None if there is none. Raises: as `start`."""
-        self._job = _last_job(self._base)
+        self._job = _last_job(self._base_directory)
         return None if self._job is None else await self._follow(self._job)
 
     def stop(self) -> None:
@@ -104,17 +104,17 @@ class JobRun:
         """Return the last lines of its output."""
         return self._job.tail() if self._job is not None else b""
 
-    async def _follow(self, job: Job) -> Ending:
+    async def _follow(self, job: Job) -> JobResult:
         """Read the job's output until it ends.
 
         Raises:
             NodeLeftError: the job was stopped because the operation was cancelled.
             NodeFailedError: "stalled": the job printed nothing for too long and was stopped.
         """
-        self._heard = time.monotonic()
-        reading = asyncio.create_task(self._read(job), name=f"output of {job.directory}")
+        self._last_output_at = time.monotonic()
+        reading = asyncio.create_task(self._forward_output(job), name=f"output of {job.directory}")
         try:
-            ending = await self._end_of(job)
+            ending = await self._wait_for_end(job)
             await reading  # ends with the job's output
         except asyncio.CancelledError:
             if not self._work.suspended:
@@ -123,27 +123,32 @@ class JobRun:
         finally:
             reading.cancel()
             await asyncio.gather(reading, return_exceptions=True)
-        if ending.terminated and self._work.left:
-            raise NodeLeftError(f"{self._work.left}; {self._leaves}")
+        if ending.terminated and self._work.cancel_reason_in_effect:
+            raise NodeCancelledError(f"{self._work.cancel_reason_in_effect}; {self._left_behind_text}")
         return ending
 
-    async def _end_of(self, job: Job) -> Ending:
+    async def _wait_for_end(self, job: Job) -> JobResult:
         waiting = asyncio.create_task(job.wait(), name=f"end of {job.directory}")
         try:
             while not waiting.done():
                 looked = time.monotonic()
-                await asyncio.wait({waiting}, timeout=LOOK)
-                self._heard += max(0.0, time.monotonic() - looked - 2 * LOOK)  # this host was paused, not the job
-                if self._stall and not waiting.done() and time.monotonic() - self._heard > self._stall:
+                await asyncio.wait({waiting}, timeout=STALL_CHECK_INTERVAL)
+                # This host was paused, not the job.
+                self._last_output_at += max(0.0, time.monotonic() - looked - 2 * STALL_CHECK_INTERVAL)
+                if (
+                    self._stall_timeout
+                    and not waiting.done()
+                    and time.monotonic() - self._last_output_at > self._stall_timeout
+                ):
                     job.terminate()
                     await waiting
-                    text = f"{self._work.node}: no progress for {self._stall:g} s; {self._leaves}"
-                    raise NodeFailedError("stalled", *await asyncio.to_thread(unfinished, text, job.tail()))
+                    text = f"{self._work.node}: no progress for {self._stall_timeout:g} s; {self._left_behind_text}"
+                    raise NodeFailedError("stalled", *await asyncio.to_thread(explain_hanging_step, text, job.tail()))
             return waiting.result()
         finally:
             waiting.cancel()
 
-    async def _read(self, job: Job) -> None:
-        async for chunk in job.output():
-            self._heard = time.monotonic()
+    async def _forward_output(self, job: Job) -> None:
+        async for chunk in job.follow_output():
+            self._last_output_at = time.monotonic()
             self._on_output(chunk.data)

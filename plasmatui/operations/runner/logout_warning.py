@@ -7,7 +7,7 @@ from typing import Final
 
 from plasmatui.base.logouts import EndsWith, ends_at_logout
 
-_WARNINGS: Final = {
+_WARNING_BY_CAUSE: Final = {
     EndsWith.USER_MANAGER: (
         "systemd will stop the engine and this operation after the last logout of the engine's user. Stay logged in, "
         "or run `loginctl enable-linger` as that user first."
@@ -22,4 +22,4 @@ _WARNINGS: Final = {
 
 async def logout_warning() -> tuple[str, ...]:
     cause = await asyncio.to_thread(ends_at_logout)
-    return (_WARNINGS[cause],) if cause is not None else ()
+    return (_WARNING_BY_CAUSE[cause],) if cause is not None else ()

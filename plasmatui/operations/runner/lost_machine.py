@@ -12,7 +12,7 @@ from plasmatui.model.health import NODE_DOWN, POWER_LOST
 from plasmatui.model.repairs import BEFORE_POWER_ON
 from plasmatui.model.why_off import WhyOff, bmc_lines
 from plasmatui.model.words import BmcStatus, Power
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
 BMC_TIMEOUT: Final = 20.0
 """Seconds for which a failure waits for the BMC's answers. Our choice: a rollback may be waiting too."""
@@ -28,17 +28,17 @@ class MachineFault:
     remedy: str = ""
 
 
-async def find_machine_fault(node: str, site: Site, since: float) -> MachineFault | None:
+async def find_machine_fault(node: str, site: SiteAccess, since: float) -> MachineFault | None:
     """Return the fault that has stopped a machine after `since` (Unix seconds), or None without direct evidence."""
-    await _ask_bmc(node, site, since)
-    if _has_gone_off(node, site, since):
+    await _refresh_power_state(node, site, since)
+    if _has_lost_power(node, site, since):
         why_off = site.state(node).why_off or WhyOff()
         checks = " ".join(check for reason, check in BEFORE_POWER_ON.items() if reason in why_off.reasons)
         return MachineFault(POWER_LOST, f"{node} went off. {why_off.sentence()}", bmc_lines(why_off), checks)
     return find_lock_up(node, site)
 
 
-def find_lock_up(node: str, site: Site) -> MachineFault | None:
+def find_lock_up(node: str, site: SiteAccess) -> MachineFault | None:
     signs = site.state(node).signs
     if not signs.reports_lock_up:
         return None
@@ -46,19 +46,19 @@ def find_lock_up(node: str, site: Site) -> MachineFault | None:
     return MachineFault(NODE_DOWN, f"{node}: the kernel locked up", evidence)
 
 
-async def _ask_bmc(node: str, site: Site, since: float) -> None:
+async def _refresh_power_state(node: str, site: SiteAccess, since: float) -> None:
     """Ask the BMC whether the machine is off, and why, since the last poll may be older than the failure. Both answers
     are published in the node's state."""
     if site.state(node).bmc.status is not BmcStatus.UP:
         return
     with contextlib.suppress(BmcError, TimeoutError):
         async with asyncio.timeout(BMC_TIMEOUT):
-            await site.machines.controller(node).power()
-            if _has_gone_off(node, site, since):
+            await site.bmcs.controller(node).power()
+            if _has_lost_power(node, site, since):
                 await site.monitoring.read_why_off(node)
 
 
-def _has_gone_off(node: str, site: Site, since: float) -> bool:
+def _has_lost_power(node: str, site: SiteAccess, since: float) -> bool:
     """Whether the machine went off by itself after `since`. A machine that was off before, or that one of our commands
     has switched off, has no new fault."""
     power = site.state(node).power

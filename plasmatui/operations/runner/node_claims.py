@@ -13,19 +13,19 @@ from typing import Final
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.step import Effect, Phase, StepRecord
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.runner.errors import STOP
+from plasmatui.operations.runner.errors import ANSWER_STOP
 
-LONG_WAIT: Final = 120.0
+MIN_BOOT_WAIT_TIMEOUT: Final = 120.0
 """A step whose timeout is at least this many seconds waits for a machine to boot or shut down, not for a BMC's
 answer."""
 
-STUCK_DRAIN: Final = 10.0
+STUCK_DRAIN_SECONDS: Final = 10.0
 """Seconds after which a drain is taken to wait for its node. The next line of a script comes sooner, and waits."""
 
-_STARTS: Final = (Effect.STOPS_MACHINE, Effect.POWERS_ON)
+_BOOT_EFFECTS: Final = (Effect.STOPS_MACHINE, Effect.POWERS_ON)
 
 
-class Access(Enum):
+class NodeAccess(Enum):
     FREE = "free"
     """No operation has the node, or it is lent by one that has not touched it."""
 
@@ -36,14 +36,14 @@ class Access(Enum):
     REFUSED = "refused"
 
 
-class Pause(Enum):
+class PauseReason(Enum):
     """Why an operation does nothing with a node, where the node's record does not show it."""
 
     NONE = "none"
-    PACE = "pace"
+    NOT_ITS_TURN = "pace"
     """It has not started the node, since others go first."""
 
-    GUARD = "guard"
+    WAITS_FOR_GUARD = "guard"
     HELD = "held"
 
 
@@ -52,17 +52,19 @@ class Claim:
     """What a new operation may do with a node. `holder` is the operation that has the node, 0 for none. `text` says in
     words what follows from that."""
 
-    access: Access = Access.FREE
+    access: NodeAccess = NodeAccess.FREE
     holder: int = 0
     text: str = ""
 
 
-def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: bool, now: float = 0.0) -> Claim:
+def decide_claim(
+    number: int, row: NodeRecord, pause: PauseReason, *, lends: bool, is_power_command: bool, now: float = 0.0
+) -> Claim:
     """Return what a new operation may do with a node that operation `number` holds.
 
     Args:
         lends: False if that operation must come first even while it only waits for the node's turn.
-        power: the new operation is a power command.
+        is_power_command: the new operation is a power command.
         now: Unix seconds if the new operation is requested at this moment; 0 if it is waiting already.
     """
     node = row.node
@@ -71,53 +73,55 @@ def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: boo
         if row.steps and row.steps[-1].result is None and row.state is not OperationState.WAITING
         else None
     )
-    stands = pause is Pause.HELD or row.state is OperationState.HELD
-    queues = pause in (Pause.PACE, Pause.GUARD) or (step is not None and step.effect is Effect.QUEUES)
-    if (stands or (queues and lends)) and not is_touched(row):
+    stands = pause is PauseReason.HELD or row.state is OperationState.HELD
+    queues = pause in (PauseReason.NOT_ITS_TURN, PauseReason.WAITS_FOR_GUARD) or (
+        step is not None and step.effect is Effect.QUEUES
+    )
+    if (stands or (queues and lends)) and not has_touched_node(row):
         return Claim(
-            Access.FREE, number, f"operation {number} has not changed {node} yet, and will continue after this one"
+            NodeAccess.FREE, number, f"operation {number} has not changed {node} yet, and will continue after this one"
         )
-    if not power:
-        return waiting(node, number)
+    if not is_power_command:
+        return waiting_claim(node, number)
     cancel = f"plasmatui ops cancel {number} {node}"
     if stands:
-        way = f"plasmatui ops release {number} {node} {STOP}" if STOP in row.answers else cancel
+        way = f"plasmatui ops release {number} {node} {ANSWER_STOP}" if ANSWER_STOP in row.answers else cancel
         return Claim(
-            Access.REFUSED, number, f"{node}: operation {number} is held halfway. To free the node, run `{way}`."
+            NodeAccess.REFUSED, number, f"{node}: operation {number} is held halfway. To free the node, run `{way}`."
         )
     if step is not None and _waits_for_machine(row, step):
         text = (
             f'operation {number} is waiting for {node} ("{step.text}"). '
             f"This one will run immediately, and operation {number} will continue."
         )
-        return Claim(Access.CUTS_IN, number, text)
-    if step is not None and step.effect is Effect.MOVES_WORK and now - step.begin >= STUCK_DRAIN:
+        return Claim(NodeAccess.CUTS_IN, number, text)
+    if step is not None and step.effect is Effect.MOVES_WORK and now - step.begin >= STUCK_DRAIN_SECONDS:
         return Claim(
-            Access.REFUSED,
+            NodeAccess.REFUSED,
             number,
             f"{node}: operation {number} is waiting for the node to drain. To free the node, run `{cancel}`.",
         )
-    return waiting(node, number)
+    return waiting_claim(node, number)
 
 
-def waiting(node: str, number: int) -> Claim:
+def waiting_claim(node: str, number: int) -> Claim:
     return Claim(
-        Access.WAITS, number, f"{node} is in use by operation {number}, so this one will wait for it to finish"
+        NodeAccess.WAITS, number, f"{node} is in use by operation {number}, so this one will wait for it to finish"
     )
 
 
-def is_touched(row: NodeRecord) -> bool:
+def has_touched_node(row: NodeRecord) -> bool:
     """Whether an operation has done more to a node than to prepare."""
     return any(
         step.effect.disturbs or step.effect is Effect.POWERS_ON or (step.effect.changes and step.phase is Phase.SWITCH)
-        for step in _begun(row)
+        for step in _started_steps(row)
     )
 
 
-def booted_until(row: NodeRecord, end: float) -> float:
+def last_boot_ended_at(row: NodeRecord, end: float) -> float:
     """Return until when an operation that ended at `end` was booting a node, in Unix seconds; 0 if it never did."""
-    changes = [step for step in _begun(row) if step.effect.changes]
-    last = max((index for index, step in enumerate(changes) if step.effect in _STARTS), default=None)
+    changes = [step for step in _started_steps(row) if step.effect.changes]
+    last = max((index for index, step in enumerate(changes) if step.effect in _BOOT_EFFECTS), default=None)
     if last is None:
         return 0.0
     return changes[last + 1].begin if last + 1 < len(changes) else end
@@ -125,14 +129,14 @@ def booted_until(row: NodeRecord, end: float) -> float:
 
 def _waits_for_machine(row: NodeRecord, step: StepRecord) -> bool:
     if step.effect is Effect.QUEUES:
-        return is_touched(row)
-    if step.effect is not Effect.LOOKS or step.limit < LONG_WAIT or step.phase in (Phase.BUILD, Phase.COPY):
+        return has_touched_node(row)
+    if step.effect is not Effect.LOOKS or step.limit < MIN_BOOT_WAIT_TIMEOUT or step.phase in (Phase.BUILD, Phase.COPY):
         return False
     if step.phase is Phase.REBOOT:  # also before the operation has restarted it, as in `recover`'s wait for a self-test
         return True
-    effects = [each.effect for each in _begun(row) if each.effect.disturbs or each.effect is Effect.POWERS_ON]
-    return bool(effects) and effects[-1] in (*_STARTS, Effect.INTERRUPTS)
+    effects = [each.effect for each in _started_steps(row) if each.effect.disturbs or each.effect is Effect.POWERS_ON]
+    return bool(effects) and effects[-1] in (*_BOOT_EFFECTS, Effect.INTERRUPTS)
 
 
-def _begun(row: NodeRecord) -> list[StepRecord]:
+def _started_steps(row: NodeRecord) -> list[StepRecord]:
     return [step for step in row.steps if step.result is not StepResult.SKIPPED]

@@ -19,59 +19,61 @@ from plasmatui.model.operation import NodePlan, Order, ServiceHistory, Step, Sum
 from plasmatui.model.step import Effect
 from plasmatui.model.words import INSTALLED, Health, Lifecycle, Power
 from plasmatui.operations.kind_registry import kind_of
-from plasmatui.operations.runner.interfaces import Absence, Memory
-from plasmatui.operations.runner.roles import left_by
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.interfaces import KeyValueStore, RaftAbsence
+from plasmatui.operations.runner.roles import raft_groups_that_may_list
+from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
 
-TIMEOUT: Final = 8.0
+USE_QUERY_TIMEOUT: Final = 8.0
 """Seconds for asking the services of all nodes of a plan."""
 
-RECENT: Final = 30.0
+MAX_SYSTEM_READING_AGE: Final = 30.0
 """Seconds during which a reading of a node's system shows that it runs."""
 
-FOUND: Final = frozenset((Lifecycle.DISCOVERED, Lifecycle.ENROLLED, Lifecycle.VERIFIED))
+NEVER_INSTALLED_STATES: Final = frozenset((Lifecycle.DISCOVERED, Lifecycle.ENROLLED, Lifecycle.VERIFIED))
 """Nodes that plasmatui has neither installed nor wiped: they may be bare, or members that were installed otherwise."""
 
-SERVED: Final = "served:"
+TIMES_SERVED_KEY_PREFIX: Final = "served:"
 """Journal key prefix, before a node's name: how often it has become active."""
 
-NAMED: Final = 4
+MAX_NAMED_SERVICES: Final = 4
 """Up to this many services are listed by name. More are only counted."""
 
 
 @dataclass(frozen=True)
-class Use:
+class NodeUse:
     """What a node does for the cluster.
 
     Attributes:
         services: those that answer.
-        listed: raft groups that list it. votes: those of them in which it is a healthy voter.
-        work: its VMs, pods and jobs. counted: something counts its work, so none means none.
-        groups_answer: a raft group could be read just now.
+        member_of: raft groups that list it. voter_of: those of them in which it is a healthy voter.
+        work: its VMs, pods and jobs. is_work_counted: something counts its work, so none means none.
+        any_group_answers: a raft group could be read just now.
         is_known_host: ssh has a host key for it, although this engine has not seen a system on it.
     """
 
     services: tuple[str, ...] = ()
-    listed: tuple[str, ...] = ()
-    votes: tuple[str, ...] = ()
+    member_of: tuple[str, ...] = ()
+    voter_of: tuple[str, ...] = ()
     work: tuple[Work, ...] = ()
-    counted: bool = False
-    groups_answer: bool = False
+    is_work_counted: bool = False
+    any_group_answers: bool = False
     is_known_host: bool = False
 
     @property
-    def running(self) -> tuple[str, ...]:
+    def descriptions(self) -> tuple[str, ...]:
         """What runs on the node, in words, the most valuable first."""
-        votes = [f"voter of {', '.join(self.votes)}"] if self.votes else []
-        services = ", ".join(self.services) if len(self.services) <= NAMED else f"{len(self.services)} services"
+        votes = [f"voter of {', '.join(self.voter_of)}"] if self.voter_of else []
+        services = (
+            ", ".join(self.services) if len(self.services) <= MAX_NAMED_SERVICES else f"{len(self.services)} services"
+        )
         return (*map(str, self.work), *votes, *filter(None, [services]))
 
 
-async def answering(clients: ClusterClients, node: str) -> tuple[str, ...]:
+async def read_answering_services(clients: ClusterClients, node: str) -> tuple[str, ...]:
     """Return the services of a node that answer now."""
     from plasmatui.cluster.health import HealthChecks
 
@@ -82,16 +84,16 @@ async def answering(clients: ClusterClients, node: str) -> tuple[str, ...]:
     )
 
 
-async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
+async def read_node_use(nodes: Collection[str], site: SiteAccess) -> dict[str, NodeUse]:
     """Ask the nodes' services now, and the raft groups. Where there is no answer in time, the last one counts."""
-    services = {node: () if _is_off(node, site) else _answered(node, site) for node in nodes}
+    services = {node: () if _is_off(node, site) else _last_answering_services(node, site) for node in nodes}
     members: list[tuple[str, str, bool]] = []
     groups_answer = False
     known_hosts: set[str] = set()
-    note_host_keys(nodes, site)
+    record_systems_with_host_keys(nodes, site)
 
     async def ask(node: str) -> None:
-        services[node] = await answering(site.cluster(), node)
+        services[node] = await read_answering_services(site.cluster(), node)
 
     async def ask_groups() -> None:
         from plasmatui.cluster.members import read_groups
@@ -107,109 +109,118 @@ async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
         from plasmatui.remote.target import Role
 
         with contextlib.suppress(CommandError):  # without an address, it was never reached
-            if site.hosts().knows(await site.hosts().target(node, Role.SYSTEM)):
+            if site.hosts().knows_host_key(await site.hosts().resolve_target(node, Role.SYSTEM)):
                 known_hosts.add(node)
 
     asked = [ask(node) for node in nodes if _has_services(node, site) and not _is_off(node, site)]
     # Only this is left of a node that was found running, once the engine's state is lost.
-    asked += [ask_ssh(node) for node in nodes if _is_unknown(site.state(node))]
+    asked += [ask_ssh(node) for node in nodes if _is_system_unknown(site.state(node))]
     voters = (name for name, each in site.inventory().nodes.items() if each.voter)
     if nodes and site.inventory().raft_services and not all(_is_off(name, site) for name in voters):
-        members += _members(site)
+        members += _last_seen_members(site)
         asked.append(ask_groups())
     try:
-        async with asyncio.timeout(TIMEOUT):
+        async with asyncio.timeout(USE_QUERY_TIMEOUT):
             await asyncio.gather(*asked)
     except TimeoutError:
         for node in nodes:
-            check_skipped(node, "whether the node is in use now", f"no answer within {TIMEOUT:g} s")
-    uses = {node: _use(node, services[node], members, site) for node in nodes}
+            check_skipped(node, "whether the node is in use now", f"no answer within {USE_QUERY_TIMEOUT:g} s")
+    uses = {node: _build_use(node, services[node], members, site) for node in nodes}
     return {
-        node: replace(use, groups_answer=groups_answer, is_known_host=node in known_hosts) for node, use in uses.items()
+        node: replace(use, any_group_answers=groups_answer, is_known_host=node in known_hosts)
+        for node, use in uses.items()
     }
 
 
-def note_host_keys(nodes: Collection[str], site: Site) -> None:
+def record_systems_with_host_keys(nodes: Collection[str], site: SiteAccess) -> None:
     """Record that a node holds a system if it has a stored host key. A colleague's installation arrives as a host key
     in the site's folder, also while the engine runs."""
     for node in nodes:
-        if _is_unknown(site.state(node)) and _can_read_host_keys(node, site) and site.hosts().keys.keys(node):
-            site.ledger.tell(node, "engine", SystemHeld(holds=True))
+        if (
+            _is_system_unknown(site.state(node))
+            and _can_read_host_keys(node, site)
+            and site.hosts().host_key_file.keys_of(node)
+        ):
+            site.recorder.record_event(node, "engine", SystemHeld(holds=True))
 
 
-def _is_unknown(state: NodeState) -> bool:
+def _is_system_unknown(state: NodeState) -> bool:
     """Whether this engine has neither seen a system on the machine nor wiped it."""
-    return state.lifecycle in FOUND and not state.holds_system
+    return state.lifecycle in NEVER_INSTALLED_STATES and not state.holds_system
 
 
-def _can_read_host_keys(node: str, site: Site) -> bool:
+def _can_read_host_keys(node: str, site: SiteAccess) -> bool:
     try:
-        site.hosts().keys.keys(node)
+        site.hosts().host_key_file.keys_of(node)
     except CommandError:
         return False
     return True
 
 
-def known_use(node: str, site: Site, observed: Use | None) -> Use:
+def known_use(node: str, site: SiteAccess, observed: NodeUse | None) -> NodeUse:
     """Return a node's use as the engine knows it. What was `observed` for this operation is newer than the last
     checks."""
     if observed is None:
-        return _use(node, () if _is_off(node, site) else _answered(node, site), _members(site), site)
-    members = [(group, node, group in observed.votes) for group in observed.listed]
-    use = _use(node, observed.services, members, site)
-    return replace(use, groups_answer=observed.groups_answer, is_known_host=observed.is_known_host)
+        return _build_use(
+            node, () if _is_off(node, site) else _last_answering_services(node, site), _last_seen_members(site), site
+        )
+    members = [(group, node, group in observed.voter_of) for group in observed.member_of]
+    use = _build_use(node, observed.services, members, site)
+    return replace(use, any_group_answers=observed.any_group_answers, is_known_host=observed.is_known_host)
 
 
-def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
+def why_in_use(node: str, use: NodeUse, site: SiteAccess, *, takes_over: bool = False) -> str:
     """Return why a node must not be installed over, or "". `takes_over`: the operation is meant for a running
     system."""
     state, off = site.state(node), _is_off(node, site)
     use = known_use(node, site, use)
     ready = not off and any(each.ready for each in state.facts.workloads)
     if (use.services or ready) and not _runs_installer(state):
-        return "; ".join(use.running) or "its cluster reports it as ready"
+        return "; ".join(use.descriptions) or "its cluster reports it as ready"
     if takes_over and state.lifecycle not in INSTALLED:
         return ""
-    if takes_over and state.is_drained and not use.listed and site.inventory().is_ssh_only(node):
+    if takes_over and state.is_drained and not use.member_of and site.inventory().is_ssh_only(node):
         return ""  # `reprovision` cannot boot it, so this is how a rented server is installed again on purpose
     if state.lifecycle is Lifecycle.RETIRED:  # `decommission` has given its system up, and `add` brings it back
         return ""
     if state.holds_system:
-        return _protection(state, use, site)
-    if not _is_unknown(state):
+        return _why_system_is_protected(state, use, site)
+    if not _is_system_unknown(state):
         return ""
     # The first voters of a new cluster list each other before all of them exist.
-    if use.listed and not site.inventory().nodes[node].voter:
-        return f"member of {', '.join(use.listed)}"
+    if use.member_of and not site.inventory().nodes[node].voter:
+        return f"member of {', '.join(use.member_of)}"
     if not _can_read_host_keys(node, site):
         return "it may have an installed system: the file of host keys cannot be read"
     return ""
 
 
-def _protection(state: NodeState, use: Use, site: Site) -> str:
+def _why_system_is_protected(state: NodeState, use: NodeUse, site: SiteAccess) -> str:
     """Return why a machine that holds a system is not installed over, or "" if its whole cluster is unreachable."""
-    if use.listed:
-        return f"member of {', '.join(use.listed)}"
+    if use.member_of:
+        return f"member of {', '.join(use.member_of)}"
     if state.runs_installer:
         return "it is running the installer for a rescue, and has an installed system"
-    if _system_runs(state):
+    if _is_system_running(state):
         return "its system is running" + (f", and it is {state.lifecycle}" if state.lifecycle in INSTALLED else "")
-    if left_by(state.name, site) and not use.groups_answer:
+    if raft_groups_that_may_list(state.name, site) and not use.any_group_answers:
         return ""  # see `lost_cluster_refusal`
     return f"it is {'off' if state.power.value is Power.OFF else 'not responding'}, and has an installed system"
 
 
-def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: Site) -> str:
+def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: SiteAccess) -> str:
     """Return why an operation that is meant for unused machines needs the override of the guards for these nodes, or
-    "". Ask only about nodes that `in_use` has let pass.
+    "". Ask only about nodes that `why_in_use` has let pass.
 
     `replace` needs a raft group that it can leave, so a cluster that is lost for good is rebuilt with `provision`. But
     a rack after a power cut looks the same, and only a person can tell the two apart.
     """
-    if not kind_of(order).vacant or getattr(order, "kexec", False):
+    if not kind_of(order).needs_unused_node or getattr(order, "kexec", False):
         return ""
-    states = (site.state(node) for node in nodes if left_by(node, site))
-    members = [state.name for state in states if state.holds_system and state.lifecycle in INSTALLED | FOUND]
+    states = (site.state(node) for node in nodes if raft_groups_that_may_list(node, site))
+    members = [
+        state.name for state in states if state.holds_system and state.lifecycle in INSTALLED | NEVER_INSTALLED_STATES
+    ]
     if not members:
         return ""
     return (
@@ -218,13 +229,13 @@ def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: Site) -> str:
     )
 
 
-def _system_runs(state: NodeState) -> bool:
+def _is_system_running(state: NodeState) -> bool:
     """Whether the installed system has answered a moment ago, and in the present boot."""
     system = state.facts.system
     if system is None or system.kind is SystemKind.INSTALLER or state.power.value is Power.OFF:
         return False
     boot_began = state.stage.begin if state.stage else 0.0
-    return system.at >= max(boot_began, time.time() - RECENT)
+    return system.at >= max(boot_began, time.time() - MAX_SYSTEM_READING_AGE)
 
 
 def _runs_installer(state: NodeState) -> bool:
@@ -234,49 +245,49 @@ def _runs_installer(state: NodeState) -> bool:
     return state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
 
 
-def times_served(node: str, memory: Memory) -> int:
+def times_served(node: str, memory: KeyValueStore) -> int:
     """Return how often a node has become active."""
-    return int(memory.get(SERVED + node) or 0)
+    return int(memory.get(TIMES_SERVED_KEY_PREFIX + node) or 0)
 
 
-def service_history(node: str, use: Use, site: Site) -> ServiceHistory:
+def service_history(node: str, use: NodeUse, site: SiteAccess) -> ServiceHistory:
     """Return whether a node works for the cluster, and how often it has begun to."""
     state = site.state(node)
     installed = state.lifecycle in INSTALLED
-    serving = bool(use.services or (installed and use.listed)) and not _runs_installer(state)
+    serving = bool(use.services or (installed and use.member_of)) and not _runs_installer(state)
     return ServiceHistory(times_served(node, site.memory), serving, installed)
 
 
-def drains(steps: Iterable[Step]) -> bool:
+def includes_drain(steps: Iterable[Step]) -> bool:
     """Whether the steps move a node's work away."""
     return any(step.effect is Effect.MOVES_WORK for step in steps)
 
 
-def summarize(plan: NodePlan, use: Use, site: Site, absence: Absence) -> Summary:
+def summarize_node(plan: NodePlan, use: NodeUse, site: SiteAccess, absence: RaftAbsence) -> Summary:
     """Return which machine a node is, what runs on it, and what the plan costs."""
     state = site.state(plan.node)
     ssh, off = state.facts.identity("ssh"), _is_off(plan.node, site)
     system = state.facts.system if ssh is not None and ssh.at else None  # otherwise it was read at another address
     installer = not off and state.booted_installer
-    fresh = not off and system is not None and system.at >= state.power.since - RECENT
+    fresh = not off and system is not None and system.at >= state.power.since - MAX_SYSTEM_READING_AGE
     name = "its installer" if installer else system.name if fresh and system is not None else ""
-    running = (*use.running, *filter(None, [name]))
+    running = (*use.descriptions, *filter(None, [name]))
     effects = {step.effect for step in plan.steps if step.disruptive and not step.on_failure}
     cuts = not effects.isdisjoint((Effect.STOPS_MACHINE, Effect.DESTROYS))
     stopped = {step.service for step in plan.steps if step.effect is Effect.STOPS_SERVICE}
-    losses = [Loss(LossKind.WORK, work) for work in use.work if cuts and not drains(plan.steps)]
-    if absence is not Absence.AWAY and use.listed:
-        kind = LossKind.RETIREMENT if absence is Absence.RETIRES else LossKind.MEMBERSHIP
-        losses.append(Loss(kind, groups=use.listed))
-    elif votes := tuple(group for group in use.votes if cuts or group in stopped):
+    losses = [Loss(LossKind.WORK, work) for work in use.work if cuts and not includes_drain(plan.steps)]
+    if absence is not RaftAbsence.STAYS_MEMBER and use.member_of:
+        kind = LossKind.RETIREMENT if absence is RaftAbsence.RETIRES else LossKind.MEMBERSHIP
+        losses.append(Loss(kind, groups=use.member_of))
+    elif votes := tuple(group for group in use.voter_of if cuts or group in stopped):
         losses.append(Loss(LossKind.VOTE, groups=votes))
     if plan.disks and (state.holds_system or (running and not installer)):
         losses.append(Loss(LossKind.SYSTEM))
-    elif plan.disks and use.listed:
-        losses.append(Loss(LossKind.POSSIBLE_SYSTEM, groups=use.listed))
+    elif plan.disks and use.member_of:
+        losses.append(Loss(LossKind.POSSIBLE_SYSTEM, groups=use.member_of))
     elif plan.disks and use.is_known_host:
         losses.append(Loss(LossKind.KNOWN_HOST))
-    machine, agreement = site.identities.describe(plan.node)
+    machine, agreement = site.identities.describe_machine(plan.node)
     return Summary(
         "; ".join(filter(None, (machine, agreement))),
         state.power.value,
@@ -284,37 +295,39 @@ def summarize(plan: NodePlan, use: Use, site: Site, absence: Absence) -> Summary
         tuple(map(str, losses)),
         tuple(losses),
         use.work,
-        use.votes,
+        use.voter_of,
         use.services,
         name,
         agreement,
     )
 
 
-def _use(node: str, services: tuple[str, ...], members: list[tuple[str, str, bool]], site: Site) -> Use:
+def _build_use(node: str, services: tuple[str, ...], members: list[tuple[str, str, bool]], site: SiteAccess) -> NodeUse:
     off = _is_off(node, site)
     listed = tuple(group for group, name, _ in members if name == node)
     votes = tuple(group for group, name, votes in members if name == node and votes and not off)
     workloads = site.state(node).facts.workloads
     work = () if off else tuple(Work(each.count, each.noun) for each in workloads if each.count)
-    return Use(services, listed, votes, work, any(each.count is not None for each in workloads))
+    return NodeUse(services, listed, votes, work, any(each.count is not None for each in workloads))
 
 
-def _members(site: Site) -> list[tuple[str, str, bool]]:
+def _last_seen_members(site: SiteAccess) -> list[tuple[str, str, bool]]:
     """Return group, node, and whether it is a healthy voter, for the members that were last seen."""
-    return [(group.name, each.node, each.voter and each.healthy) for group in site.groups() for each in group.members]
+    return [
+        (group.name, each.node, each.voter and each.healthy) for group in site.raft_groups() for each in group.members
+    ]
 
 
-def _answered(node: str, site: Site) -> tuple[str, ...]:
+def _last_answering_services(node: str, site: SiteAccess) -> tuple[str, ...]:
     known = site.services(node)
     return tuple(each.service for each in known.services if each.status is not Health.UNKNOWN) if known else ()
 
 
-def _has_services(node: str, site: Site) -> bool:
+def _has_services(node: str, site: SiteAccess) -> bool:
     inventory = site.inventory()
     profile = inventory.profiles.get(inventory.nodes[node].profile)
     return profile is not None and bool(profile.services)
 
 
-def _is_off(node: str, site: Site) -> bool:
+def _is_off(node: str, site: SiteAccess) -> bool:
     return site.state(node).power.value is Power.OFF

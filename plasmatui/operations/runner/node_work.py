@@ -28,154 +28,172 @@ from plasmatui.model.step import Effect, Phase, record_of
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.checked_bmc import CheckedBmc
-from plasmatui.operations.runner.confirmed_down import is_seen_down
+from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import (
-    AGAIN,
-    DONE,
-    LAST_PRINTED,
-    LEAVE,
-    STOP,
+    ANSWER_DONE,
+    ANSWER_REPEAT,
+    ANSWER_STOP,
+    MAX_OUTPUT_LINES_FOR_DIAGNOSIS,
+    STOP_CHOICE,
+    NodeCancelledError,
     NodeFailedError,
-    NodeLeftError,
     NotNeededError,
-    unfinished,
+    explain_hanging_step,
 )
-from plasmatui.operations.runner.guard_check import LONG, PATIENCE, STOPPED_PATIENCE, GuardCheck
+from plasmatui.operations.runner.guard_check import (
+    LONG_STEP_SECONDS,
+    LOST_VOTER_TIMEOUT,
+    STOPPED_SERVICE_TIMEOUT,
+    GuardCheck,
+)
 from plasmatui.operations.runner.hazard_check import HazardCheck
 from plasmatui.operations.runner.lost_machine import find_machine_fault
-from plasmatui.operations.runner.plan_recheck import TurnCheck
-from plasmatui.operations.runner.precondition import Premise
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.step_history import History, last_of_each
-from plasmatui.operations.runner.writable_records import unwritable
-from plasmatui.remote.fence import fenced
+from plasmatui.operations.runner.plan_recheck import PlanRecheck
+from plasmatui.operations.runner.precondition import Precondition
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.step_history import StepHistory, last_record_by_step
+from plasmatui.operations.runner.writable_records import why_records_unwritable
+from plasmatui.remote.fence import with_fencing_token
 from plasmatui.text import clean_line, clean_text, clean_value
 from plasmatui.trace.recording import Cause, caused_by
 
 T = TypeVar("T")
 
-PROGRESS_PACE: Final = 0.5
+PROGRESS_INTERVAL: Final = 0.5
 """Seconds between two reports of a step's progress."""
 
-MAX_SENT: Final = 100
+MAX_AUDITED_COMMANDS: Final = 100
 """Different commands of one step that the audit gets."""
 
-_ENDS_PREMISE: Final = (Effect.INTERRUPTS, Effect.STOPS_MACHINE, Effect.POWERS_ON, Effect.STARTS_SERVICE)
+_EFFECTS_THAT_END_PRECONDITION: Final = (
+    Effect.INTERRUPTS,
+    Effect.STOPS_MACHINE,
+    Effect.POWERS_ON,
+    Effect.STARTS_SERVICE,
+)
 """After such a step, the node's state is our own doing."""
 
-_QUOTING: Final = frozenset({"message", "evidence", "question"})
+_FIELDS_WITH_PROGRAM_OUTPUT: Final = frozenset({"message", "evidence", "question"})
 """Fields of a record that may quote the output of a program."""
 
 
-async def _not_done() -> bool:
+async def _assume_no_effect() -> bool:
     return False
 
 
-class _Sent:
+class _SentCommands:
     """The commands that one step has sent, each once: a drain repeats its own for hours."""
 
     def __init__(self) -> None:
         self._commands: dict[str, None] = {}
 
     def add(self, command: str) -> None:
-        if len(self._commands) < MAX_SENT:
+        if len(self._commands) < MAX_AUDITED_COMMANDS:
             self._commands[command] = None
 
-    def take(self) -> str:
+    def pop_text(self) -> str:
         commands, self._commands = self._commands, {}
-        return "; ".join(commands) + ("; ..." if len(commands) == MAX_SENT else "")
+        return "; ".join(commands) + ("; ..." if len(commands) == MAX_AUDITED_COMMANDS else "")
 
 
 class NodeWork:
     """Runs the steps of one node. The operation modules (power, boot, install ...) work with it.
 
     Args:
-        steps: the node's planned steps; `look` and `act` take them by id. The runner releases the guard.
+        steps: the node's planned steps; `run_read_step` and `run_change_step` take them by id. The runner releases the
+            guard.
         record: its steps are those of an earlier run (before the engine restarted, or of the operation that is
             retried).
-        disturbed: the guard already counts the node as lost.
+        is_disrupted: the guard already counts the node as lost.
 
     Attributes:
-        former_boot: number of the boot that this run's last power command or reboot ended; 0: none; None: unknown.
-        destroyed: this run has begun a step that destroys data.
-        interruptions: how often the node was lent to another operation.
-        waits: how often a guard, a hold, another operation or a question has made the node wait.
+        previous_boot: number of the boot that this run's last power command or reboot ended; 0: none; None: unknown.
+        has_begun_wipe: this run has begun a step that destroys data.
+        times_lent: how often the node was lent to another operation.
+        wait_count: how often a guard, a hold, another operation or a question has made the node wait.
     """
 
     def __init__(
         self,
         record: NodeRecord,
         steps: tuple[Step, ...],
-        site: Site,
+        site: SiteAccess,
         context: OperationContext,
         *,
-        disturbed: bool = False,
+        is_disrupted: bool = False,
     ) -> None:
         self.node = record.node
         self.site = site
         self.record = msgspec.structs.replace(record, steps=())
-        self.number = context.number
-        self.by = context.by
-        self.history = History(last_of_each(record.steps), lambda: self.record.steps)
+        self.operation_number = context.number
+        self.user = context.user
+        self.history = StepHistory(last_record_by_step(record.steps), lambda: self.record.steps)
         self._context = context
-        self._plan(steps)
-        self.interruptions = 0
-        self.waits = 0
-        self._premise: Premise | None = None
-        self._compared: object = None  # the circumstances of the last comparison with the plan
-        self._before_waiting: str | None = None
-        self._reported = 0.0
-        self._said = self._risk = self._attempt = ""
-        self._printed: deque[str] = deque(maxlen=LAST_PRINTED)  # by the current step
+        self._set_steps(steps)
+        self.times_lent = 0
+        self.wait_count = 0
+        self._precondition: Precondition | None = None
+        self._compared_circumstances: object = None  # the circumstances of the last comparison with the plan
+        self._message_before_waiting: str | None = None
+        self._progress_sent_at = 0.0
+        self._progress_text = self._quorum_risk = self._ssh_wait_reason = ""
+        self._step_output: deque[str] = deque(maxlen=MAX_OUTPUT_LINES_FOR_DIAGNOSIS)  # by the current step
         self._task: asyncio.Task[None] | None = None
-        self._acting = False  # a step that changes the machine is running
-        self._stop: Callable[[], None] | None = None
-        self._leave = ""
-        self._committed = self._for_good = False
+        self._is_changing_node = False  # a step that changes the machine is running
+        self._stop_running_step: Callable[[], None] | None = None
+        self._cancel_reason = ""
+        self._must_finish = self._committed_explicitly = False
         self._suspended = False
-        self._answer: asyncio.Future[str] | None = None
-        self._may_stop = False  # a cancel answers the open question, even if the node's part is committed
-        self._limit: asyncio.Timeout | None = None
-        self.mark = context.mark
-        self.peers = context.peers
-        self.again = context.again
+        self._pending_answer: asyncio.Future[str] | None = None
+        self._cancel_answers_question = (
+            False  # a cancel answers the open question, even if the node's part is committed
+        )
+        self._step_timeout: asyncio.Timeout | None = None
+        self.operation_mark = context.mark
+        self.all_nodes = context.all_nodes
+        self.is_retry = context.is_retry
         self.pace = context.pace
         self.turns = context.turns
         self.flake = flake_of(context.contract.order)
-        self.netboot: str = getattr(context.contract.order, "netboot", "")  # the image that was chosen for the boot
-        self.former_boot: int | None = None
-        self.destroyed = False
+        # The image that was chosen for the boot.
+        self.netboot_image: str = getattr(context.contract.order, "netboot", "")
+        self.previous_boot: int | None = None
+        self.has_begun_wipe = False
         self.machine_faults: dict[str, str] = {}  # the finding behind each error that the machine has caused
-        self._met: set[str] = set()
-        self._retries: Counter[str] = Counter()
-        self._sent = _Sent()
-        self._check = TurnCheck(self.node, site, context, self._ask_about_difference)
-        self._untouched = not any(self.history.was_begun(step.id) for step in steps if step.disruptive or step.destroys)
-        self._guard = GuardCheck(
+        self._reached_steps: set[str] = set()
+        self._retries_by_step: Counter[str] = Counter()
+        self._sent_commands = _SentCommands()
+        self._plan_recheck = PlanRecheck(self.node, site, context, self._ask_about_difference)
+        self._is_untouched = not any(
+            self.history.was_started_earlier(step.id) for step in steps if step.disruptive or step.destroys
+        )
+        self._guard_check = GuardCheck(
             self.node,
             site.guard,
             context,
-            taken=disturbed,
-            gate=self._may_go_on,
-            must_finish=lambda: self._committed,
-            say=self.say_waiting,
+            counts_as_lost=is_disrupted,
+            wait_while_held=self._wait_and_recheck_plan,
+            must_finish=lambda: self._must_finish,
+            show_waiting_reason=self.show_waiting_reason,
         )
-        self.hazards = HazardCheck(self, context)
+        self.hazard_check = HazardCheck(self, context)
         self.one_at_a_time = context.one_at_a_time
 
-    def _plan(self, steps: tuple[Step, ...]) -> None:
+    def _set_steps(self, steps: tuple[Step, ...]) -> None:
         self._steps = {step.id: step for step in steps}
         self._phases = Phases(
             steps,
-            functools.partial(self.site.ledger.usual, self._context.word),
+            functools.partial(self.site.recorder.typical_duration, self._context.command_name),
             self.site.inventory().policy.phase_times,
         )
-        self._switching = [step for step in steps if step.phase is Phase.SWITCH and self._context.contract.on_system]
+        self._switch_steps = [
+            step for step in steps if step.phase is Phase.SWITCH and self._context.contract.depends_on_running_system
+        ]
 
     # --- for the operations ----------------------------------------------------------------------------------------
 
-    async def look(self, id_: str, do: Callable[[], Awaitable[T]]) -> T:
+    async def run_read_step(self, id_: str, action: Callable[[], Awaitable[T]]) -> T:
         """Run a planned step that changes nothing. It is repeated after a restart, and if it failed while this host was
         suspended or paused.
 
@@ -183,24 +201,24 @@ class NodeWork:
             NodeFailedError: the machine or service refused, cannot be reached, or did not answer in time.
             NodeLeftError: the operation was cancelled.
         """
-        assert not self._steps[id_].effect.changes, f"the step {id_} changes the node, so it needs `act`"
+        assert not self._steps[id_].effect.changes, f"the step {id_} changes the node, so it needs `run_change_step`"
         while True:
-            started = await self._begin(self._steps[id_])
+            started = await self._begin_step(self._steps[id_])
             try:
-                result = await self._perform(started, do, acts=False)
+                result = await self._execute_step(started, action, changes_node=False)
             except NodeFailedError:
-                if not self.site.stood_still(started.begin):
+                if not self.site.suspended_seconds(started.begin):
                     raise
             else:
-                self._end(started, StepResult.DONE, "")
+                self._end_step(started, StepResult.DONE, "")
                 return result
 
-    async def act(
+    async def run_change_step(
         self,
         id_: str,
-        do: Callable[[], Awaitable[object]],
+        action: Callable[[], Awaitable[object]],
         *,
-        seen: Callable[[], Awaitable[bool | None]] | None = None,
+        took_effect: Callable[[], Awaitable[bool | None]] | None = None,
         stop: Callable[[], None] | None = None,
         restores: bool = False,
         value: str = "",
@@ -208,114 +226,124 @@ class NodeWork:
         """Run a planned step that changes the machine. It is audited and never run twice. If it is disruptive, the
         guard is asked right before it, each time. Before the first such step the node is compared with the plan. It is
         held while a hazard blocks it (`hazard_check.py`). After any wait, all these checks are made again, and so is
-        that of `provided`.
+        that of `require_precondition`.
 
         Args:
-            seen: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing. None:
-                unknown, so a person is asked. The check may take as long as the step itself, if the work still runs
-                elsewhere. A step that is `repeatable` needs none.
-            stop: asks a long step to end when the operation is cancelled. `do` then raises `NodeLeftError` and says
-                what it leaves behind. Without `stop`, a cancel waits until the step ends.
+            took_effect: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing.
+                None: unknown, so a person is asked. The check may take as long as the step itself, if the work still
+                runs elsewhere. A step that is `repeatable` needs none.
+            stop: asks a long step to end when the operation is cancelled. `action` then raises `NodeCancelledError` and
+                says what it leaves behind. Without `stop`, a cancel waits until the step ends.
             restores: the step restores the node's earlier state, which is allowed even without a majority.
             value: JSON that the step's record has from its beginning, for whoever finds the step interrupted.
 
-        Raises: as `look`.
+        Raises: as `run_read_step`.
         """
         step = self._steps[id_]
         assert step.effect.changes, f"the step {id_} declares no effect"
-        if seen is None and step.repeatable:
-            seen = _not_done
-        self._stop = stop
-        prior = None if id_ in self._met else self.history.before(id_)
-        self._met.add(id_)
+        if took_effect is None and step.repeatable:
+            took_effect = _assume_no_effect
+        self._stop_running_step = stop
+        prior = None if id_ in self._reached_steps else self.history.from_earlier_run(id_)
+        self._reached_steps.add(id_)
         if (step.disruptive or step.destroys) and not restores:
-            do = self._confirmed(step, do)
-        if prior is None and step.destroys and self.history.went_beyond(id_, tuple(self._steps)):
+            action = self._with_fencing(step, action)
+        if prior is None and step.destroys and self.history.has_started_later_step(id_, tuple(self._steps)):
             # The step must have run, but its record is lost or has an unknown name: a person decides.
-            prior, seen = record_of(step, time.time()), None
+            prior, took_effect = record_of(step, time.time()), None
         if prior is not None and prior.result in (StepResult.DONE, StepResult.SKIPPED):
-            self.update(steps=(*self.record.steps, prior))
+            self.update_record(steps=(*self.record.steps, prior))
             return
         while True:
             interrupted = prior is not None and prior.result in (None, StepResult.UNCERTAIN)
-            if prior is not None and interrupted and await self._settle(step, prior, seen, value):
+            if (
+                prior is not None
+                and interrupted
+                and await self._resolve_interrupted_step(step, prior, took_effect, value)
+            ):
                 if step.disruptive:
-                    self._guard.resume()
+                    self._guard_check.resume_as_lost()
                 return
-            checked = self._circumstances()
-            switches = step in self._switching and not self._has_begun(self._switching)
-            await self.check_records()
-            self.spare_own_host(id_)
-            if self._context.contract.to_bmc and not self._has_begun(self._steps.values()):
+            checked = self._interruptions_and_lock()
+            switches = step in self._switch_steps and not self._has_begun(self._switch_steps)
+            await self.check_records_writable()
+            self.refuse_if_own_host(id_)
+            if self._context.contract.uses_bmc and not self._has_begun(self._steps.values()):
                 with self._cancellable():
-                    await self._check.before_bmc()
+                    await self._plan_recheck.check_bmc_identity()
             await self._check_hazards(step)
-            waits = self.waits
+            waits = self.wait_count
             if step.disruptive:
-                await self._pass_guard(step, restores=restores)
-            elif step.destroys or switches or (self._untouched and checked != self._compared):
-                await self.check_plan()
-            await self._open_gate()
-            if checked != self._circumstances() or waits != self.waits or await self._renew_premise(step):
+                await self._require_guard_permission(step, restores=restores)
+            elif step.destroys or switches or (self._is_untouched and checked != self._compared_circumstances):
+                await self.recheck_plan()
+            await self._wait_while_held_or_lent()
+            if (
+                checked != self._interruptions_and_lock()
+                or waits != self.wait_count
+                or await self._recheck_precondition(step)
+            ):
                 prior = None
                 continue
             if step.destroys and not restores:
                 self.check_identity()
-            started = await self._begin(step, value=value)
-            self._untouched &= not (step.disruptive or step.destroys)
-            if step.effect in _ENDS_PREMISE:
-                self._premise = None
-            if step.destroys and not self.destroyed:
-                self.destroyed = True
-                self._context.contract.wiped(self.node)
+            started = await self._begin_step(step, value=value)
+            self._is_untouched &= not (step.disruptive or step.destroys)
+            if step.effect in _EFFECTS_THAT_END_PRECONDITION:
+                self._precondition = None
+            if step.destroys and not self.has_begun_wipe:
+                self.has_begun_wipe = True
+                self._context.contract.note_wipe(self.node)
             try:
-                with self._effect(step):
-                    await self._perform(started, do, acts=True)
+                with self._report_disruption_to_guard(step):
+                    await self._execute_step(started, action, changes_node=True)
                 break
             except NodeFailedError:
                 prior = self.record.steps[-1]
                 lost = prior.result is StepResult.UNCERTAIN
-                if seen is None or not lost or not self.site.stood_still(started.begin):
+                if took_effect is None or not lost or not self.site.suspended_seconds(started.begin):
                     raise
-        self._end(started, StepResult.DONE, "")
+        self._end_step(started, StepResult.DONE, "")
         self._audit(step, "done")
 
     @contextlib.contextmanager
-    def provided(self, why_not: Callable[[], Awaitable[str]], *, has_waited: bool = False) -> Iterator[None]:
+    def require_precondition(
+        self, why_not: Callable[[], Awaitable[str]], *, has_waited: bool = False
+    ) -> Iterator[None]:
         """Let the enclosed steps disrupt the node only while the evidence that was just seen still holds.
 
         Args:
-            why_not: observes the node again, and returns why the steps are no longer needed, or "". `act` then raises
-                `NotNeededError`.
+            why_not: observes the node again, and returns why the steps are no longer needed, or "". `run_change_step`
+                then raises `NotNeededError`.
             has_waited: the evidence is from an earlier step, so it has expired already.
         """
-        self._premise = Premise(why_not, None if has_waited else self.waits)
+        self._precondition = Precondition(why_not, None if has_waited else self.wait_count)
         try:
             yield
         finally:
-            self._premise = None
+            self._precondition = None
 
-    async def _renew_premise(self, step: Step) -> bool:
+    async def _recheck_precondition(self, step: Step) -> bool:
         """Observe the node again if the evidence has expired. Return whether that was done, since it takes time in
         which the guard's answer may expire, too."""
-        premise = self._premise
-        is_concerned = step.disruptive or step.destroys or step.effect in _ENDS_PREMISE
-        if premise is None or not is_concerned or premise.holds_for(step.id, self.waits):
+        precondition = self._precondition
+        is_concerned = step.disruptive or step.destroys or step.effect in _EFFECTS_THAT_END_PRECONDITION
+        if precondition is None or not is_concerned or precondition.holds_for(step.id, self.wait_count):
             return False
         with self._cancellable():
-            why = await premise.renew(step.id, self.waits)
+            why = await precondition.recheck(step.id, self.wait_count)
         if why:
             self._audit(step, f"not started: {why}")
             raise NotNeededError(f"{self.node}: {why}")
         return True
 
     @contextlib.contextmanager
-    def _effect(self, step: Step) -> Iterator[None]:
+    def _report_disruption_to_guard(self, step: Step) -> Iterator[None]:
         """Tell the guard when a disruptive step begins, and how it ends."""
         if not step.disruptive:
             yield
             return
-        self.site.guard.act_begins(self.node, delayed=step.delayed)
+        self.site.guard.begin_disruption(self.node, delayed=step.delayed)
         effective: bool | None = None
         try:
             yield
@@ -325,25 +353,25 @@ class NodeWork:
                 effective = error.id not in ("rejected", "unsupported", "identity-mismatch")
             raise
         finally:
-            self.site.guard.act_ends(self.node, effective=effective)
+            self.site.guard.end_disruption(self.node, effective=effective)
 
-    def _confirmed(self, step: Step, do: Callable[[], Awaitable[object]]) -> Callable[[], Awaitable[object]]:
-        """Wrap `do` to fail if another engine has taken the node: this engine may have been suspended since it asked
-        the guard."""
+    def _with_fencing(self, step: Step, action: Callable[[], Awaitable[object]]) -> Callable[[], Awaitable[object]]:
+        """Wrap `action` to fail if another engine has taken the node: this engine may have been suspended since it
+        asked the guard."""
 
         async def confirm_and_do() -> object:
             with sent.listening(None):
-                refused = await self.site.coordinator.confirm(self.node, self.number, destroys=step.destroys)
-            if refused and not self._context.override:
+                refused = await self.site.coordinator.confirm(self.node, self.operation_number, destroys=step.destroys)
+            if refused and not self._context.is_guard_overridden:
                 raise NodeFailedError("refused", f"{self.node}: {step.text} was not started: {refused}")
-            with fenced(self.node, self.site.coordinator.token(self.node)):
-                return await do()
+            with with_fencing_token(self.node, self.site.coordinator.token(self.node)):
+                return await action()
 
         return confirm_and_do
 
-    def intends(self, system: str) -> None:
+    def set_target_system(self, system: str) -> None:
         """Name the system that the node will get, so that it is not given to another host."""
-        self._check.system = system
+        self._plan_recheck.target_system = system
 
     def check_identity(self) -> None:
         """Check what is known now about which machine the node is.
@@ -351,129 +379,141 @@ class NodeWork:
         Raises:
             NodeFailedError: "identity-mismatch".
         """
-        if (problem := self._context.contract.contradiction(self.node, self._check.system)) is not None:
+        if (
+            problem := self._context.contract.identity_problem(self.node, self._plan_recheck.target_system)
+        ) is not None:
             raise NodeFailedError(problem.id, problem.message)
 
-    def spare_own_host(self, id_: str) -> None:
+    def refuse_if_own_host(self, id_: str) -> None:
         """Raise `NodeFailedError` for a step that would end the engine's host, even in a rollback or with an
         override."""
-        if (problem := self._context.contract.own_host(self.node, (self._steps[id_].effect,))) is not None:
+        if (problem := self._context.contract.own_host_problem(self.node, (self._steps[id_].effect,))) is not None:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
-    async def check_plan(self) -> None:
+    async def recheck_plan(self) -> None:
         """Compare a node that is not disrupted yet with the plan. Steps do this by themselves.
 
-        Raises: as `look`.
+        Raises: as `run_read_step`.
         """
         with self._cancellable():
-            await self._may_go_on()
+            await self._wait_and_recheck_plan()
 
-    async def before_preparing(self, id_: str) -> None:
+    async def wait_until_restart_allowed(self, id_: str) -> None:
         """Wait until no hazard blocks a step that restarts the node. A busy node may end its work with a reboot of its
         own, which must neither use our choice for the next boot, nor be taken for our restart.
 
-        Raises: as `HazardCheck.before`.
+        Raises: as `HazardCheck.check_before_step`.
         """
-        if not self.history.was_begun(id_):
+        if not self.history.was_started_earlier(id_):
             await self._check_hazards(self._steps[id_])
 
     async def hold_for_new_hazards(self) -> bool:
         """Hold the node for the hazards that its plan did not name, and return whether it was held. Disruptive steps do
         this by themselves. See `HazardCheck.hold_for_new_hazards`."""
         with self._cancellable():
-            return await self.hazards.hold_for_new_hazards(self._steps.values(), is_untouched=self._untouched)
+            return await self.hazard_check.hold_for_new_hazards(self._steps.values(), is_untouched=self._is_untouched)
 
     async def _check_hazards(self, step: Step) -> None:
         with self._cancellable():
-            await self.hazards.before(step, self._steps.values(), is_untouched=self._untouched)
+            await self.hazard_check.check_before_step(step, self._steps.values(), is_untouched=self._is_untouched)
 
-    async def check_records(self) -> None:
+    async def check_records_writable(self) -> None:
         """Check that everything the node's steps write can be written. Skip this once the node is disrupted: finishing
         is safer.
 
         Raises:
             NodeFailedError: "journal", "inventory".
         """
-        if not self._guard.taken and (problem := await unwritable(self._steps.values(), self.site)) is not None:
+        if (
+            not self._guard_check.counts_as_lost
+            and (problem := await why_records_unwritable(self._steps.values(), self.site)) is not None
+        ):
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
-    async def remember(self, id_: str, do: Callable[[], Awaitable[T]], kind: object) -> T:
-        """Run a step as `look` does, and keep its result, which stays valid until the node's part ends, also after a
-        restart. `kind` is the result's type, which must fit into JSON. A text, or a value that has a `__str__`, is
-        shown as the step's message."""
-        if (earlier := self.history.last(id_)) is not None and earlier.result is StepResult.DONE and earlier.value:
-            self.update(steps=(*self.record.steps, earlier))
+    async def run_cached_read_step(self, id_: str, action: Callable[[], Awaitable[T]], kind: object) -> T:
+        """Run a step as `run_read_step` does, and keep its result, which stays valid until the node's part ends, also
+        after a restart. `kind` is the result's type, which must fit into JSON. A text, or a value that has a `__str__`,
+        is shown as the step's message."""
+        if (
+            (earlier := self.history.last_record(id_)) is not None
+            and earlier.result is StepResult.DONE
+            and earlier.value
+        ):
+            self.update_record(steps=(*self.record.steps, earlier))
             return cast(T, msgspec.json.decode(earlier.value, type=kind))
-        found = await self.look(id_, do)
+        found = await self.run_read_step(id_, action)
         if isinstance(found, str):
             found = cast(T, clean_value(found, 4000))
-        self.keep(id_, found, message="" if type(found).__str__ is object.__str__ else str(found))
+        self.save_step_value(id_, found, message="" if type(found).__str__ is object.__str__ else str(found))
         return found
 
-    def keep(self, id_: str, value: object, *, message: str = "") -> None:
-        """Store a value with the last record of a step of this run, for `recall`. `message` is for users."""
+    def save_step_value(self, id_: str, value: object, *, message: str = "") -> None:
+        """Store a value with the last record of a step of this run, for `saved_step_value`. `message` is for users."""
         steps = list(self.record.steps)
         index = max(index for index, step in enumerate(steps) if step.id == id_)
         encoded = msgspec.json.encode(value).decode()
         steps[index] = msgspec.structs.replace(steps[index], value=encoded, message=clean_text(message, own=True))
-        self.update(steps=tuple(steps))
+        self.update_record(steps=tuple(steps))
 
-    def recall(self, id_: str, kind: type[T]) -> T | None:
+    def saved_step_value(self, id_: str, kind: type[T]) -> T | None:
         """Return the value of a step that this run or an earlier one has done, None if there is none."""
-        step = self.history.last(id_)
+        step = self.history.last_record(id_)
         done = step is not None and step.result is StepResult.DONE and step.value
         return msgspec.json.decode(step.value, type=kind) if step is not None and done else None
 
     @property
-    def overridden(self) -> bool:
+    def is_guard_overridden(self) -> bool:
         """Whether a person overrode the guard by typing the cluster's name."""
-        return self._context.override
+        return self._context.is_guard_overridden
 
-    async def judge(self) -> None:
+    async def recheck_guard(self) -> None:
         """Ask the guard again about a node that is already disrupted: other members may have failed since.
 
         Raises:
             NodeFailedError: "refused".
         """
-        if self._context.override:
+        if self._context.is_guard_overridden:
             return
-        refused = (await self.site.guard.look((self.node,), self._context.absence)).refused
+        refused = (await self.site.guard.check_plan((self.node,), self._context.absence)).refused
         if refused:
             raise NodeFailedError("refused", f"{self.node}: {refused}")
 
     @property
-    def roots(self) -> Path:
+    def gc_roots_dir(self) -> Path:
         """The directory of the links that protect the node's builds from garbage collection until its part ends."""
-        return self.site.jobs / str(self.number) / self.node / "gcroots"
+        return self.site.jobs_dir / str(self.operation_number) / self.node / "gcroots"
 
     def controller(self) -> Controller:
         """Return the node's controller, used on behalf of the user who started the operation. Raises `BmcError` without
         a BMC."""
-        return cast(Controller, CheckedBmc(self.site.machines.controller(self.node, self.by), self._check.before_bmc))
+        return cast(
+            Controller,
+            CheckedBmc(self.site.bmcs.controller(self.node, self.user), self._plan_recheck.check_bmc_identity),
+        )
 
     # --- for the runner -------------------------------------------------------------------------------------------
 
     @property
     def waits_for_guard(self) -> bool:
-        return self._before_waiting is not None
+        return self._message_before_waiting is not None
 
     @property
     def stops_at_lock(self) -> bool:
         """Whether a lock that is set now keeps the node from being changed."""
-        return self._untouched and bool(self._basis().lock)
+        return self._is_untouched and bool(self._remaining_basis().lock)
 
-    async def run(self, act: Callable[[NodeWork], Awaitable[None]]) -> None:
+    async def run(self, run_node: Callable[[NodeWork], Awaitable[None]]) -> None:
         """Run the node's part. Its record always reaches an ended state, unless it is suspended. A failure affects
         only this node."""
         self._task = asyncio.current_task()
-        self.update(state=OperationState.RUNNING)
+        self.update_record(state=OperationState.RUNNING)
         try:
-            with caused_by(Cause(operation=self.number, node=self.node)) as scope:
-                await self.check_plan()  # also here, since harmless steps prepare the others: a boot device is set
-                await act(self)
+            with caused_by(Cause(operation=self.operation_number, node=self.node)) as scope:
+                await self.recheck_plan()  # also here, since harmless steps prepare the others: a boot device is set
+                await run_node(self)
         except NodeFailedError as error:
             evidence = tuple(clean_line(line, 300) for line in error.evidence)
-            self.update(
+            self.update_record(
                 state=OperationState.FAILED,
                 error=error.id,
                 message=f"{error.message.removesuffix('.')}. {scope.warning}" if scope.warning else error.message,
@@ -481,51 +521,56 @@ class NodeWork:
                 remedy=error.remedy,
                 machine_fault=self.machine_faults.get(error.id, ""),
             )
-        except NodeLeftError as error:
-            self.update(state=OperationState.CANCELLED, error="cancelled", message=str(error))
+        except NodeCancelledError as error:
+            self.update_record(state=OperationState.CANCELLED, error="cancelled", message=str(error))
         except asyncio.CancelledError:
             if not self._suspended:
-                text = f"the engine was stopped during {self._last_step()}, so the state of the machine is unknown"
-                self.update(state=OperationState.FAILED, error="uncertain", message=text)
+                text = (
+                    f"the engine was stopped during {self._describe_last_step()}, so "
+                    "the state of the machine is unknown"
+                )
+                self.update_record(state=OperationState.FAILED, error="uncertain", message=text)
             raise
         except Exception as error:
             text = (
                 f"{self.node}: the engine failed ({type(error).__name__}). To report this, attach the files from "
-                f"`plasmatui bundle {self.number} -o report`."
+                f"`plasmatui bundle {self.operation_number} -o report`."
             )
-            self.update(state=OperationState.FAILED, error="internal", message=text)
+            self.update_record(state=OperationState.FAILED, error="internal", message=text)
             raise
         else:
-            self.update(state=OperationState.DONE)
+            self.update_record(state=OperationState.DONE)
         finally:
             self._task = None
             if self.record.state.ended:
-                shutil.rmtree(self.roots, ignore_errors=True)
+                shutil.rmtree(self.gc_roots_dir, ignore_errors=True)
 
     # --- inside ---------------------------------------------------------------------------------------------------
 
-    async def _may_go_on(self) -> None:
+    async def _wait_and_recheck_plan(self) -> None:
         """Wait while the operation is held. Then compare the node with the plan, unless it is disrupted already."""
-        await self._open_gate()
-        self._compared = self._circumstances()
-        if self._untouched:
-            await self._check.before_disturbing(self._basis(), lambda now: self.update(basis=now))
+        await self._wait_while_held_or_lent()
+        self._compared_circumstances = self._interruptions_and_lock()
+        if self._is_untouched:
+            await self._plan_recheck.check_before_disruption(
+                self._remaining_basis(), lambda now: self.update_record(basis=now)
+            )
 
     async def _ask_about_difference(self, question: str, answers: Mapping[str, str]) -> str:
-        answer = await self.ask(question, answers, undisturbed=True)
-        if answer != STOP:
-            await self._open_gate()
+        answer = await self.ask_operator(question, answers, undisturbed=True)
+        if answer != ANSWER_STOP:
+            await self._wait_while_held_or_lent()
         return answer
 
-    def _circumstances(self) -> object:
+    def _interruptions_and_lock(self) -> object:
         """Return what makes the checks before a step void if it changes while they wait for answers."""
-        return self.interruptions, self.site.state(self.node).lock
+        return self.times_lent, self.site.state(self.node).lock
 
-    def _basis(self) -> Basis:
+    def _remaining_basis(self) -> Basis:
         """Return what must still hold. Once the node is being given its system, that is its own doing. A lock does not
         stop an operation halfway if none of its steps disrupts the node."""
         basis, steps = self.record.basis or Basis(), self._steps.values()
-        if self._has_begun(self._switching):
+        if self._has_begun(self._switch_steps):
             basis = msgspec.structs.replace(basis, running="")
         if not any(step.effect.disturbs for step in steps) and self._has_begun(steps):
             basis = msgspec.structs.replace(basis, lock="")
@@ -533,80 +578,82 @@ class NodeWork:
 
     def _has_begun(self, steps: Iterable[Step]) -> bool:
         """Whether this run or an earlier one has begun one of these steps that changes something."""
-        return any(step.effect.changes and self.history.begun(step.id) for step in steps)
+        return any(step.effect.changes and self.history.started_at(step.id) for step in steps)
 
     @contextlib.contextmanager
     def _cancellable(self) -> Iterator[None]:
-        """Let a cancel of the operation end a wait between two steps with `NodeLeftError`."""
+        """Let a cancel of the operation end a wait between two steps with `NodeCancelledError`."""
         try:
             yield
         except asyncio.CancelledError:
-            if not self._is_left():
+            if not self._is_cancel_in_effect():
                 raise
             self._uncancel()
-            raise NodeLeftError(self._left()) from None
+            raise NodeCancelledError(self._cancel_message()) from None
 
-    async def _begin(self, step: Step, begin: float = 0.0, *, value: str = "") -> StepRecord:
-        await self._open_gate()
-        usual = self.site.ledger.usual(self._context.word, step.id)
+    async def _begin_step(self, step: Step, begin: float = 0.0, *, value: str = "") -> StepRecord:
+        await self._wait_while_held_or_lent()
+        usual = self.site.recorder.typical_duration(self._context.command_name, step.id)
         started = record_of(step, begin or time.time(), usual and max(usual, step.waits))
         started = msgspec.structs.replace(started, value=value)
-        self._reported = 0.0
-        self._said = self._risk = ""
-        self._printed.clear()
-        self.update(steps=(*self.record.steps, started))
+        self._progress_sent_at = 0.0
+        self._progress_text = self._quorum_risk = ""
+        self._step_output.clear()
+        self.update_record(steps=(*self.record.steps, started))
         return started
 
-    async def _perform(self, started: StepRecord, do: Callable[[], Awaitable[T]], *, acts: bool) -> T:
+    async def _execute_step(self, started: StepRecord, action: Callable[[], Awaitable[T]], *, changes_node: bool) -> T:
         step = self._steps[started.id]
-        self._acting = acts
+        self._is_changing_node = changes_node
         try:
-            if not await self._context.intent() and step.destroys:
+            if not await self._context.flush_journal() and step.destroys:
                 text = (
                     f"{self.node}: {step.text} was not started, because the journal is not kept. See `plasmatui "
                     "engine status`."
                 )
                 raise NodeFailedError("journal", text)
             async with (
-                self._naming_machine_fault(step),
-                self._guard.watched(step.limit, self._at_risk),
-                asyncio.timeout(step.limit) as self._limit,
+                self._blame_machine_fault(step),
+                self._guard_check.monitor_quorum_risk(step.limit, self._show_quorum_risk),
+                asyncio.timeout(step.limit) as self._step_timeout,
             ):
-                cause = Cause(operation=self.number, node=self.node, step=step.id)
-                with sent.listening(self._sent.add if acts else None), caused_by(cause):
-                    return await do()
+                cause = Cause(operation=self.operation_number, node=self.node, step=step.id)
+                with sent.listening(self._sent_commands.add if changes_node else None), caused_by(cause):
+                    return await action()
         except (BmcError, CommandError) as error:
-            raise self._failed(started, error.id, clean_line(error.message, own=True), acts) from None
+            raise self._record_failure(started, error.id, clean_line(error.message, own=True), changes_node) from None
         except NodeFailedError as error:
-            raise self._failed(started, error.id, error.message, acts, error.evidence, error.remedy) from None
-        except NodeLeftError as error:
-            self._end(started, StepResult.UNCERTAIN, str(error))
+            raise self._record_failure(
+                started, error.id, error.message, changes_node, error.evidence, error.remedy
+            ) from None
+        except NodeCancelledError as error:
+            self._end_step(started, StepResult.UNCERTAIN, str(error))
             self._audit(step, f"left: {error}")
             raise
         except TimeoutError:
             last = self.record.steps[-1].progress
             text = f"{self.node}: {step.text}: no answer within {step.limit:g} s" + (f" ({last})" if last else "")
-            raise self._failed(started, "timeout", text, acts) from None
+            raise self._record_failure(started, "timeout", text, changes_node) from None
         except asyncio.CancelledError:
             if self._suspended:
                 raise
-            if acts or not self._is_left():
-                self._end(started, StepResult.UNCERTAIN, "the engine ended before the result was known")
+            if changes_node or not self._is_cancel_in_effect():
+                self._end_step(started, StepResult.UNCERTAIN, "the engine ended before the result was known")
                 raise
             self._uncancel()
-            self._end(started, StepResult.SKIPPED, f"left: {self._leave}")
-            raise NodeLeftError(self._left()) from None
+            self._end_step(started, StepResult.SKIPPED, f"left: {self._cancel_reason}")
+            raise NodeCancelledError(self._cancel_message()) from None
         finally:
-            self._acting = False
-            self._limit = None
+            self._is_changing_node = False
+            self._step_timeout = None
 
     @contextlib.asynccontextmanager
-    async def _naming_machine_fault(self, step: Step) -> AsyncIterator[None]:
+    async def _blame_machine_fault(self, step: Step) -> AsyncIterator[None]:
         """Replace the words of a step's error by its machine's fault, if there is one. The error's id stays."""
         try:
             yield
         except (CommandError, NodeFailedError, TimeoutError) as error:
-            self._limit = None
+            self._step_timeout = None
             id_ = "timeout" if isinstance(error, TimeoutError) else error.id
             if step.phase is Phase.BUILD or not may_have_lost_machine(id_):
                 raise
@@ -617,38 +664,38 @@ class NodeWork:
             self.machine_faults[id_] = fault.finding
             raise NodeFailedError(id_, fault.message, fault.evidence, fault.remedy) from None
 
-    async def _settle(
-        self, step: Step, prior: StepRecord, seen: Callable[[], Awaitable[bool | None]] | None, value: str
+    async def _resolve_interrupted_step(
+        self, step: Step, prior: StepRecord, took_effect: Callable[[], Awaitable[bool | None]] | None, value: str
     ) -> bool:
         """Check whether an interrupted step took effect. Return True if it need not be repeated."""
         found: bool | None = None
-        started = await self._begin(step, prior.begin, value=value)
-        if seen is not None:
-            found = await self._perform(started, seen, acts=self._stop is not None)
+        started = await self._begin_step(step, prior.begin, value=value)
+        if took_effect is not None:
+            found = await self._execute_step(started, took_effect, changes_node=self._stop_running_step is not None)
         if found:
-            self._end(started, StepResult.DONE, "this step was started before the interruption, and has succeeded")
+            self._end_step(started, StepResult.DONE, "this step was started before the interruption, and has succeeded")
             self._audit(step, "done")
             return True
         if found is False:
             # This check is not recorded: if the engine restarts before the step runs, it must check again.
-            self.update(steps=self.record.steps[:-1])
+            self.update_record(steps=self.record.steps[:-1])
             self.log(f"{step.text}: this step was interrupted before it had finished")
             return False
-        self._end(started, StepResult.UNCERTAIN, "interrupted before the result was known")
-        answer = await self.ask(
+        self._end_step(started, StepResult.UNCERTAIN, "interrupted before the result was known")
+        answer = await self.ask_operator(
             f"{self.node}: {step.text}: this step was started, and it is unknown whether it finished"
             + ". It deletes data" * step.destroys,
-            {AGAIN: "repeat it", DONE: "treat it as done", **LEAVE},
-            destroying=(AGAIN,) * step.destroys,
+            {ANSWER_REPEAT: "repeat it", ANSWER_DONE: "treat it as done", **STOP_CHOICE},
+            destroying=(ANSWER_REPEAT,) * step.destroys,
         )
         self._audit(step, f"the operator answered: {answer}")
-        if answer == STOP:
-            raise NodeLeftError(f'left at "{step.text}", because the answer was stop')
-        if answer == DONE:
-            self.amend(StepResult.DONE, "the operator answered that this step is done")
-        return answer == DONE
+        if answer == ANSWER_STOP:
+            raise NodeCancelledError(f'left at "{step.text}", because the answer was stop')
+        if answer == ANSWER_DONE:
+            self.correct_last_step(StepResult.DONE, "the operator answered that this step is done")
+        return answer == ANSWER_DONE
 
-    async def _pass_guard(self, step: Step, *, restores: bool) -> None:
+    async def _require_guard_permission(self, step: Step, *, restores: bool) -> None:
         """Ask the guard now.
 
         Raises:
@@ -656,58 +703,62 @@ class NodeWork:
             NodeLeftError: the operation was cancelled.
         """
         with self._cancellable():
-            if self._context.revives and await is_seen_down(self.node, self.site):
+            if self._context.revives_node and await is_confirmed_down(self.node, self.site):
                 restores = True
-            refusal = await self._guard.ask(self._patience(), restores=restores, step=step)
+            refusal = await self._guard_check.wait_for_permission(
+                self._guard_wait_timeout(), restores=restores, step=step
+            )
         if refusal:
             self._audit(step, f"refused: {refusal}")
             raise NodeFailedError("refused", f"{self.node}: {refusal}")
 
-    def _patience(self) -> float:
+    def _guard_wait_timeout(self) -> float:
         """Return how many seconds to wait until the raft groups are healthy. A new operation is refused at once."""
-        if not set(self.site.inventory().raft_services).isdisjoint(self.history.stopped()):
-            return STOPPED_PATIENCE
-        long = any(self._steps[step.id].limit >= LONG for step in self.record.steps if step.id in self._steps)
-        return PATIENCE if long or self._guard.taken else 0.0
+        if not set(self.site.inventory().raft_services).isdisjoint(self.history.stopped_services()):
+            return STOPPED_SERVICE_TIMEOUT
+        long = any(
+            self._steps[step.id].limit >= LONG_STEP_SECONDS for step in self.record.steps if step.id in self._steps
+        )
+        return LOST_VOTER_TIMEOUT if long or self._guard_check.counts_as_lost else 0.0
 
-    def _failed(
+    def _record_failure(
         self,
         started: StepRecord,
         id_: str,
         message: str,
-        acts: bool,
+        changes_node: bool,
         evidence: tuple[str, ...] = (),
         remedy: str = "",
     ) -> NodeFailedError:
         if id_ == "timeout" and not evidence and id_ not in self.machine_faults:
-            message, evidence, remedy = unfinished(message, "\n".join(self._printed))
-        still = self.site.stood_still(started.begin)
+            message, evidence, remedy = explain_hanging_step(message, "\n".join(self._step_output))
+        still = self.site.suspended_seconds(started.begin)
         if still:
             message = (
                 f"this host was suspended or paused for {still:.0f} s meanwhile, so the fault may not be "
                 f"{self.node}'s: {message}"
             )
         # The BMC may have carried out a command that it did not answer.
-        lost = acts and id_ in ("timeout", "bmc-unreachable", "bmc-reset", "ssh-lost", "uncertain")
-        self._end(started, StepResult.UNCERTAIN if lost else StepResult.FAILED, message)
-        if acts:
+        lost = changes_node and id_ in ("timeout", "bmc-unreachable", "bmc-reset", "ssh-lost", "uncertain")
+        self._end_step(started, StepResult.UNCERTAIN if lost else StepResult.FAILED, message)
+        if changes_node:
             self._audit(self._steps[started.id], f"{'uncertain' if lost else 'failed'}: {message}")
         return NodeFailedError(id_, message, evidence, remedy)
 
     # --- cancelling, holding and asking ------------------------------------------------------------------------------
 
-    def leave(self, reason: str) -> None:
+    def cancel(self, reason: str) -> None:
         """Cancel the node's part: finish a command that was already sent, interrupt waits and queries, and start
         nothing new."""
-        self._leave = reason
-        if self._committed and self._answer is not None and self._may_stop:
-            self.answer(STOP)
-        if self._task is None or self._committed:
+        self._cancel_reason = reason
+        if self._must_finish and self._pending_answer is not None and self._cancel_answers_question:
+            self.answer(ANSWER_STOP)
+        if self._task is None or self._must_finish:
             return
-        if not self._acting:
+        if not self._is_changing_node:
             self._task.cancel()
-        elif self._stop is not None:
-            self._stop()
+        elif self._stop_running_step is not None:
+            self._stop_running_step()
 
     def suspend(self) -> None:
         """Leave everything as it is: the engine stops and another one will continue."""
@@ -722,38 +773,38 @@ class NodeWork:
         return self._suspended
 
     @property
-    def left(self) -> str:
+    def cancel_reason_in_effect(self) -> str:
         """Return why the operation was cancelled. "" if it was not, or if the node's part is finished anyway."""
-        return "" if self._committed else self._leave
+        return "" if self._must_finish else self._cancel_reason
 
     @property
     def is_cancelled(self) -> bool:
         """Whether the operation was cancelled, even if the node's part is finished anyway."""
-        return bool(self._leave)
+        return bool(self._cancel_reason)
 
     @property
     def committed(self) -> bool:
         """Whether `commit` was called."""
-        return self._for_good
+        return self._committed_explicitly
 
     def commit(self) -> None:
         """Finish the node's part from now on: it can no longer be cancelled or held."""
-        self._committed = self._for_good = True
+        self._must_finish = self._committed_explicitly = True
 
     def uncommit(self) -> None:
         """End `commit`: the node is in a state in which it can be left."""
-        self._committed = self._for_good = False
+        self._must_finish = self._committed_explicitly = False
 
     @contextlib.contextmanager
-    def uncancelled(self) -> Iterator[None]:
+    def defer_cancel(self) -> Iterator[None]:
         """Finish the enclosed steps before a cancel takes effect."""
-        before, self._committed = self._committed, True
+        before, self._must_finish = self._must_finish, True
         try:
             yield
         finally:
-            self._committed = before
+            self._must_finish = before
 
-    async def ask(
+    async def ask_operator(
         self,
         question: str,
         answers: Mapping[str, str] | tuple[str, ...],
@@ -763,20 +814,20 @@ class NodeWork:
     ) -> str:
         """Hold the node until a person gives one of `answers`, each with what it does: "erase them". The screen takes
         the `destroying` ones only with the node's name. The wait does not count against the step's time limit.
-        `undisturbed`: nothing was done to the node yet, so a cancel counts as `STOP` even after `commit`.
+        `undisturbed`: nothing was done to the node yet, so a cancel counts as `ANSWER_STOP` even after `commit`.
 
         Raises:
             NodeLeftError: the operation was cancelled instead.
         """
-        if self._is_left():
-            raise NodeLeftError(self._left())
-        if undisturbed and self._leave:
-            return STOP
-        self._may_stop = undisturbed
-        self.waits += 1
-        self._answer = asyncio.get_running_loop().create_future()
+        if self._is_cancel_in_effect():
+            raise NodeCancelledError(self._cancel_message())
+        if undisturbed and self._cancel_reason:
+            return ANSWER_STOP
+        self._cancel_answers_question = undisturbed
+        self.wait_count += 1
+        self._pending_answer = asyncio.get_running_loop().create_future()
         meanings = tuple(answers.values()) if isinstance(answers, Mapping) else ()
-        self.update(
+        self.update_record(
             state=OperationState.HELD,
             question=question,
             answers=tuple(answers),
@@ -784,30 +835,30 @@ class NodeWork:
             destroying=destroying,
         )
         self.log(f"held: {self.record.whole_question}")
-        await self._context.intent()
+        await self._context.flush_journal()
         try:
-            with self.unlimited():
-                answer = await self._answer
+            with self.pause_timeout():
+                answer = await self._pending_answer
         except asyncio.CancelledError:
             self._uncancel()
-            raise NodeLeftError(self._left()) from None
+            raise NodeCancelledError(self._cancel_message()) from None
         finally:
-            self._answer = None
-        self.update(state=OperationState.RUNNING, question="", answers=(), meanings=(), destroying=())
+            self._pending_answer = None
+        self.update_record(state=OperationState.RUNNING, question="", answers=(), meanings=(), destroying=())
         self.log(f"answered: {answer}")
         return answer
 
     def answer(self, answer: str) -> bool:
         """Take a person's answer. Return False if nothing is asked or the answer is not allowed."""
-        if self._answer is None or self._answer.done() or answer not in self.record.answers:
+        if self._pending_answer is None or self._pending_answer.done() or answer not in self.record.answers:
             return False
-        self._answer.set_result(answer)
+        self._pending_answer.set_result(answer)
         return True
 
     @contextlib.contextmanager
-    def unlimited(self) -> Iterator[None]:
+    def pause_timeout(self) -> Iterator[None]:
         """Suspend the running step's time limit while it waits for a person, or in a queue."""
-        limit, loop = self._limit, asyncio.get_running_loop()
+        limit, loop = self._step_timeout, asyncio.get_running_loop()
         when = limit.when() if limit is not None else None
         if limit is None or when is None or limit.expired():
             yield
@@ -819,25 +870,25 @@ class NodeWork:
         finally:
             limit.reschedule(loop.time() + left)
 
-    async def _open_gate(self) -> None:
+    async def _wait_while_held_or_lent(self) -> None:
         """Wait while the operation is held, unless the node's part must be finished, and while the node is lent."""
         try:
-            if not self._committed:
-                self.waits += self._context.held()
-                await self._context.gate()
-            if not self._is_left() and (steps := await self._context.regain()) is not None:
-                self.waits += 1
-                self._plan(steps)  # it may have been drained meanwhile
+            if not self._must_finish:
+                self.wait_count += self._context.is_held()
+                await self._context.wait_while_held()
+            if not self._is_cancel_in_effect() and (steps := await self._context.wait_while_lent()) is not None:
+                self.wait_count += 1
+                self._set_steps(steps)  # it may have been drained meanwhile
         except asyncio.CancelledError:
-            if not self._leave:
+            if not self._cancel_reason:
                 raise
             self._uncancel()
-        if self._is_left():
-            raise NodeLeftError(self._left())
+        if self._is_cancel_in_effect():
+            raise NodeCancelledError(self._cancel_message())
 
-    def _is_left(self) -> bool:
-        # A method, because `leave` sets it while a step is awaited.
-        return bool(self.left)
+    def _is_cancel_in_effect(self) -> bool:
+        # A method, because `cancel` sets it while a step is awaited.
+        return bool(self.cancel_reason_in_effect)
 
     def _uncancel(self) -> None:
         if self._suspended:
@@ -846,54 +897,54 @@ class NodeWork:
         assert current is not None
         current.uncancel()
 
-    def _left(self) -> str:
+    def _cancel_message(self) -> str:
         acted = [step for step in self.record.steps if step.result is StepResult.DONE and step.effect.changes]
         if not acted:
-            return f"{self._leave}; nothing had been changed"
-        return f'{self._leave} after "{acted[-1].text}", without waiting for its effect'
+            return f"{self._cancel_reason}; nothing had been changed"
+        return f'{self._cancel_reason} after "{acted[-1].text}", without waiting for its effect'
 
     # --- the record --------------------------------------------------------------------------------------------------
 
-    def update(self, **fields: object) -> None:
+    def update_record(self, **fields: object) -> None:
         """Change the node's record ("before", "after", "message" ...)."""
-        for name in fields.keys() & _QUOTING:
+        for name in fields.keys() & _FIELDS_WITH_PROGRAM_OUTPUT:
             value = fields[name]
             fields[name] = (
                 tuple(map(clean_text, value)) if isinstance(value, tuple) else clean_text(str(value), own=True)
             )
         self.record = msgspec.structs.replace(self.record, **fields)
-        self._context.keep(self.whole)
+        self._context.save_record(self.full_record)
 
     @property
-    def whole(self) -> NodeRecord:
+    def full_record(self) -> NodeRecord:
         """The record to save. It keeps the steps of an earlier run until this run reaches them: if the engine
         restarts, the next one must know that a disk was wiped."""
-        steps = (*self.history.unmet(), *self.record.steps)
+        steps = (*self.history.unreached_steps(), *self.record.steps)
         return msgspec.structs.replace(self.record, steps=steps, phases=self._phases.of(steps, self.record.state))
 
-    def skip(self, id_: str, message: str, value: str = "") -> None:
+    def skip_step(self, id_: str, message: str, value: str = "") -> None:
         """Record that a planned step is not needed."""
-        step, prior = self._steps[id_], self.history.before(id_)
+        step, prior = self._steps[id_], self.history.from_earlier_run(id_)
         now = time.time()
         command = prior.command if prior is not None else step.command  # the node's BMC may have changed since
         record = msgspec.structs.replace(
             record_of(step, now), command=command, end=now, result=StepResult.SKIPPED, message=message, value=value
         )
-        self.update(steps=(*self.record.steps, record))
+        self.update_record(steps=(*self.record.steps, record))
 
-    def done_before(self, id_: str) -> None:
+    def record_as_done_earlier(self, id_: str) -> None:
         """Record that an earlier run did a step, or did not need it."""
-        earlier = self.history.before(id_)
+        earlier = self.history.from_earlier_run(id_)
         if earlier is not None and earlier.result is StepResult.DONE:
-            self.update(steps=(*self.record.steps, earlier))
+            self.update_record(steps=(*self.record.steps, earlier))
         else:
-            self.skip(id_, "done before the engine was restarted", value="true")
+            self.skip_step(id_, "done before the engine was restarted", value="true")
 
     def is_planned(self, id_: str) -> bool:
         """Whether a step is one of this node's."""
         return id_ in self._steps
 
-    def limit(self, id_: str) -> float:
+    def timeout_of(self, id_: str) -> float:
         """Return the seconds that a planned step may take."""
         return self._steps[id_].limit
 
@@ -902,95 +953,99 @@ class NodeWork:
         """Whether a script has started the operation, so that nobody answers a question."""
         return self._context.unattended
 
-    def retry(self, id_: str, fault: str) -> bool:
+    def should_retry(self, id_: str, fault: str) -> bool:
         """Whether a step is tried again after a fault that may pass. If so, that is counted and logged."""
         allowed = self._steps[id_].retries
-        if self.left or self._retries[id_] >= allowed:
+        if self.cancel_reason_in_effect or self._retries_by_step[id_] >= allowed:
             return False
-        self._retries[id_] += 1
-        attempt = self._retries[id_] + 1
+        self._retries_by_step[id_] += 1
+        attempt = self._retries_by_step[id_] + 1
         self.log(f"{fault.removesuffix('.')}. Trying again (attempt {attempt} of {allowed + 1}).", own=False)
         return True
 
-    def amend(self, result: StepResult, message: str) -> None:
+    def correct_last_step(self, result: StepResult, message: str) -> None:
         """Correct the result of the last step: it ran, but found something that changes the result."""
         *others, last = self.record.steps
-        self.update(
+        self.update_record(
             steps=(*others, msgspec.structs.replace(last, result=result, message=clean_text(message, own=True)))
         )
 
-    def progress(self, text: str, percent: float | None = None) -> None:
+    def show_progress(self, text: str, percent: float | None = None) -> None:
         """Show what the running step does now. Sent at most twice a second."""
         now = time.monotonic()
-        if now - self._reported < PROGRESS_PACE or not self.record.steps:
+        if now - self._progress_sent_at < PROGRESS_INTERVAL or not self.record.steps:
             return
         *others, last = self.record.steps
-        self._said = text
-        text = clean_line(f"{self._risk}; {text}" if self._risk and text else self._risk or text, 200, own=True)
+        self._progress_text = text
+        text = clean_line(
+            f"{self._quorum_risk}; {text}" if self._quorum_risk and text else self._quorum_risk or text, 200, own=True
+        )
         if (last.progress, last.percent) == (text, percent):
             return
-        self._reported = now
+        self._progress_sent_at = now
         last = msgspec.structs.replace(last, progress=text, percent=percent)
         self.record = msgspec.structs.replace(self.record, steps=(*others, last))
-        self._context.show(self.whole)
+        self._context.publish_record(self.full_record)
 
-    def _at_risk(self, risk: str) -> None:
+    def _show_quorum_risk(self, risk: str) -> None:
         """Show beside the progress which raft groups need the node back: the next step will wait for them."""
-        self._risk, self._reported = risk, 0.0
-        self.progress(self._said)
+        self._quorum_risk, self._progress_sent_at = risk, 0.0
+        self.show_progress(self._progress_text)
 
-    def say_waiting(self, text: str) -> None:
+    def show_waiting_reason(self, text: str) -> None:
         """Show the reason for waiting in place of the record's message, and restore that message afterwards."""
         if not text:
-            if self._before_waiting is not None:
-                self.record = msgspec.structs.replace(self.record, message=self._before_waiting)
-                self._before_waiting = None
+            if self._message_before_waiting is not None:
+                self.record = msgspec.structs.replace(self.record, message=self._message_before_waiting)
+                self._message_before_waiting = None
             return
-        if self._before_waiting is None:
-            self.waits += 1
-            self._before_waiting = self.record.message
+        if self._message_before_waiting is None:
+            self.wait_count += 1
+            self._message_before_waiting = self.record.message
         if text != self.record.message:
-            self.update(message=text)
+            self.update_record(message=text)
 
     def log(self, text: str, *, own: bool = True) -> None:
         """Send lines that the step printed to the clients. Lines that are not its `own` cannot explain its failure."""
         text = clean_text(text, lines=len(text) + 1)
-        self._printed.extend(text.splitlines() if own else ())
-        self.site.ledger.log(self.number, self.node, text)
+        self._step_output.extend(text.splitlines() if own else ())
+        self.site.recorder.log(self.operation_number, self.node, text)
 
-    def log_attempt(self, reason: str) -> None:
+    def log_ssh_wait(self, reason: str) -> None:
         """Log why SSH does not answer yet, once for as long as the reason stays the same."""
-        if reason != self._attempt:
-            self._attempt = reason
+        if reason != self._ssh_wait_reason:
+            self._ssh_wait_reason = reason
             self.log(f"waiting for SSH: {reason}")
 
-    def tell(self, payload: Payload) -> None:
+    def record_event(self, payload: Payload) -> None:
         """Record a new fact about the node."""
-        self.site.ledger.tell(self.node, f"operation {self.number}", payload)
+        self.site.recorder.record_event(self.node, f"operation {self.operation_number}", payload)
 
     def audit(self, text: str, *, before: str = "", after: str = "", result: str = "done") -> None:
         """Audit a change that no step of the plan could name."""
-        self.site.ledger.audit(
-            self.by,
+        self.site.recorder.audit(
+            self.user,
             self.node,
             text,
             result,
             origin=self._context.origin,
-            operation=self.number,
+            operation=self.operation_number,
             before=before,
             after=after,
         )
 
-    def _end(self, started: StepRecord, result: StepResult, message: str) -> None:
+    def _end_step(self, started: StepRecord, result: StepResult, message: str) -> None:
         last = self.record.steps[-1]
         ended = msgspec.structs.replace(last, end=time.time(), result=result, message=clean_text(message, own=True))
-        self.update(steps=(*self.record.steps[:-1], ended))
+        self.update_record(steps=(*self.record.steps[:-1], ended))
 
     def _audit(self, step: Step, result: str) -> None:
         """Audit what a step has sent. If that is nothing, or was sent in a way that is not recorded, audit its planned
         command."""
-        text, result = self._sent.take() or step.command, clean_text(result, own=True)
-        self.site.ledger.audit(self.by, self.node, text, result, origin=self._context.origin, operation=self.number)
+        text, result = self._sent_commands.pop_text() or step.command, clean_text(result, own=True)
+        self.site.recorder.audit(
+            self.user, self.node, text, result, origin=self._context.origin, operation=self.operation_number
+        )
 
-    def _last_step(self) -> str:
+    def _describe_last_step(self) -> str:
         return f'"{self.record.steps[-1].text}"' if self.record.steps else "the beginning"

@@ -28,35 +28,36 @@ from plasmatui.model.phases import ended
 from plasmatui.model.retries import kept_steps
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.operations.kind import Leaves
-from plasmatui.operations.kind_registry import kind_of, order_of, word_of
+from plasmatui.operations.kind import FinalState
+from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
 from plasmatui.operations.runner.console_typing import without_own_typing
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.flake_locking import building_from
-from plasmatui.operations.runner.inserted_iso import eject_at_end, has_iso
-from plasmatui.operations.runner.node_claims import Access, Claim, Pause, booted_until, is_touched
+from plasmatui.operations.runner.flake_locking import site_for_order
+from plasmatui.operations.runner.inserted_iso import eject_leftover_iso, has_inserted_iso
+from plasmatui.operations.runner.node_claims import Claim, NodeAccess, PauseReason, has_touched_node, last_boot_ended_at
 from plasmatui.operations.runner.node_in_use import times_served
-from plasmatui.operations.runner.node_lending import Claimant, Sharing
+from plasmatui.operations.runner.node_lending import Claimant, NodeLending
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.pacing import Budget, Starts
-from plasmatui.operations.runner.plan_contract import WIPED, Contract, running_of
-from plasmatui.operations.runner.rollout import OneAtATime, Turns, Waves
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.pacing import BandwidthBudget, StartLimiter
+from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX, PlanContract, running_system_digest
+from plasmatui.operations.runner.rollout import OneAtATime, Waves, WaveScheduler
+from plasmatui.operations.runner.site_access import SiteAccess
 
-BATCH: Final = 64
+MAX_STARTS_PER_TICK: Final = 64
 """Number of nodes to start before the event loop runs other tasks."""
 
 
 @dataclass
-class _Wait:
-    """A node that has waited for other operations. `boot`: as it was then. `last`: the highest of their numbers."""
+class _QueuedNode:
+    """A node that has waited for other operations. `boot_when_queued`: as it was then. `last_holder`: the highest of
+    their numbers."""
 
-    boot: tuple[str, str]
-    last: int = 0
+    boot_when_queued: tuple[str, str]
+    last_holder: int = 0
 
 
-class Run:
+class OperationRun:
     """One operation of the runner.
 
     Args:
@@ -67,103 +68,105 @@ class Run:
     def __init__(
         self,
         record: OperationRecord,
-        site: Site,
-        sharing: Sharing,
-        budget: Budget,
+        site: SiteAccess,
+        lending: NodeLending,
+        budget: BandwidthBudget,
         *,
         resumed: bool,
     ) -> None:
         self.header = msgspec.structs.replace(record, nodes=(), size=len(record.nodes))
         self.task: asyncio.Task[None] | None = None
         site = without_own_typing(site, record.by, record.origin, until=record.begin)
-        self._site = site = building_from(site, order_of(record))
-        self._sharing = sharing
-        self._budget = budget
+        self._site = site = site_for_order(site, order_of(record))
+        self._lending = lending
+        self._bandwidth_budget = budget
         self._resumed = resumed
-        self._begun = frozenset(node.node for node in record.nodes if node.steps)
+        self._nodes_started_earlier = frozenset(node.node for node in record.nodes if node.steps)
         self._order = order_of(record)
         self._kind = kind_of(self._order)
-        self._contract = Contract(self._order, site, len(record.nodes))
-        self._index = {node.node: place for place, node in enumerate(record.nodes)}
-        self.peers = frozenset(self._index)
-        self._claimant = Claimant(self._order, self.peers)
-        self._waits: dict[str, _Wait] = {}
-        self._at_gate: set[str] = set()
-        self._paced = False  # the pace has held a node back
-        self._lent: set[str] = set()  # since they were last reserved
-        self._states = Counter(node.state for node in record.nodes)
+        self._contract = PlanContract(self._order, site, len(record.nodes))
+        self._index_by_node = {node.node: place for place, node in enumerate(record.nodes)}
+        self.all_nodes = frozenset(self._index_by_node)
+        self._claimant = Claimant(self._order, self.all_nodes)
+        self._queued_nodes: dict[str, _QueuedNode] = {}
+        self._nodes_waiting_for_release: set[str] = set()
+        self._was_slowed_by_pace = False  # the pace has held a node back
+        self._lent_nodes: set[str] = set()  # since they were last reserved
+        self._node_count_by_state = Counter(node.state for node in record.nodes)
         racks = {node.name: node.rack for node in site.inventory().nodes.values()}
-        waves = self._waves(())
-        self._turns = Turns(waves, self._regroup if self._kind.canary else None)
+        waves = self._plan_waves(())
+        self._turns = WaveScheduler(waves, self._regroup_waves if self._kind.uses_canary else None)
         failed = (node.node for node in record.nodes if node.state is OperationState.FAILED and node.disturbed)
         self._one_at_a_time = OneAtATime(next(failed, ""))
         untried = {node.node for node in record.nodes if node.state.ended and not node.disturbed}
         turn = {node: number for number, wave in enumerate(waves, 1) for node in wave if node not in untried}
-        self._nodes = [msgspec.structs.replace(node, wave=node.wave or turn.get(node.node, 0)) for node in record.nodes]
-        self._unstarted = deque(self._index)
+        self._node_records = [
+            msgspec.structs.replace(node, wave=node.wave or turn.get(node.node, 0)) for node in record.nodes
+        ]
+        self._unstarted = deque(self._index_by_node)
         pace = Pace(len(record.nodes)) if waves else record.pace  # nodes that take turns are all started at once
-        self._starts = Starts(pace, racks)
-        self._works: dict[str, NodeWork] = {}
+        self._start_limiter = StartLimiter(pace, racks)
+        self._work_by_node: dict[str, NodeWork] = {}
         self._tasks: set[asyncio.Task[None]] = set()
-        self._disturbed: set[str] = set()
-        self._states_before: dict[str, str] = {}
-        self._left_in_drive: dict[str, str] = {}  # why an ISO was not ejected, by node
-        self._leave = ""
-        self._stopped = False
-        self._news = asyncio.Event()
-        self._open = asyncio.Event()
+        self._nodes_disrupted_earlier: set[str] = set()
+        self._status_before_by_node: dict[str, str] = {}
+        self._eject_problems: dict[str, str] = {}  # why an ISO was not ejected, by node
+        self._cancel_reason = ""
+        self._is_suspended = False
+        self._changed = asyncio.Event()
+        self._not_held = asyncio.Event()
         if not record.held:
-            self._open.set()
+            self._not_held.set()
 
     @property
     def record(self) -> OperationRecord:
         """The operation with all of its nodes. This takes time in proportion to their number, unlike `header`."""
-        return msgspec.structs.replace(self.header, nodes=tuple(self._nodes))
+        return msgspec.structs.replace(self.header, nodes=tuple(self._node_records))
 
-    def _waves(self, without: Collection[str]) -> Waves:
-        nodes = tuple(node for node in self._index if node not in without)
+    def _plan_waves(self, without: Collection[str]) -> Waves:
+        nodes = tuple(node for node in self._index_by_node if node not in without)
         return self._kind.waves(self._order, nodes, self._site) if self._kind.waves is not None else ()
 
-    def _regroup(self, without: Collection[str]) -> Waves:
+    def _regroup_waves(self, without: Collection[str]) -> Waves:
         """Return the waves without some nodes. Once a node was disrupted, the records keep their numbers."""
-        waves = self._waves(without)
-        if not any(node.disturbed for node in self._nodes):
+        waves = self._plan_waves(without)
+        if not any(node.disturbed for node in self._node_records):
             turn = {node: number for number, wave in enumerate(waves, 1) for node in wave}
-            for node in [each for each in self._nodes if each.wave != turn.get(each.node, 0)]:
-                if (work := self._works.get(node.node)) is not None:
-                    work.update(wave=turn.get(node.node, 0))
+            for node in [each for each in self._node_records if each.wave != turn.get(each.node, 0)]:
+                if (work := self._work_by_node.get(node.node)) is not None:
+                    work.update_record(wave=turn.get(node.node, 0))
                 else:
-                    self._keep(msgspec.structs.replace(node, wave=turn.get(node.node, 0)))
+                    self._save_record(msgspec.structs.replace(node, wave=turn.get(node.node, 0)))
         return waves
 
-    def publish(self) -> None:
+    def publish_and_claim_nodes(self) -> None:
         """Publish the results that are known at the start, and take the nodes that it may have."""
         number = self.header.number
-        for index, node in enumerate(self._nodes):
+        for index, node in enumerate(self._node_records):
             if node.state.ended:
                 continue
-            if self._had_it_last(node):
-                self._sharing.pass_to(node.node, self)
-            elif (claim := self._claim(node)).holder:
-                self._nodes[index] = self._queued(node, claim)
-        self._set_state()
-        self._site.ledger.changed(self.record)
-        for node in self._nodes:
+            if self._was_last_to_work_on(node):
+                self._lending.hand_over(node.node, self)
+            elif (claim := self._claim_node(node)).holder:
+                self._node_records[index] = self._mark_as_queued(node, claim)
+        self._update_held_state()
+        self._site.recorder.save_operation(self.record)
+        for node in self._node_records:
             if not node.behind:
-                self._touch(node)
+                self._update_node_state(node)
             if node.state.ended:
-                self._turns.ended(node)
-            elif self._was_disturbed(node):
-                self._disturbed.add(node.node)
-                self._site.guard.resume(node.node, number)
+                self._turns.mark_ended(node)
+            elif self._was_disrupted(node):
+                self._nodes_disrupted_earlier.add(node.node)
+                self._site.guard.resume_as_lost(node.node, number)
 
-    def _had_it_last(self, node: NodeRecord) -> bool:
+    def _was_last_to_work_on(self, node: NodeRecord) -> bool:
         """Whether this operation was at work on a node when the engine ended, although an earlier one has it, too."""
         if not self._resumed or not node.steps or node.steps[-1].effect is Effect.QUEUES:
             return False
-        return self._sharing.is_untouched(node.node)
+        return self._lending.is_untouched(node.node)
 
-    def _was_disturbed(self, node: NodeRecord) -> bool:
+    def _was_disrupted(self, node: NodeRecord) -> bool:
         """Whether an earlier run of this operation disrupted the node, which may still be out of service."""
         if not self._resumed or not node.steps:
             return False
@@ -174,105 +177,117 @@ class Run:
         begun = {step.id for step in node.steps}
         return any(step.disruptive and step.id in begun for step in steps)
 
-    def unended(self) -> tuple[str, ...]:
+    def unfinished_nodes(self) -> tuple[str, ...]:
         """Return the nodes that have not ended."""
-        return tuple(node.node for node in self._nodes if not node.state.ended)
+        return tuple(node.node for node in self._node_records if not node.state.ended)
 
     def has_begun(self, node: str) -> bool:
         """Whether any step was started for a node, by this engine or an earlier one."""
-        return node in self._works or node in self._begun
+        return node in self._work_by_node or node in self._nodes_started_earlier
 
-    def finishes(self, node: str) -> bool:
+    def is_too_far_for_lock(self, node: str) -> bool:
         """Whether the node's part has gone too far for a lock to stop it."""
-        return not self._works[node].stops_at_lock if node in self._works else is_touched(self.row(node))
+        return (
+            not self._work_by_node[node].stops_at_lock
+            if node in self._work_by_node
+            else has_touched_node(self.node_record(node))
+        )
 
-    # --- for `Sharing` --------------------------------------------------------------------------------------------
+    # --- for `NodeLending` --------------------------------------------------------------------------------------------
 
-    def row(self, node: str) -> NodeRecord:
-        return self._nodes[self._index[node]]
+    def node_record(self, node: str) -> NodeRecord:
+        return self._node_records[self._index_by_node[node]]
 
-    def pause(self, node: str) -> Pause:
-        work = self._works.get(node)
-        if self.header.held and (work is None or node in self._at_gate):
-            return Pause.HELD
+    def pause_reason(self, node: str) -> PauseReason:
+        work = self._work_by_node.get(node)
+        if self.header.held and (work is None or node in self._nodes_waiting_for_release):
+            return PauseReason.HELD
         if work is None:
-            slow = self._kind.resumes or self.header.pace.stagger > 0  # else its turn comes within seconds
-            return Pause.PACE if slow and self._paced and node not in self._begun else Pause.NONE
-        return Pause.GUARD if work.waits_for_guard else Pause.NONE
+            slow = self._kind.is_resumable or self.header.pace.stagger > 0  # else its turn comes within seconds
+            return (
+                PauseReason.NOT_ITS_TURN
+                if slow and self._was_slowed_by_pace and node not in self._nodes_started_earlier
+                else PauseReason.NONE
+            )
+        return PauseReason.WAITS_FOR_GUARD if work.waits_for_guard else PauseReason.NONE
 
-    def lent(self, node: str, borrower: OperationRecord) -> None:
-        self._lent.add(node)
-        if node in self._works:
-            self._works[node].interruptions += 1
-        elif isinstance(self._order, PowerOrder) and kind_of(order_of(borrower)).powers:
-            self._end(_cancelled(self.row(node), f"the later operation {borrower.number} took its place"))
+    def on_node_lent(self, node: str, borrower: OperationRecord) -> None:
+        self._lent_nodes.add(node)
+        if node in self._work_by_node:
+            self._work_by_node[node].times_lent += 1
+        elif isinstance(self._order, PowerOrder) and kind_of(order_of(borrower)).powers_on:
+            self._end_node(
+                _as_cancelled(self.node_record(node), f"the later operation {borrower.number} took its place")
+            )
             self.wake()
 
-    def got(self, node: str) -> None:
-        self._touch(self.row(node))
+    def on_node_acquired(self, node: str) -> None:
+        self._update_node_state(self.node_record(node))
 
     # --- requests -------------------------------------------------------------------------------------------------
 
     def wake(self) -> None:
         """Check again which nodes may start, because something changed."""
-        self._news.set()
+        self._changed.set()
 
     def cancel(self, reason: str) -> None:
         """Start nothing more, and interrupt what can be interrupted safely."""
-        if self._leave:
+        if self._cancel_reason:
             return
-        self._leave = reason
-        self._interrupt(self.unended(), reason)
-        self._open.set()
+        self._cancel_reason = reason
+        self._interrupt(self.unfinished_nodes(), reason)
+        self._not_held.set()
 
     def cancel_nodes(self, nodes: Collection[str], reason: str) -> None:
         """Cancel some nodes, as `cancel` does for all. Where nodes depend on each other, as in a restore, the others
         stop too."""
-        unended = [node for node in self.unended() if node in nodes]
+        unended = [node for node in self.unfinished_nodes() if node in nodes]
         if self._order.turns(1):
             for node in unended:
-                self._turns.withdraw(node)
+                self._turns.mark_withdrawn(node)
         self._interrupt(unended, reason)
 
     def _interrupt(self, nodes: Collection[str], reason: str) -> None:
         for name in nodes:
-            if name in self._works:
-                self._works[name].leave(reason)
+            if name in self._work_by_node:
+                self._work_by_node[name].cancel(reason)
             else:
-                self._end(_cancelled(self._nodes[self._index[name]], f"{reason} before it started"))
+                self._end_node(
+                    _as_cancelled(self._node_records[self._index_by_node[name]], f"{reason} before it started")
+                )
         self.wake()
 
     def hold(self, reason: str) -> None:
         """Start nothing more until `release`."""
-        self._open.clear()
+        self._not_held.clear()
         self.header = msgspec.structs.replace(self.header, held=reason)
-        self._set_state()
-        self._site.ledger.changed(self.header)
-        self._sharing.wake()
+        self._update_held_state()
+        self._site.recorder.save_operation(self.header)
+        self._lending.wake_waiters()
 
     def release(self) -> None:
         """Continue after `hold`."""
         self.header = msgspec.structs.replace(self.header, held="")
-        self._set_state()
-        self._site.ledger.changed(self.header)
-        self._open.set()
+        self._update_held_state()
+        self._site.recorder.save_operation(self.header)
+        self._not_held.set()
         self.wake()
 
     def answer(self, node: str, answer: str) -> bool:
         """Pass on a person's answer for a held node. Return False if the node asks nothing or does not accept this
         answer."""
-        work = self._works.get(node)
+        work = self._work_by_node.get(node)
         return work is not None and work.answer(answer)
 
-    def stop(self) -> None:
+    def stop_for_shutdown(self) -> None:
         """Stop, because the engine stops."""
-        if not self._kind.resumes:
+        if not self._kind.is_resumable:
             self.cancel("the engine was stopped")
             return
-        self._stopped = True
-        for work in self._works.values():
+        self._is_suspended = True
+        for work in self._work_by_node.values():
             work.suspend()
-        self._open.set()
+        self._not_held.set()
         self.wake()
 
     # --- the run --------------------------------------------------------------------------------------------------
@@ -280,19 +295,19 @@ class Run:
     async def run(self) -> None:
         """Start nodes at the allowed pace until all have ended."""
         try:
-            while not self._stopped:
-                self._news.clear()
-                pause = self._start_ready()
-                if not self._unended:
+            while not self._is_suspended:
+                self._changed.clear()
+                pause = self._start_ready_nodes()
+                if not self._unfinished_count:
                     break
                 try:
                     async with asyncio.timeout(pause):
-                        await self._news.wait()
+                        await self._changed.wait()
                 except TimeoutError:
                     pass
             if self._tasks:
                 await asyncio.wait(self._tasks)
-            await self._eject_rest()
+            await self._eject_remaining_isos()
         except asyncio.CancelledError:
             for task in self._tasks:
                 task.cancel()
@@ -300,26 +315,31 @@ class Run:
                 await asyncio.wait(self._tasks)
             raise
         finally:
-            if not self._stopped:
+            if not self._is_suspended:
                 self._finish()
 
-    def _start_ready(self) -> float | None:
+    def _start_ready_nodes(self) -> float | None:
         """Start every node that may start now. Return the seconds until another one may, or None if that depends on
         an event."""
         begun = 0
         passed: list[str] = []
         try:
             while self._unstarted:
-                node = self._nodes[self._index[self._unstarted[0]]]
+                node = self._node_records[self._index_by_node[self._unstarted[0]]]
                 if node.state is OperationState.WAITING:
-                    pause = max(self._starts.wait(), self._budget.wait() if self._kind.downloads else 0.0)
-                    self._paced |= pause > 0 or self._starts.full or not self._starts.fits(node.node)
-                    if self._leave or not self._open.is_set() or self._starts.full:
+                    pause = max(
+                        self._start_limiter.seconds_until_next_start(),
+                        self._bandwidth_budget.seconds_until_free() if self._kind.downloads_image else 0.0,
+                    )
+                    self._was_slowed_by_pace |= (
+                        pause > 0 or self._start_limiter.is_full or not self._start_limiter.has_room_in_rack(node.node)
+                    )
+                    if self._cancel_reason or not self._not_held.is_set() or self._start_limiter.is_full:
                         return None
-                    if pause > 0 or begun == BATCH:
+                    if pause > 0 or begun == MAX_STARTS_PER_TICK:
                         return pause
-                    if self._starts.fits(node.node) and self._lock(node):
-                        self._start(node)
+                    if self._start_limiter.has_room_in_rack(node.node) and self._try_acquire_node(node):
+                        self._start_node(node)
                         begun += 1
                     else:
                         passed.append(node.node)
@@ -328,47 +348,57 @@ class Run:
         finally:
             self._unstarted.extendleft(reversed(passed))
 
-    def _lock(self, node: NodeRecord) -> bool:
+    def _try_acquire_node(self, node: NodeRecord) -> bool:
         """Take a node. While another operation has it, show that in its record, or end it if waiting has no point."""
-        name, had = node.node, self._sharing.holder(node.node) == self.header.number
-        claim = self._claim(node)
-        if claim.access is Access.WAITS:
+        name, had = node.node, self._lending.holder(node.node) == self.header.number
+        claim = self._claim_node(node)
+        if claim.access is NodeAccess.WAITS:
             if node.behind != claim.holder:
-                self._keep(self._queued(node, claim))
+                self._save_record(self._mark_as_queued(node, claim))
             return False
-        if claim.access is Access.CUTS_IN:
+        if claim.access is NodeAccess.CUTS_IN:
             why = f"{name}: operation {claim.holder} began to wait for this machine after the command was run"
-            self._void(node, why)
-        elif claim.access is Access.REFUSED:
-            self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=claim.text))
-        elif self._has_booted(name) and not self._locked(name):
-            self._void(node, f"{name} has booted since the command was run")
+            self._fail_as_obsolete(node, why)
+        elif claim.access is NodeAccess.REFUSED:
+            self._end_node(
+                msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=claim.text)
+            )
+        elif self._has_booted_since_request(name) and not self._why_locked(name):
+            self._fail_as_obsolete(node, f"{name} has booted since the command was run")
         elif self._is_back_in_service(node):
-            self._void(node, f"{name} has been put into service since the retry was confirmed")
+            self._fail_as_obsolete(node, f"{name} has been put into service since the retry was confirmed")
         else:
-            if name in self._waits:
-                self._keep(msgspec.structs.replace(node, message="", behind=0, basis=self._rebased(node)))
+            if name in self._queued_nodes:
+                self._save_record(
+                    msgspec.structs.replace(node, message="", behind=0, basis=self._basis_after_waiting(node))
+                )
             if not had:
-                self.got(name)
+                self.on_node_acquired(name)
             return True
         return False
 
-    def _claim(self, node: NodeRecord) -> Claim:
+    def _claim_node(self, node: NodeRecord) -> Claim:
         cuts_into = node.basis.awaited if node.basis is not None else 0
-        return self._sharing.take(self._claimant, node.node, self, cuts_into=cuts_into)
+        return self._lending.try_acquire(self._claimant, node.node, self, cuts_into=cuts_into)
 
-    def _queued(self, node: NodeRecord, claim: Claim) -> NodeRecord:
-        wait = self._waits.setdefault(node.node, _Wait(self._boot(node.node)))
-        wait.last = max(wait.last, claim.holder)
+    def _mark_as_queued(self, node: NodeRecord, claim: Claim) -> NodeRecord:
+        wait = self._queued_nodes.setdefault(node.node, _QueuedNode(self._boot_number_and_id(node.node)))
+        wait.last_holder = max(wait.last_holder, claim.holder)
         return msgspec.structs.replace(node, message=claim.text, behind=claim.holder)
 
-    def _rebased(self, node: NodeRecord) -> Basis | None:
+    def _basis_after_waiting(self, node: NodeRecord) -> Basis | None:
         """Return the basis of a node that has waited. The system that it got from the operations which its plan named
         is no surprise, except to a rollback, which has chosen its target by the system before."""
         basis = node.basis
-        if basis is None or self._waits[node.node].last > basis.behind or isinstance(self._order, RollbackOrder):
+        if (
+            basis is None
+            or self._queued_nodes[node.node].last_holder > basis.behind
+            or isinstance(self._order, RollbackOrder)
+        ):
             return basis
-        return msgspec.structs.replace(basis, running=basis.running and running_of(self._site.state(node.node)))
+        return msgspec.structs.replace(
+            basis, running=basis.running and running_system_digest(self._site.state(node.node))
+        )
 
     def _is_back_in_service(self, node: NodeRecord) -> bool:
         """Whether the steps that a retry has kept have ended while it waited."""
@@ -377,114 +407,122 @@ class Run:
         service = ServiceHistory(times_served(node.node, self._site.memory))
         return not kept_steps(self._contract.steps_of(node.node), node, service)
 
-    def _has_booted(self, node: str) -> bool:
+    def _has_booted_since_request(self, node: str) -> bool:
         """Whether a power command is obsolete, because the node has booted since. A machine that boots by itself counts
         only if the command has waited for another operation: one in a boot loop must not escape every command."""
         if not isinstance(self._order, PowerOrder) or self._order.action is PowerAction.ON:
             return False
-        if self._sharing.last_boot(node)[0] > self.header.begin:
+        if self._lending.last_boot(node)[0] > self.header.begin:
             return True
-        marks = zip(self._waits[node].boot, self._boot(node), strict=True) if node in self._waits else ()
+        marks = (
+            zip(self._queued_nodes[node].boot_when_queued, self._boot_number_and_id(node), strict=True)
+            if node in self._queued_nodes
+            else ()
+        )
         return any(before and now and before != now for before, now in marks)
 
-    def _boot(self, node: str) -> tuple[str, str]:
+    def _boot_number_and_id(self, node: str) -> tuple[str, str]:
         """Return what tells this boot of a node from others: its number and its id, each "" if it is not known."""
-        boot, system = self._site.boots.current(node), self._site.state(node).facts.system
+        boot, system = self._site.boots.current_boot(node), self._site.state(node).facts.system
         current = system is not None and (boot is None or system.at >= (boot.begin or 0.0))
         return str(boot.number) if boot is not None else "0", system.boot_id if system is not None and current else ""
 
-    def _void(self, node: NodeRecord, why: str) -> None:
+    def _fail_as_obsolete(self, node: NodeRecord, why: str) -> None:
         text = f"{why}, so nothing was done. Run the command again if it is still needed."
-        self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=text))
+        self._end_node(msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=text))
 
-    def _start(self, node: NodeRecord) -> None:
-        node = self._nodes[self._index[node.node]]
+    def _start_node(self, node: NodeRecord) -> None:
+        node = self._node_records[self._index_by_node[node.node]]
         try:
             steps = self._kind.steps(self._order, node.node, self._site)
         except BmcError as error:  # the node's BMC was removed from the inventory meanwhile
-            self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error=error.id, message=error.message))
+            self._end_node(
+                msgspec.structs.replace(node, state=OperationState.FAILED, error=error.id, message=error.message)
+            )
             return
         except KeyError:
             text = f"{node.node} is no longer in the inventory. Put it back, and run `plasmatui engine reload`."
-            self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="unknown-node", message=text))
+            self._end_node(
+                msgspec.structs.replace(node, state=OperationState.FAILED, error="unknown-node", message=text)
+            )
             return
-        if self._kind.downloads:
-            self._budget.spend(self._site.boots.boot_bytes(node.node), self.header.pace.bandwidth)
-        if locked := self._locked(node.node):
-            self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="locked", message=locked))
+        if self._kind.downloads_image:
+            self._bandwidth_budget.spend(self._site.boots.netboot_bytes(node.node), self.header.pace.bandwidth)
+        if locked := self._why_locked(node.node):
+            self._end_node(msgspec.structs.replace(node, state=OperationState.FAILED, error="locked", message=locked))
             return
-        self._states_before[node.node] = self._site.ledger.standing(node.node)
-        self._starts.begin(node.node)
-        self._lent.discard(node.node)
+        self._status_before_by_node[node.node] = self._site.recorder.describe_status(node.node)
+        self._start_limiter.note_started(node.node)
+        self._lent_nodes.discard(node.node)
         served = times_served(node.node, self._site.memory)
-        work = self._work(msgspec.structs.replace(node, planned=len(steps), served=served), steps)
-        self._works[node.node] = work
-        task = asyncio.create_task(self._node(work), name=f"operation {self.header.number}: {node.node}")
+        work = self._create_node_work(msgspec.structs.replace(node, planned=len(steps), served=served), steps)
+        self._work_by_node[node.node] = work
+        task = asyncio.create_task(self._run_node(work), name=f"operation {self.header.number}: {node.node}")
         self._tasks.add(task)
-        task.add_done_callback(self._node_ended)
+        task.add_done_callback(self._on_node_task_done)
 
-    def _locked(self, node: str) -> str:
+    def _why_locked(self, node: str) -> str:
         """Return why a waiting node is not started: a user has locked it since. Nodes that were already started are
         finished."""
         record = self.header
-        if record.break_lock or node in self._begun:
+        if record.break_lock or node in self._nodes_started_earlier:
             return ""
-        return self._site.locked((node,), record.origin)
+        return self._site.describe_locks((node,), record.origin)
 
-    def _work(self, node: NodeRecord, steps: tuple[Step, ...]) -> NodeWork:
+    def _create_node_work(self, node: NodeRecord, steps: tuple[Step, ...]) -> NodeWork:
         record = self.header
         context = OperationContext(
             record.number,
             record.mark,
-            word_of(self._order),
+            command_name_of(self._order),
             record.by,
             record.override,
-            self.peers,
+            self.all_nodes,
             bool(record.retry_of),
             record.origin,
             record.pace,
             self._turns,
             self._kind.absence,
-            keep=self._keep,
-            show=self._show,
-            intent=self._site.ledger.intent,
-            gate=partial(self._gate, node.node),
-            regain=partial(self._regain, node.node),
-            held=lambda: not self._open.is_set(),
+            save_record=self._save_record,
+            publish_record=self._publish_progress,
+            flush_journal=self._site.recorder.flush_journal,
+            wait_while_held=partial(self._wait_while_held, node.node),
+            wait_while_lent=partial(self._wait_while_lent, node.node),
+            is_held=lambda: not self._not_held.is_set(),
             contract=self._contract,
             unattended=record.unattended,
-            overridden=frozenset(record.overridden),
+            overridden_workloads=frozenset(record.overridden),
             break_lock=record.break_lock,
-            revives=self._kind.revives,
-            decides=self._kind.decides,
-            urgent=self._kind.urgent,
+            revives_node=self._kind.revives_node,
+            chooses_own_steps=self._kind.chooses_own_steps,
+            is_urgent=self._kind.is_urgent,
             is_rollout=self._kind.is_rollout,
             one_at_a_time=self._one_at_a_time,
         )
-        return NodeWork(node, steps, self._site, context, disturbed=node.node in self._disturbed)
+        return NodeWork(node, steps, self._site, context, is_disrupted=node.node in self._nodes_disrupted_earlier)
 
-    async def _gate(self, node: str) -> None:
-        if self._open.is_set():
+    async def _wait_while_held(self, node: str) -> None:
+        if self._not_held.is_set():
             return
-        self._at_gate.add(node)
-        self._sharing.changed(node)
+        self._nodes_waiting_for_release.add(node)
+        self._lending.on_holder_progress(node)
         try:
-            await self._open.wait()
+            await self._not_held.wait()
         finally:
-            self._at_gate.discard(node)
+            self._nodes_waiting_for_release.discard(node)
 
-    async def _regain(self, node: str) -> tuple[Step, ...] | None:
-        """Wait while the node is lent to another operation. See `OperationContext.regain`."""
-        if node not in self._lent:
+    async def _wait_while_lent(self, node: str) -> tuple[Step, ...] | None:
+        """Wait while the node is lent to another operation. See `OperationContext.wait_while_lent`."""
+        if node not in self._lent_nodes:
             return None
-        while node in self._lent:
-            had = self._sharing.holder(node) == self.header.number
-            if self._sharing.take(self._claimant, node, self).holder:
-                await self._sharing.news()
+        while node in self._lent_nodes:
+            had = self._lending.holder(node) == self.header.number
+            if self._lending.try_acquire(self._claimant, node, self).holder:
+                await self._lending.wait_for_change()
                 continue
             if not had:
-                self.got(node)
-            self._lent.discard(node)
+                self.on_node_acquired(node)
+            self._lent_nodes.discard(node)
             if held := await self._site.coordinator.hold(node, self.header):
                 raise NodeFailedError("locked", held)
         try:
@@ -492,47 +530,47 @@ class Run:
         except (BmcError, KeyError):  # the comparison with the plan says that the entry has changed
             return None
 
-    async def _node(self, work: NodeWork) -> None:
+    async def _run_node(self, work: NodeWork) -> None:
         try:
             if held := await self._site.coordinator.hold(
-                work.node, self.header, resumed=self._resumed and work.node in self._begun
+                work.node, self.header, resumed=self._resumed and work.node in self._nodes_started_earlier
             ):
-                work.update(state=OperationState.FAILED, error="locked", message=held)
+                work.update_record(state=OperationState.FAILED, error="locked", message=held)
             else:
-                await work.run(self._act)
+                await work.run(self._run_steps_then_eject)
         finally:
-            del self._works[work.node]
-            self._starts.end(work.node)
-            if work.destroyed:
-                self._site.memory.put(WIPED + work.node, self.header.mark.encode())
-            if self._stopped:
-                self._sharing.release(work.node, self.header.number)
+            del self._work_by_node[work.node]
+            self._start_limiter.note_ended(work.node)
+            if work.has_begun_wipe:
+                self._site.memory.put(WIPED_KEY_PREFIX + work.node, self.header.mark.encode())
+            if self._is_suspended:
+                self._lending.release(work.node, self.header.number)
             else:
-                self._end(work.whole)
+                self._end_node(work.full_record)
 
-    async def _act(self, work: NodeWork) -> None:
+    async def _run_steps_then_eject(self, work: NodeWork) -> None:
         """Do the node's part, and then empty its virtual CD. If the engine stops, the next one does that."""
         try:
-            await self._kind.act(work, self._order)
+            await self._kind.run_node(work, self._order)
         except Exception:
-            await self._eject(work)
+            await self._eject_iso(work)
             raise
-        await self._eject(work)
+        await self._eject_iso(work)
 
-    async def _eject(self, work: NodeWork) -> None:
-        with work.uncancelled():
-            if problem := await eject_at_end(self._site, work.node, self.header):
-                self._left_in_drive[work.node] = problem
+    async def _eject_iso(self, work: NodeWork) -> None:
+        with work.defer_cancel():
+            if problem := await eject_leftover_iso(self._site, work.node, self.header):
+                self._eject_problems[work.node] = problem
 
-    async def _eject_rest(self) -> None:
+    async def _eject_remaining_isos(self) -> None:
         """Empty the drives of the nodes that an earlier engine began, and that ended without running again."""
-        if self._resumed and not self._stopped:
-            nodes = [node for node in self._begun if has_iso(self._site, node, self.header)]
-            problems = await asyncio.gather(*(eject_at_end(self._site, node, self.header) for node in nodes))
+        if self._resumed and not self._is_suspended:
+            nodes = [node for node in self._nodes_started_earlier if has_inserted_iso(self._site, node, self.header)]
+            problems = await asyncio.gather(*(eject_leftover_iso(self._site, node, self.header) for node in nodes))
             for node, problem in zip(nodes, problems, strict=True):
-                self._keep(_with_problem(self.row(node), problem))
+                self._save_record(_with_problem(self.node_record(node), problem))
 
-    def _node_ended(self, task: asyncio.Task[None]) -> None:
+    def _on_node_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         self.wake()
         if not task.cancelled() and (error := task.exception()) is not None:
@@ -543,55 +581,55 @@ class Run:
     # --- the record -----------------------------------------------------------------------------------------------
 
     @property
-    def _unended(self) -> int:
-        return sum(count for state, count in self._states.items() if not state.ended)
+    def _unfinished_count(self) -> int:
+        return sum(count for state, count in self._node_count_by_state.items() if not state.ended)
 
-    def _put(self, node: NodeRecord) -> None:
-        index = self._index[node.node]
-        self._states[self._nodes[index].state] -= 1
-        self._states[node.state] += 1
-        self._nodes[index] = node
+    def _replace_record(self, node: NodeRecord) -> None:
+        index = self._index_by_node[node.node]
+        self._node_count_by_state[self._node_records[index].state] -= 1
+        self._node_count_by_state[node.state] += 1
+        self._node_records[index] = node
 
-    def _keep(self, node: NodeRecord) -> None:
-        self._put(node)
-        self._site.ledger.row(self.header.number, self._index[node.node], node)
+    def _save_record(self, node: NodeRecord) -> None:
+        self._replace_record(node)
+        self._site.recorder.save_row(self.header.number, self._index_by_node[node.node], node)
         before = self.header
-        self._set_state()
+        self._update_held_state()
         if self.header is not before:
-            self._site.ledger.changed(self.header)
-        self._sharing.changed(node.node)
+            self._site.recorder.save_operation(self.header)
+        self._lending.on_holder_progress(node.node)
 
-    def _show(self, node: NodeRecord) -> None:
-        self._put(node)
-        self._site.ledger.progress(self.header.number, node)
+    def _publish_progress(self, node: NodeRecord) -> None:
+        self._replace_record(node)
+        self._site.recorder.publish_progress(self.header.number, node)
 
-    def _set_state(self) -> None:
+    def _update_held_state(self) -> None:
         """Mark the operation as held if it is held as a whole, or if every unfinished node waits for a person."""
-        asks = 0 < self._unended == self._states[OperationState.HELD]
+        asks = 0 < self._unfinished_count == self._node_count_by_state[OperationState.HELD]
         state = OperationState.HELD if self.header.held or asks else OperationState.RUNNING
         if state is not self.header.state:
             self.header = msgspec.structs.replace(self.header, state=state)
 
-    def _end(self, node: NodeRecord) -> None:
-        self._site.guard.leave(node.node, self.header.number)
-        may_have_offer = self._kind.downloads or any(step.phase is Phase.BOOT for step in node.steps)
+    def _end_node(self, node: NodeRecord) -> None:
+        self._site.guard.release_node(node.node, self.header.number)
+        may_have_offer = self._kind.downloads_image or any(step.phase is Phase.BOOT for step in node.steps)
         if may_have_offer and node.steps:  # here, since a node may end without running again
-            from plasmatui.operations.runner.boot_offers import withdraw
+            from plasmatui.operations.runner.boot_offers import withdraw_boot_offer
 
-            node = _with_problem(node, withdraw(self._site.inventory(), node.node, self.header.mark))
-        node = _with_problem(node, self._left_in_drive.pop(node.node, ""))
+            node = _with_problem(node, withdraw_boot_offer(self._site.inventory(), node.node, self.header.mark))
+        node = _with_problem(node, self._eject_problems.pop(node.node, ""))
         node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
-        self._keep(node)
+        self._save_record(node)
         self._audit_end(node)
-        self._turns.ended(node)
-        self._touch(node)
-        ends_off = self._kind.leaves(self._order) is Leaves.OFF
-        self._sharing.release(node.node, self.header.number, 0.0 if ends_off else booted_until(node, time.time()))
+        self._turns.mark_ended(node)
+        self._update_node_state(node)
+        ends_off = self._kind.final_state(self._order) is FinalState.POWERED_OFF
+        self._lending.release(node.node, self.header.number, 0.0 if ends_off else last_boot_ended_at(node, time.time()))
         self._site.coordinator.released()
 
     def _audit(self, node: str, result: str, before: str = "", after: str = "") -> None:
         record = self.header
-        self._site.ledger.audit(
+        self._site.recorder.audit(
             record.by,
             node,
             f"{record.cli} (operation {record.number})",
@@ -605,29 +643,31 @@ class Run:
     def _audit_end(self, node: NodeRecord) -> None:
         """Write to the audit log what the operation did to a node: what it says it changes, or else the node's
         state."""
-        state_before = self._states_before.pop(node.node, "")
+        state_before = self._status_before_by_node.pop(node.node, "")
         before, after = (
-            (node.before, node.after) if node.before else (state_before, self._site.ledger.standing(node.node))
+            (node.before, node.after) if node.before else (state_before, self._site.recorder.describe_status(node.node))
         )
         self._audit(node.node, f"{node.state}{': ' if node.message else ''}{node.message}", before, after)
 
-    def _touch(self, node: NodeRecord) -> None:
+    def _update_node_state(self, node: NodeRecord) -> None:
         number, row = self.header.number, msgspec.structs.replace(node, steps=(), phases=(), basis=None)
-        self._site.ledger.tell(node.node, f"operation {number}", OperationTouched(number, row))
+        self._site.recorder.record_event(node.node, f"operation {number}", OperationTouched(number, row))
 
     def _finish(self) -> None:
-        for node in self._nodes:
+        for node in self._node_records:
             if not node.state.ended:
-                self._end(_cancelled(node, "the engine was stopped before this node's turn"))
-        state = outcome(tuple(self._nodes), cancelled=bool(self._leave) or self._kind.waves is None)
+                self._end_node(_as_cancelled(node, "the engine was stopped before this node's turn"))
+        state = final_operation_state(
+            tuple(self._node_records), cancelled=bool(self._cancel_reason) or self._kind.waves is None
+        )
         self.header = msgspec.structs.replace(self.header, state=state, end=time.time(), held="")
-        self._site.ledger.changed(self.header)
-        done = sum(node.state is OperationState.DONE for node in self._nodes)
-        result = f"{state}: {done} of {len(self._nodes)} nodes done"
+        self._site.recorder.save_operation(self.header)
+        done = sum(node.state is OperationState.DONE for node in self._node_records)
+        result = f"{state}: {done} of {len(self._node_records)} nodes done"
         self._audit("", result)
 
 
-def outcome(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> OperationState:
+def final_operation_state(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> OperationState:
     """Return the state of an operation whose nodes have all ended. `cancelled`: nodes were left unfinished because a
     person cancelled, not because another node failed."""
     states = {node.state for node in nodes}
@@ -642,5 +682,5 @@ def _with_problem(node: NodeRecord, problem: str) -> NodeRecord:
     return msgspec.structs.replace(node, message=f"{node.message}; {problem}".removeprefix("; ")) if problem else node
 
 
-def _cancelled(node: NodeRecord, text: str) -> NodeRecord:
+def _as_cancelled(node: NodeRecord, text: str) -> NodeRecord:
     return msgspec.structs.replace(node, state=OperationState.CANCELLED, error="cancelled", message=text)

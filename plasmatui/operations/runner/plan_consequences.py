@@ -12,45 +12,48 @@ from plasmatui.model.phases import Phases
 from plasmatui.model.progress import estimate, estimate_of_plan, expected
 from plasmatui.model.step import Effect, with_phases
 from plasmatui.model.words import OperationState, Power
-from plasmatui.operations.kind import Leaves
-from plasmatui.operations.kind_registry import kind_of, word_of
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.kind import FinalState
+from plasmatui.operations.kind_registry import command_name_of, kind_of
+from plasmatui.operations.runner.site_access import SiteAccess
 
-LONG = 900.0
+LONG_ROLLOUT_SECONDS = 900.0
 """Seconds from which on a rollout counts as long."""
 
 
-class Outlook:
+class ConsequenceEstimator:
     """Adds phases and reboots to the plans of one operation's nodes."""
 
-    def __init__(self, order: Order, site: Site) -> None:
+    def __init__(self, order: Order, site: SiteAccess) -> None:
         self._site = site
-        self._ends_off = kind_of(order).leaves(order) is Leaves.OFF
-        self._usual = partial(site.ledger.usual, word_of(order))
-        self._phases: dict[tuple[object, ...], dict[str, float]] = {}  # most nodes have the same steps
+        self._ends_off = kind_of(order).final_state(order) is FinalState.POWERED_OFF
+        self._typical_duration = partial(site.recorder.typical_duration, command_name_of(order))
+        self._phase_times_by_steps: dict[tuple[object, ...], dict[str, float]] = {}  # most nodes have the same steps
 
-    def added(self, plan: NodePlan) -> NodePlan:
+    def with_consequences(self, plan: NodePlan) -> NodePlan:
         """Return the plan with its phases, and with whether it reboots. An operation that has read the node's system
         knows better whether it reboots."""
         key = tuple((step.id, step.waits) for step in plan.steps)
-        if key not in self._phases:
+        if key not in self._phase_times_by_steps:
             stated = self._site.inventory().policy.phase_times
-            phases = Phases(with_phases(plan.steps), self._usual, stated).of((), OperationState.PLANNED)
-            self._phases[key] = {each.phase.value: each.usual for each in phases}
+            phases = Phases(with_phases(plan.steps), self._typical_duration, stated).of((), OperationState.PLANNED)
+            self._phase_times_by_steps[key] = {each.phase.value: each.usual for each in phases}
         known = plan.consequences
         reboots = known.reboots if known.reboots is not Reboot.NO or known.way_back is not WayBack.NOT_NEEDED else None
         return replace(
-            plan, consequences=replace(known, phases=self._phases[key], reboots=reboots or self._reboots(plan))
+            plan,
+            consequences=replace(
+                known, phases=self._phase_times_by_steps[key], reboots=reboots or self._predict_reboot(plan)
+            ),
         )
 
-    def _reboots(self, plan: NodePlan) -> Reboot:
+    def _predict_reboot(self, plan: NodePlan) -> Reboot:
         if self._ends_off or self._site.state(plan.node).power.value is Power.OFF:
             return Reboot.NO
         stops = [step for step in plan.steps if step.effect is Effect.STOPS_MACHINE and not step.on_failure]
         return Reboot.YES if any(step.case is None for step in stops) else Reboot.UNKNOWN if stops else Reboot.NO
 
 
-def with_larger_batch(plan: Plan, site: Site) -> Plan:
+def with_batch_suggestion(plan: Plan, site: SiteAccess) -> Plan:
     """Add to a long plan the smallest doubling of its batch that makes it short, up to a quarter of its nodes.
     Voters and canaries still go alone, so there may be none that helps."""
     order, waves_of = plan.order, kind_of(plan.order).waves
@@ -59,7 +62,7 @@ def with_larger_batch(plan: Plan, site: Site) -> Plan:
     nodes = [expected(node) for node in plan.nodes if not node.skipped]
     names = tuple(node.node for node in nodes if node.wave)
     batch, seconds = 2 * order.batch, estimate_of_plan(plan).total
-    while seconds > LONG and batch <= max(2, len(names) // 4):
+    while seconds > LONG_ROLLOUT_SECONDS and batch <= max(2, len(names) // 4):
         waves = waves_of(replace(order, batch=batch), names, site)
         turn = {name: number for number, wave in enumerate(waves, 1) for name in wave}
         shorter = estimate([replace(node, wave=turn.get(node.node, 0)) for node in nodes], 0.0, plan.pace).total

@@ -22,33 +22,33 @@ from plasmatui.model.retries import kept_steps
 from plasmatui.model.starting import TO_BMCS
 from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
-from plasmatui.operations.kind import Leaves
+from plasmatui.operations.kind import FinalState
 from plasmatui.operations.kind_registry import kind_of
-from plasmatui.operations.runner.flake_locking import building_from
-from plasmatui.operations.runner.interfaces import Depth, Machines
+from plasmatui.operations.runner.flake_locking import site_for_order
+from plasmatui.operations.runner.interfaces import BmcAccess, IdentityCheckDepth
 from plasmatui.operations.runner.node_in_use import (
-    FOUND,
-    Use,
-    drains,
-    in_use,
+    NEVER_INSTALLED_STATES,
+    NodeUse,
+    includes_drain,
     known_use,
-    observe_use,
+    read_node_use,
     service_history,
-    summarize,
+    summarize_node,
+    why_in_use,
 )
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-WIPED: Final = "wiped:"
+WIPED_KEY_PREFIX: Final = "wiped:"
 """Journal key prefix, before a node's name: the mark of the last operation that destroyed data on it."""
 
-UNLOCKED: Final = "-"
+NO_LOCK_DIGEST: Final = "-"
 
 IDLE, BUSY = "idle", "busy"
 
-FRESH: Final = 5.0
+MAX_READING_AGE: Final = 5.0
 """Seconds during which a node's use is not asked for again."""
 
-_CHANGES: Final = {
+_DIFFERENCE_TEXT_BY_FIELD: Final = {
     "entry": "its entry in the inventory has changed",
     "commands": "the commands of its steps have changed",
     "answers": "its installer or an answer file has changed",
@@ -60,7 +60,7 @@ _CHANGES: Final = {
 """What a difference in each digest of a basis means."""
 
 
-class Contract:
+class PlanContract:
     """Observes, describes and compares the nodes of one operation.
 
     Args:
@@ -68,49 +68,63 @@ class Contract:
         retry: the steps of an earlier try may count, so it matters whether the nodes are in service.
     """
 
-    def __init__(self, order: Order, site: Site, count: int = 1, *, retry: bool = False) -> None:
+    def __init__(self, order: Order, site: SiteAccess, count: int = 1, *, retry: bool = False) -> None:
         self.order = order
         self._kind = kind_of(order)
-        self._site = site = building_from(site, order)
-        self._count = count
-        self.on_system = self._kind.on_system
-        self.to_bmc = self._kind.bmc or self._kind.powers or isinstance(order, TO_BMCS)
-        self._retry = retry
-        self._neutral = dataclasses.replace(
-            site, machines=cast(Machines, _AnyBmc()), state=NodeState, cordoned=frozenset
+        self._site = site = site_for_order(site, order)
+        self._node_count = count
+        self.depends_on_running_system = self._kind.depends_on_running_system
+        self.uses_bmc = self._kind.needs_bmc or self._kind.powers_on or isinstance(order, TO_BMCS)
+        self._is_retry = retry
+        self._stateless_site = dataclasses.replace(
+            site, bmcs=cast(BmcAccess, _DriverIndependentBmcs()), state=NodeState, cordoned_nodes=frozenset
         )
-        self._steps: dict[str, tuple[Order, Inventory, tuple[Step, ...]]] = {}
-        self._uses: dict[str, tuple[float, Use]] = {}
+        self._steps_cache: dict[str, tuple[Order, Inventory, tuple[Step, ...]]] = {}
+        self._use_readings: dict[str, tuple[float, NodeUse]] = {}
 
-    async def observe(self, nodes: Collection[str]) -> None:
+    async def read_identity_and_use(self, nodes: Collection[str]) -> None:
         """Read which machines the nodes are and, before data is destroyed, whether they are in use."""
         asked = [node for node in nodes if self._needs_identity(node)]
         if not asked:
             return
-        destroyed = [node for node in asked if self._destroys(node)]
-        depth = Depth.GLANCE if self._kind.urgent else Depth.BMC if self.to_bmc else Depth.SSH
-        survey = self._site.identities.survey(asked, Depth.FULL if destroyed else depth, self._count)
-        used = [node for node in asked if node in destroyed or (self._retry and self._settles(node))]
+        destroyed = [node for node in asked if self._destroys_data(node)]
+        depth = (
+            IdentityCheckDepth.QUICK
+            if self._kind.is_urgent
+            else IdentityCheckDepth.BMC
+            if self.uses_bmc
+            else IdentityCheckDepth.SSH
+        )
+        survey = self._site.identities.read_identities(
+            asked, IdentityCheckDepth.FULL if destroyed else depth, self._node_count
+        )
+        used = [node for node in asked if node in destroyed or (self._is_retry and self._has_retry_checkpoint(node))]
         if not used:
             await survey
             return
-        due = [node for node in used if time.monotonic() - self._uses.get(node, (-FRESH,))[0] >= FRESH]
-        _, uses = await asyncio.gather(survey, observe_use(due, self._site))
-        self._uses |= {node: (time.monotonic(), use) for node, use in uses.items()}
+        due = [
+            node
+            for node in used
+            if time.monotonic() - self._use_readings.get(node, (-MAX_READING_AGE,))[0] >= MAX_READING_AGE
+        ]
+        _, uses = await asyncio.gather(survey, read_node_use(due, self._site))
+        self._use_readings |= {node: (time.monotonic(), use) for node, use in uses.items()}
 
-    def contradiction(self, node: str, system: str = "") -> Problem | None:
+    def identity_problem(self, node: str, system: str = "") -> Problem | None:
         """Return why the operation might reach another machine than the one that was meant, or would end the engine's
         own host. Otherwise return None."""
-        return _about(node, self._contradiction(node, system))
+        return _prefix_with_node(node, self._find_identity_problem(node, system))
 
-    def _contradiction(self, node: str, system: str) -> Problem | None:
+    def _find_identity_problem(self, node: str, system: str) -> Problem | None:
         if not self._needs_identity(node):
             return None
         found = self._site.identities.contradictions(node, system)
-        first = next((each for each in found if not (self._kind.replaces and each.kind in NEW_HARDWARE)), None)
+        first = next(
+            (each for each in found if not (self._kind.allows_new_hardware and each.kind in NEW_HARDWARE)), None
+        )
         if first is None:  # a step that may not be needed is refused when it is reached
             certain = () if isinstance(self.order, RecoverOrder) else self.steps_of(node)
-            return self.own_host(node, [step.effect for step in certain if step.case is None])
+            return self.own_host_problem(node, [step.effect for step in certain if step.case is None])
         accept = (
             ""
             if any(each.proven for each in found)
@@ -120,13 +134,13 @@ class Contract:
             accept += f". After a new board, also replace its `mac`, and run `plasmatui update {node}`"
         return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
 
-    def own_host(self, node: str, effects: Collection[Effect]) -> Problem | None:
+    def own_host_problem(self, node: str, effects: Collection[Effect]) -> Problem | None:
         """Return why these effects must not reach a node: it is the engine's host, so the operation could never
         finish."""
         if {Effect.STOPS_MACHINE, Effect.DESTROYS}.isdisjoint(effects) or not self._site.identities.is_own_host(node):
             return None
         way = f"Reboot it last, by hand: `plasmatui drain {node}`, `systemctl reboot`, `plasmatui undrain {node}`."
-        if self.to_bmc or self._destroys(node) or self._kind.leaves(self.order) is Leaves.OFF:
+        if self.uses_bmc or self._destroys_data(node) or self._kind.final_state(self.order) is FinalState.POWERED_OFF:
             way = "To do that, run the command on another host."
         elif isinstance(self.order, UpdateOrder):
             way = f"Run `plasmatui update {node} --reboot never`. {way}"
@@ -134,7 +148,7 @@ class Contract:
             way = f"Roll it back without --reboot. {way}"
         return Problem("refused", f"it is the engine's own host, so it is never rebooted, switched off or wiped. {way}")
 
-    async def another_bmc(self, node: str, since: float) -> Problem | None:
+    async def check_bmc_identity(self, node: str, since: float) -> Problem | None:
         """Ask the node's BMC which machine it has. Return why that is not the node's, or None.
 
         Args:
@@ -143,24 +157,28 @@ class Contract:
         identities = self._site.identities
         await identities.reread_bmc(node, since)
         found = (each for each in identities.contradictions(node) if each.is_about_bmc)
-        first = next((each for each in found if not (self._kind.replaces and each.kind in NEW_HARDWARE)), None)
+        first = next(
+            (each for each in found if not (self._kind.allows_new_hardware and each.kind in NEW_HARDWARE)), None
+        )
         if first is None:
             return None
-        return self.contradiction(node) or Problem(FINDING, f"{node}: {first.text}")
+        return self.identity_problem(node) or Problem(FINDING, f"{node}: {first.text}")
 
-    def objection(self, node: str, system: str = "") -> Problem | None:
+    def why_refused(self, node: str, system: str = "") -> Problem | None:
         """Return why the operation must not run on a node from its beginning, or None."""
-        return _about(node, self.obstacle(node, system))
+        return _prefix_with_node(node, self.why_refused_without_name(node, system))
 
-    def obstacle(self, node: str, system: str = "", *, begun: bool = False) -> Problem | None:
-        """Return the same as `objection`, in words that do not begin with the node's name. `begun` means that a retry
+    def why_refused_without_name(self, node: str, system: str = "", *, begun: bool = False) -> Problem | None:
+        """Return the same as `why_refused`, in words that do not begin with the node's name. `begun` means that a retry
         continues with the node."""
-        if (problem := self._contradiction(node, system)) is not None:
+        if (problem := self._find_identity_problem(node, system)) is not None:
             return problem
-        if not self._kind.vacant or begun or node not in self._uses:
+        if not self._kind.needs_unused_node or begun or node not in self._use_readings:
             return None
         if not (
-            reason := in_use(node, self._uses[node][1], self._site, takes_over=getattr(self.order, "kexec", False))
+            reason := why_in_use(
+                node, self._use_readings[node][1], self._site, takes_over=getattr(self.order, "kexec", False)
+            )
         ):
             return None
         ways = (
@@ -169,157 +187,168 @@ class Contract:
         )
         if self._site.state(node).runs_installer:
             ways = f"`plasmatui boot {node} --disk` starts its system, and `plasmatui replace {node}` wipes it."
-        was_found_running = self._site.state(node).lifecycle in FOUND and not getattr(self.order, "kexec", False)
+        was_found_running = self._site.state(node).lifecycle in NEVER_INSTALLED_STATES and not getattr(
+            self.order, "kexec", False
+        )
         if was_found_running and node not in self._site.inventory().bmcs:
             ways = f"To wipe it on purpose, run `plasmatui install --kexec {node}` while it answers on SSH."
         elif self._site.inventory().is_ssh_only(node):
             ways = f"To wipe it on purpose, run `plasmatui drain {node}`, and then `plasmatui install --kexec {node}`."
         return Problem("refused", f"it is in use ({reason}), so nothing will be installed over it. {ways}")
 
-    def described(self, plan: NodePlan) -> NodePlan:
+    def with_basis_and_summary(self, plan: NodePlan) -> NodePlan:
         """Return a node's plan with its basis, and with a summary if it disrupts the node."""
         node = plan.node
         disturbs = any(step.disruptive or step.destroys for step in plan.steps)
-        summary = summarize(plan, self._use(node), self._site, self._kind.absence) if disturbs else None
-        return msgspec.structs.replace(plan, basis=self.basis(node), summary=summary)
+        summary = summarize_node(plan, self._known_use(node), self._site, self._kind.absence) if disturbs else None
+        return msgspec.structs.replace(plan, basis=self.current_basis(node), summary=summary)
 
-    def basis(self, node: str) -> Basis:
+    def current_basis(self, node: str) -> Basis:
         """Return what a plan for the node rests on now. Contacts nothing."""
         site = self._site
         if node not in site.inventory().nodes:
             return Basis(entry=_digest(None))
-        same = self._needs_identity(node) and not self._kind.replaces
-        bmc, system = (mark and _digest(mark) for mark in (site.identities.marks(node) if same else ("", "")))
+        same = self._needs_identity(node) and not self._kind.allows_new_hardware
+        bmc, system = (mark and _digest(mark) for mark in (site.identities.uuids(node) if same else ("", "")))
         return Basis(
-            entry=_digest(_entry((site.latest or site.inventory)(), node)),
+            entry=_digest(_relevant_entry_parts((site.latest_inventory or site.inventory)(), node)),
             commands=_digest(
                 [
-                    (step.id, _as_released(step.command))
+                    (step.id, _command_as_in_0_10(step.command))
                     for step in self.steps_of(node)
                     if step.effect is not Effect.QUEUES
                 ]
             ),
-            answers=_answers((site.latest or site.inventory)(), node) if self._destroys(node) else "",
-            data=_digest(site.memory.get(WIPED + node)) if self._destroys(node) else "",
+            answers=_installer_digest((site.latest_inventory or site.inventory)(), node)
+            if self._destroys_data(node)
+            else "",
+            data=_digest(site.memory.get(WIPED_KEY_PREFIX + node)) if self._destroys_data(node) else "",
             bmc=bmc,
             system=system,
-            use=self._use_word(node),
-            protocol=site.identities.protocol(node) if bmc else "",
-            running=running_of(site.state(node)) if self._kind.on_system else "",
-            lock=UNLOCKED if (lock := _lock_of(site.state(node))) is None else _digest((lock.uid, lock.since)),
-            hazards=self._hazards(node) if self._kind.decides or self._kind.is_rollout else None,
+            use=self._idle_or_busy(node),
+            protocol=site.identities.bmc_protocol(node) if bmc else "",
+            running=running_system_digest(site.state(node)) if self._kind.depends_on_running_system else "",
+            lock=NO_LOCK_DIGEST
+            if (lock := _active_lock_of(site.state(node))) is None
+            else _digest((lock.uid, lock.since)),
+            hazards=self._current_hazard_kinds(node) if self._kind.chooses_own_steps or self._kind.is_rollout else None,
         )
 
-    def _hazards(self, node: str) -> tuple[str, ...]:
+    def _current_hazard_kinds(self, node: str) -> tuple[str, ...]:
         hazards = hazards_of(
-            tuple(Effect), self._site.state(node), self._site.failed(), decides_power=self._kind.decides
+            tuple(Effect),
+            self._site.state(node),
+            self._site.failed_operations(),
+            decides_power=self._kind.chooses_own_steps,
         )
         return tuple(each.kind.value for each in hazards)
 
-    def differences(self, node: str, confirmed: Basis, system: str = "") -> tuple[str, ...]:
+    def describe_differences(self, node: str, confirmed: Basis, system: str = "") -> tuple[str, ...]:
         """Return in words how the node differs from what was confirmed. What is unknown on either side is no
         difference, and neither is work that has left the node, a lock that has ended, or that somebody has given the
         node the very `system` that it is to get."""
-        now, state = self.basis(node), self._site.state(node)
+        now, state = self.current_basis(node), self._site.state(node)
         if now.protocol != confirmed.protocol:
             now = msgspec.structs.replace(now, bmc="")
         if (facts := state.facts.system) is not None and system and facts.base == facts.next == system:
             now = msgspec.structs.replace(now, running="")
-        parts = ((getattr(confirmed, name), getattr(now, name), text) for name, text in _CHANGES.items())
+        parts = (
+            (getattr(confirmed, name), getattr(now, name), text) for name, text in _DIFFERENCE_TEXT_BY_FIELD.items()
+        )
         found = [text for before, after, text in parts if before and after and before != after]
         if (confirmed.use, now.use) == (IDLE, BUSY):
-            found.append(f"it was idle, and is now running {', '.join(self._use(node).running)}")
-        if confirmed.lock not in ("", now.lock) and (lock := _lock_of(state)) is not None:
+            found.append(f"it was idle, and is now running {', '.join(self._known_use(node).descriptions)}")
+        if confirmed.lock not in ("", now.lock) and (lock := _active_lock_of(state)) is not None:
             found.append(f"{lock.who} has locked it: {lock.reason}")
         return tuple(found)
 
-    def completed(self, node: str, confirmed: Basis) -> Basis:
+    def complete_basis(self, node: str, confirmed: Basis) -> Basis:
         """Return a confirmed basis with its unknown parts as they are now. The last reading of its system may be
         old, so that stays unknown."""
-        now = msgspec.structs.replace(self.basis(node), running="")
+        now = msgspec.structs.replace(self.current_basis(node), running="")
         if self._kind.is_rollout:
             now = msgspec.structs.replace(now, hazards=None)
         return msgspec.structs.replace(now, **msgspec.to_builtins(confirmed))
 
-    def service(self, node: str) -> ServiceHistory:
+    def service_history_of(self, node: str) -> ServiceHistory:
         """Return what decides whether a retry keeps steps of the node."""
-        return service_history(node, self._use(node), self._site)
+        return service_history(node, self._known_use(node), self._site)
 
-    def kept(self, row: NodeRecord) -> tuple[StepRecord, ...]:
+    def steps_kept_by_retry(self, row: NodeRecord) -> tuple[StepRecord, ...]:
         """Return the steps of an earlier try that a retry would keep now."""
-        return kept_steps(self.steps_of(row.node), row, self.service(row.node))
+        return kept_steps(self.steps_of(row.node), row, self.service_history_of(row.node))
 
-    def wiped(self, node: str) -> None:
+    def note_wipe(self, node: str) -> None:
         """Note that the node's data is being destroyed."""
-        self._site.identities.wiped(node, replaced=self._kind.replaces)
+        self._site.identities.forget_wiped_system(node, replaced=self._kind.allows_new_hardware)
 
-    def _use(self, node: str) -> Use:
-        return known_use(node, self._site, self._uses[node][1] if node in self._uses else None)
+    def _known_use(self, node: str) -> NodeUse:
+        return known_use(node, self._site, self._use_readings[node][1] if node in self._use_readings else None)
 
-    def _use_word(self, node: str) -> str:
+    def _idle_or_busy(self, node: str) -> str:
         """Return IDLE or BUSY, "" if that is unknown or the operation moves work away first."""
-        if not self._disturbs(node) or drains(self.steps_of(node)):
+        if not self._disrupts(node) or includes_drain(self.steps_of(node)):
             return ""
-        use = self._use(node)
-        if node in self._uses:
+        use = self._known_use(node)
+        if node in self._use_readings:
             return BUSY if use.services or use.work else IDLE
-        return "" if not use.counted or self._destroys(node) else BUSY if use.work else IDLE
+        return "" if not use.is_work_counted or self._destroys_data(node) else BUSY if use.work else IDLE
 
     def _needs_identity(self, node: str) -> bool:
-        return self.to_bmc or self.on_system or self._disturbs(node)
+        return self.uses_bmc or self.depends_on_running_system or self._disrupts(node)
 
-    def _disturbs(self, node: str) -> bool:
+    def _disrupts(self, node: str) -> bool:
         return any(step.disruptive or step.destroys for step in self.steps_of(node))
 
-    def _destroys(self, node: str) -> bool:
+    def _destroys_data(self, node: str) -> bool:
         return any(step.destroys for step in self.steps_of(node))
 
-    def _settles(self, node: str) -> bool:
+    def _has_retry_checkpoint(self, node: str) -> bool:
         return any(step.settles for step in self.steps_of(node))
 
     def steps_of(self, node: str) -> tuple[Step, ...]:
         """Return the node's steps as far as the operation's options and the inventory decide them."""
-        inventory, known = self._site.inventory(), self._steps.get(node)
+        inventory, known = self._site.inventory(), self._steps_cache.get(node)
         if known is None or known[0] is not self.order or known[1] is not inventory:
-            steps = self._kind.steps(self.order, node, self._neutral) if node in inventory.nodes else ()
-            known = self._steps[node] = self.order, inventory, steps
+            steps = self._kind.steps(self.order, node, self._stateless_site) if node in inventory.nodes else ()
+            known = self._steps_cache[node] = self.order, inventory, steps
         return known[2]
 
 
-def _about(node: str, problem: Problem | None) -> Problem | None:
+def _prefix_with_node(node: str, problem: Problem | None) -> Problem | None:
     return problem and Problem(problem.id, f"{node}: {problem.message}")
 
 
-def running_of(state: NodeState) -> str:
+def running_system_digest(state: NodeState) -> str:
     """Return `Basis.running` for a node as it was last read."""
     facts = state.facts.system
     return _digest((facts.running, facts.next)) if facts is not None and facts.running else ""
 
 
-def _lock_of(state: NodeState) -> NodeLock | None:
+def _active_lock_of(state: NodeState) -> NodeLock | None:
     lock = state.lock
     return lock if lock is not None and (not lock.until or lock.until > time.time()) else None
 
 
-def entry_is_outdated(node: str, site: Site) -> bool:
+def entry_is_outdated(node: str, site: SiteAccess) -> bool:
     """Whether the engine keeps a node's old entry for an operation, although the file has another."""
     used = site.inventory()
-    latest = site.latest() if site.latest is not None else used
-    return latest is not used and _entry(latest, node) != _entry(used, node)
+    latest = site.latest_inventory() if site.latest_inventory is not None else used
+    return latest is not used and _relevant_entry_parts(latest, node) != _relevant_entry_parts(used, node)
 
 
-class _AnyBmc:
+class _DriverIndependentBmcs:
     """Describes calls to BMCs without what a driver learns at its login, such as a Redfish path: that is no change of
     the plan. The entry has the address."""
 
-    def unusable(self, node: str) -> None:
+    def why_unusable(self, node: str) -> None:
         return None
 
-    def describe(self, node: str, action: object) -> str:
+    def describe_call(self, node: str, action: object) -> str:
         return repr(action)
 
 
-def _entry(inventory: Inventory, name: str) -> object:
+def _relevant_entry_parts(inventory: Inventory, name: str) -> object:
     """Return a node's entry without what decides neither which machine is reached nor what is done to it: its tags and
     location, and how its BMC is spoken to. Its services and its installer have digests of their own."""
     if (entry := inventory.entry(name)) is None:
@@ -334,7 +363,7 @@ def _entry(inventory: Inventory, name: str) -> object:
     return settings, profile, inventory.installer_of(name) is None
 
 
-def _answers(inventory: Inventory, node: str) -> str:
+def _installer_digest(inventory: Inventory, node: str) -> str:
     """Return a digest of the installer that a node's profile names, with its templates; "" for NixOS."""
     installer = inventory.installer_of(node) if node in inventory.nodes else None
     if installer is None:
@@ -349,7 +378,7 @@ def _digest(value: object) -> str:
     return hashlib.blake2s(text.encode(), digest_size=6).hexdigest()
 
 
-def _as_released(command: str) -> str:
+def _command_as_in_0_10(command: str) -> str:
     """Return a step's command as 0.10.0 showed it. A confirmed plan has a digest of these, so with other words the
     waiting nodes of its operation would count as changed."""
     return command.replace("cat /run/plasmatui-run-MARK/output.*", "journalctl --identifier=plasmatui-run-MARK")

@@ -10,49 +10,53 @@ from msgspec.structs import replace
 
 from plasmatui.model.operation import Basis
 from plasmatui.operations.runner.context import OperationContext
-from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeFailedError
 from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
-from plasmatui.operations.runner.plan_contract import FRESH
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.plan_contract import MAX_READING_AGE
+from plasmatui.operations.runner.site_access import SiteAccess
 
-CONTINUE: Final = "continue"
+ANSWER_CONTINUE: Final = "continue"
 """Answer that accepts a node which is no longer as the plan described it."""
 
 
-class TurnCheck:
+class PlanRecheck:
     """Compares one node with the confirmed plan during its part of an operation.
 
     Args:
         ask: holds the node until a person gives one of the answers.
 
     Attributes:
-        system: store path of the system that the node will get, once it is known.
+        target_system: store path of the system that the node will get, once it is known.
     """
 
     def __init__(
-        self, node: str, site: Site, context: OperationContext, ask: Callable[[str, dict[str, str]], Awaitable[str]]
+        self,
+        node: str,
+        site: SiteAccess,
+        context: OperationContext,
+        ask: Callable[[str, dict[str, str]], Awaitable[str]],
     ) -> None:
-        self.system = ""
+        self.target_system = ""
         self._node = node
         self._site = site
         self._contract = context.contract
         self._unattended = context.unattended
-        self._override = context.override
-        self._ask = ask
+        self._is_guard_overridden = context.is_guard_overridden
+        self._ask_operator = ask
         self._origin, self._break_lock = context.origin, context.break_lock
-        self._begun = time.monotonic()
+        self._started_at = time.monotonic()
 
-    async def before_bmc(self) -> None:
+    async def check_bmc_identity(self) -> None:
         """Check that the node's BMC does not report another machine now.
 
         Raises:
             NodeFailedError: "identity-mismatch".
         """
-        since = max(self._begun, time.monotonic() - FRESH)
-        if (problem := await self._contract.another_bmc(self._node, since)) is not None:
+        since = max(self._started_at, time.monotonic() - MAX_READING_AGE)
+        if (problem := await self._contract.check_bmc_identity(self._node, since)) is not None:
             raise NodeFailedError(problem.id, problem.message)
 
-    async def before_disturbing(self, basis: Basis, accept: Callable[[Basis], None]) -> None:
+    async def check_before_disruption(self, basis: Basis, accept: Callable[[Basis], None]) -> None:
         """Return when the node is as `basis` describes it, or a person has accepted the difference.
 
         Raises:
@@ -61,20 +65,26 @@ class TurnCheck:
         """
         node = self._node
         while True:
-            await self._site.refresh()
-            await self._contract.observe((node,))
-            if (problem := self._contract.objection(node, self.system)) is not None:
+            await self._site.refresh_inventory()
+            await self._contract.read_identity_and_use((node,))
+            if (problem := self._contract.why_refused(node, self.target_system)) is not None:
                 raise NodeFailedError(problem.id, problem.message)
-            if not self._override and (refusal := lost_cluster_refusal(self._contract.order, (node,), self._site)):
+            if not self._is_guard_overridden and (
+                refusal := lost_cluster_refusal(self._contract.order, (node,), self._site)
+            ):
                 raise NodeFailedError("refused", f"{node}: {refusal}")
-            if basis.lock and not self._break_lock and (locked := self._site.locked((node,), self._origin)):
+            if basis.lock and not self._break_lock and (locked := self._site.describe_locks((node,), self._origin)):
                 raise NodeFailedError("locked", f"{locked}; it was not disrupted")
-            differences = self._contract.differences(node, basis, self.system)
+            differences = self._contract.describe_differences(node, basis, self.target_system)
             if not differences:
                 return
-            basis = replace(self._contract.basis(node), hazards=basis.hazards)  # this question names no hazard
+            basis = replace(self._contract.current_basis(node), hazards=basis.hazards)  # this question names no hazard
             text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
-            if self._unattended or await self._ask(text, {CONTINUE: "continue as planned", **LEAVE}) == STOP:
+            if (
+                self._unattended
+                or await self._ask_operator(text, {ANSWER_CONTINUE: "continue as planned", **STOP_CHOICE})
+                == ANSWER_STOP
+            ):
                 raise NodeFailedError(
                     "refused", f"{text}. The node was not disrupted. Run the command again to get a new plan."
                 )

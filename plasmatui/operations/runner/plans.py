@@ -17,108 +17,138 @@ from plasmatui.model.order import command_line as written
 from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import Health, Power
-from plasmatui.operations.kind import Kind, Leaves
-from plasmatui.operations.kind_registry import kind_of, level_of, word_of
-from plasmatui.operations.runner.confirmed_down import is_seen_down
-from plasmatui.operations.runner.flake_locking import building_from, builds, locked, with_flake
-from plasmatui.operations.runner.hazard_check import with_hazards
-from plasmatui.operations.runner.interfaces import Absence, Judgement
+from plasmatui.operations.kind import FinalState, OperationKind
+from plasmatui.operations.kind_registry import command_name_of, confirmation_level_of, kind_of
+from plasmatui.operations.runner.confirmed_down import is_confirmed_down
+from plasmatui.operations.runner.flake_locking import (
+    builds_from_flake,
+    lock_flake_for_order,
+    site_for_order,
+    with_flake,
+)
+from plasmatui.operations.runner.hazard_check import with_hazard_notes
+from plasmatui.operations.runner.interfaces import GuardJudgement, RaftAbsence
 from plasmatui.operations.runner.logout_warning import logout_warning
-from plasmatui.operations.runner.node_claims import Access, Claim
+from plasmatui.operations.runner.node_claims import Claim, NodeAccess
 from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
-from plasmatui.operations.runner.plan_consequences import Outlook, with_larger_batch
-from plasmatui.operations.runner.plan_contract import Contract, entry_is_outdated
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.writable_records import unwritable
+from plasmatui.operations.runner.plan_consequences import ConsequenceEstimator, with_batch_suggestion
+from plasmatui.operations.runner.plan_contract import PlanContract, entry_is_outdated
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.writable_records import why_records_unwritable
 from plasmatui.paths import agents
 from plasmatui.workloads.workload import snapshot
 
-POWER_TIMEOUT = 3.0
+POWER_QUERY_TIMEOUT = 3.0
 """Seconds that a plan waits for a BMC to say whether a node is off."""
 
-_UNREACHED = ("ssh-refused", "ssh-hostkey-changed", "ssh-lost", "ssh-timeout")
+_SSH_UNREACHABLE_ERRORS = ("ssh-refused", "ssh-hostkey-changed", "ssh-lost", "ssh-timeout")
 """The errors with which SSH fails on a node that is off."""
 
-AGENT = (
+SSH_AGENT_NOTE = (
     "SSH logins need your agent. If you log out, they will fail until you run plasmatui again. Stay logged in, or "
     "set `ssh.key`."
 )
 
 
 async def make_plan(
-    order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, claims: Mapping[str, Claim], *, retry: bool = False
+    order: Order,
+    nodes: tuple[str, ...],
+    pace: Pace,
+    site: SiteAccess,
+    claims: Mapping[str, Claim],
+    *,
+    retry: bool = False,
 ) -> Plan:
     """Return what `order` would do to each of `nodes`. Changes nothing, but may query nodes and raft groups.
     `claims`: for each node."""
     with snapshot():
-        return await _plan(order, nodes, pace, site, claims, retry=retry)
+        return await _make_plan(order, nodes, pace, site, claims, retry=retry)
 
 
-async def _plan(
-    order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, claims: Mapping[str, Claim], *, retry: bool
+async def _make_plan(
+    order: Order, nodes: tuple[str, ...], pace: Pace, site: SiteAccess, claims: Mapping[str, Claim], *, retry: bool
 ) -> Plan:
     kind = kind_of(order)
     nodes = tuple(dict.fromkeys(nodes))
-    order, unlocked = await locked(order, nodes, site)
-    flake, site = flake_of(order), building_from(site, order)
+    order, unlocked = await lock_flake_for_order(order, nodes, site)
+    flake, site = flake_of(order), site_for_order(site, order)
     inventory = site.inventory()  # what changes while the plan is made is not part of it
-    unlooked = plans = tuple(_node_plan(kind, order, node, site, claims[node]) for node in nodes)
-    contract = Contract(
-        order, dataclasses.replace(site, inventory=lambda: inventory, latest=None), len(nodes), retry=retry
+    unlooked = plans = tuple(_initial_node_plan(kind, order, node, site, claims[node]) for node in nodes)
+    contract = PlanContract(
+        order, dataclasses.replace(site, inventory=lambda: inventory, latest_inventory=None), len(nodes), retry=retry
     )
     taking = tuple(plan.node for plan in plans if not plan.skipped)
-    await contract.observe([node for node in taking if claims[node].access is not Access.WAITS])  # those: at their turn
-    plans = tuple(plan if plan.skipped else _objected(plan, contract.contradiction(plan.node)) for plan in plans)
-    problem = await unwritable((step for plan in plans for step in plan.steps), site)
+    # Those: at their turn.
+    await contract.read_identity_and_use([node for node in taking if claims[node].access is not NodeAccess.WAITS])
+    plans = tuple(
+        plan if plan.skipped else _skip_if_refused(plan, contract.identity_problem(plan.node)) for plan in plans
+    )
+    problem = await why_records_unwritable((step for plan in plans for step in plan.steps), site)
     if problem is not None:
-        plans = tuple(plan if plan.skipped else _left_out(plan.node, problem) for plan in plans)
-    elif kind.look is not None and (open_ := tuple(plan for plan in plans if not plan.skipped)):
-        order, looked = await kind.look(order, open_, site)
+        plans = tuple(plan if plan.skipped else _skipped_plan(plan.node, problem) for plan in plans)
+    elif kind.complete_plans is not None and (open_ := tuple(plan for plan in plans if not plan.skipped)):
+        order, looked = await kind.complete_plans(order, open_, site)
         found = iter(looked)
-        off = () if kind.powers else await is_off([plan.node for plan in looked if plan.skipped], site)
+        off = () if kind.powers_on else await find_powered_off([plan.node for plan in looked if plan.skipped], site)
         plans = tuple(
-            plan if plan.skipped else in_use(_if_no_system(next(found), off, kind, site), claims[plan.node])
+            plan
+            if plan.skipped
+            else _blame_running_operation(_explain_missing_system(next(found), off, kind, site), claims[plan.node])
             for plan in plans
         )
-    if kind.vacant:  # in a rescue, the refusal counts, and not what the installer shows of a broken machine
-        rescued = {node for node in taking if site.state(node).in_rescue and contract.objection(node)}
+    if kind.needs_unused_node:  # in a rescue, the refusal counts, and not what the installer shows of a broken machine
+        rescued = {node for node in taking if site.state(node).in_rescue and contract.why_refused(node)}
         plans = tuple(NodePlan(plan.node) if plan.node in rescued else plan for plan in plans)
-    plans = tuple(_objected(plan, contract.objection(plan.node)) if plan.node in taking else plan for plan in plans)
+    plans = tuple(
+        _skip_if_refused(plan, contract.why_refused(plan.node)) if plan.node in taking else plan for plan in plans
+    )
     boot_notes: tuple[str, ...] = ()
     if kind.preflight is not None:
         plans, boot_notes = await kind.preflight(order, plans, site)
-    plans = await with_hazards(plans, kind, site)
-    disturbed = _disturbed(plans)
-    other = site.other_engine() if disturbed or kind.powers else ""
+    plans = await with_hazard_notes(plans, kind, site)
+    disturbed = _disrupted_nodes(plans)
+    other = site.other_engine_warning() if disturbed or kind.powers_on else ""
     notes: tuple[str, ...] = (other,) if other else ()
     notes += boot_notes
     notes += (unlocked,) if unlocked else ()
-    if builds(order):
-        from plasmatui.operations.runner.firewall_notes import plan_notes
+    if builds_from_flake(order):
+        from plasmatui.operations.runner.firewall_notes import firewall_notes_for_plan
 
-        notes += tuple(await plan_notes(order, [plan.node for plan in plans if not plan.skipped], site))
-    notes += await _agent_note(plans, site) if disturbed else ()
+        notes += tuple(await firewall_notes_for_plan(order, [plan.node for plan in plans if not plan.skipped], site))
+    notes += await _ssh_agent_notes(plans, site) if disturbed else ()
     notes += await logout_warning() if disturbed else ()
     contract.order = order = with_flake(order, flake)
-    level = level_of(order)
-    whole_plan = await judged(Plan(order, plans, pace, command_line(order, nodes), level, notes=notes), site)
-    outlook = Outlook(order, site)
-    plans = tuple(plan if plan.skipped else outlook.added(contract.described(plan)) for plan in plans)
+    level = confirmation_level_of(order)
+    whole_plan = await with_guard_verdict(
+        Plan(order, plans, pace, command_line(order, nodes), level, notes=notes), site
+    )
+    outlook = ConsequenceEstimator(order, site)
+    plans = tuple(
+        plan if plan.skipped else outlook.with_consequences(contract.with_basis_and_summary(plan)) for plan in plans
+    )
     taking = tuple(plan.node for plan in plans if plan.steps)
-    phrase = "" if level < 3 else site.inventory().cluster if kind.by_cluster else phrase_of(kind, order, taking)
+    phrase = (
+        ""
+        if level < 3
+        else site.inventory().cluster
+        if kind.confirm_by_cluster_name
+        else confirmation_phrase(kind, order, taking)
+    )
     if retry:
         plans = tuple(
-            msgspec.structs.replace(plan, steps=plan.steps or first.steps, service=contract.service(plan.node))
+            msgspec.structs.replace(
+                plan, steps=plan.steps or first.steps, service=contract.service_history_of(plan.node)
+            )
             for plan, first in zip(plans, unlooked, strict=True)
         )
     whole_plan = msgspec.structs.replace(whole_plan, nodes=plans, phrase=phrase)
-    return whole_plan if retry else with_larger_batch(whole_plan, site)
+    return whole_plan if retry else with_batch_suggestion(whole_plan, site)
 
 
-async def judged(plan: Plan, site: Site) -> Plan:
+async def with_guard_verdict(plan: Plan, site: SiteAccess) -> Plan:
     """Return a plan with what the guards say now, in place of what they have said before."""
     plans = tuple(node for node in plan.nodes if not node.skipped)
-    refused, notes, verdict = await _ask_guards(plan.order, plans, _disturbed(plans), site)
+    refused, notes, verdict = await _ask_guards(plan.order, plans, _disrupted_nodes(plans), site)
     return msgspec.structs.replace(
         plan,
         refused=refused,
@@ -129,16 +159,18 @@ async def judged(plan: Plan, site: Site) -> Plan:
     )
 
 
-async def objections(order: Order, site: Site, claims: Mapping[str, Claim]) -> dict[str, Problem | GuardRefusal]:
+async def find_refusals(
+    order: Order, site: SiteAccess, claims: Mapping[str, Claim]
+) -> dict[str, Problem | GuardRefusal]:
     """Return why a plan would skip or refuse each of these nodes. It applies the rules of `make_plan`, but asks only
     the guards: nothing is built, and nothing logs in to the nodes for their own sake."""
-    kind, contract = kind_of(order), Contract(order, site, len(claims))
+    kind, contract = kind_of(order), PlanContract(order, site, len(claims))
     found: dict[str, Problem | GuardRefusal] = {}
     for node, claim in claims.items():
-        if (problem := obstacle(kind, node, site, claim) or contract.objection(node)) is not None:
+        if (problem := why_skipped(kind, node, site, claim) or contract.why_refused(node)) is not None:
             found[node] = problem
     plans = tuple(NodePlan(node, kind.steps(order, node, site)) for node in claims if node not in found)
-    disturbed = _disturbed(plans)
+    disturbed = _disrupted_nodes(plans)
     with snapshot():
         refused, _, verdict = await _ask_guards(order, plans, disturbed, site)
     if refused and not verdict.refused:
@@ -146,75 +178,79 @@ async def objections(order: Order, site: Site, claims: Mapping[str, Claim]) -> d
     return found | verdict.refused
 
 
-def _disturbed(plans: Sequence[NodePlan]) -> tuple[str, ...]:
+def _disrupted_nodes(plans: Sequence[NodePlan]) -> tuple[str, ...]:
     return tuple(plan.node for plan in plans if any(step.disruptive for step in plan.steps))
 
 
-def _is_routine(kind: Kind, site: Site) -> bool:
+def _is_routine(kind: OperationKind, site: SiteAccess) -> bool:
     """Whether the default guards judge the operation, it retires no raft member, and all raft groups are healthy."""
-    groups = site.groups()
+    groups = site.raft_groups()
     well = all(group.health is Health.OK for group in groups) and bool(groups or not site.inventory().raft_services)
-    return well and kind.judge is None and kind.absence is not Absence.RETIRES
+    return well and kind.custom_guard is None and kind.absence is not RaftAbsence.RETIRES
 
 
-async def _ask_guards(order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[str, ...], site: Site) -> Judgement:
+async def _ask_guards(
+    order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[str, ...], site: SiteAccess
+) -> GuardJudgement:
     """Ask the guards. Where both refuse a node, the quorum guard is named: overriding a workload would not help."""
     kind = kind_of(order)
-    if kind.judge is not None:
-        return await kind.judge(disturbed, site)
-    if kind.revives:
-        disturbed = tuple([node for node in disturbed if not await is_seen_down(node, site)])
+    if kind.custom_guard is not None:
+        return await kind.custom_guard(disturbed, site)
+    if kind.revives_node:
+        disturbed = tuple([node for node in disturbed if not await is_confirmed_down(node, site)])
     if not disturbed:
-        return Judgement()
+        return GuardJudgement()
     free = [node for node in disturbed if not site.state(node).operation]  # the others are checked at their turn
     if refusal := lost_cluster_refusal(order, free, site):
-        return Judgement(refusal)
-    quorum = await site.guard.look(disturbed, kind.absence, stay_out=kind.leaves(order) is not Leaves.IN_SERVICE)
+        return GuardJudgement(refusal)
+    quorum = await site.guard.check_plan(
+        disturbed, kind.absence, stay_out=kind.final_state(order) is not FinalState.IN_SERVICE
+    )
     steps = [step for plan in plans for step in plan.steps if step.disruptive]
-    workloads = await site.guard.ask_workloads(frozenset(disturbed), steps, together=kind.waves is None)
+    workloads = await site.guard.check_workloads(frozenset(disturbed), steps, together=kind.waves is None)
     refusals = workloads.verdict.refused | quorum.verdict.refused
     verdict = msgspec.structs.replace(
         quorum.verdict, refused=refusals, lines=quorum.verdict.lines or workloads.verdict.lines
     )
-    return Judgement(quorum.refused or workloads.refused, (*quorum.notes, *workloads.notes), verdict)
+    return GuardJudgement(quorum.refused or workloads.refused, (*quorum.notes, *workloads.notes), verdict)
 
 
-async def _agent_note(plans: tuple[NodePlan, ...], site: Site) -> tuple[str, ...]:
+async def _ssh_agent_notes(plans: tuple[NodePlan, ...], site: SiteAccess) -> tuple[str, ...]:
     """Warn that the operation outlives the user's login, but its keys do not. The first node stands for all."""
     if not os.environ.get(agents.VARIABLE):  # spares loading SSH and resolving the node
         return ()
     node = next((plan.node for plan in plans for step in plan.steps if step.command.startswith("ssh ")), "")
-    return (AGENT,) if node and await site.hosts().needs_agent(node) else ()
+    return (SSH_AGENT_NOTE,) if node and await site.hosts().needs_agent(node) else ()
 
 
-def phrase_of(kind: Kind, order: Order, nodes: tuple[str, ...]) -> str:
+def confirmation_phrase(kind: OperationKind, order: Order, nodes: tuple[str, ...]) -> str:
     """Return the phrase that the user must type before data is destroyed."""
-    return nodes[0] if len(nodes) == 1 else f"{kind.verb or word_of(order)} {len(nodes)}"
+    return nodes[0] if len(nodes) == 1 else f"{kind.verb or command_name_of(order)} {len(nodes)}"
 
 
-def obstacle(kind: Kind, node: str, site: Site, claim: Claim) -> Problem | None:
+def why_skipped(kind: OperationKind, node: str, site: SiteAccess, claim: Claim) -> Problem | None:
     """Return why `node` would be skipped by the operation, or None."""
-    by_hand = kind.by_hand is not None and kind.by_hand(node, site)
-    if not kind.bmc and kind.powers and node not in site.inventory().bmcs:
+    by_hand = kind.is_powered_by_hand is not None and kind.is_powered_by_hand(node, site)
+    if not kind.needs_bmc and kind.powers_on and node not in site.inventory().bmcs:
         return Problem("no-bmc", f"{node} has no BMC in the inventory")
     if held := site.coordinator.held(node):
         return Problem("locked", held)
-    if claim.access is Access.REFUSED:
+    if claim.access is NodeAccess.REFUSED:
         return Problem("refused", claim.text)
     if entry_is_outdated(node, site):
         text = "has changed in the inventory, and an operation still uses its old entry"
         return Problem("busy", f"{node} {text}. Run the command again when that has finished.")
-    problem = site.machines.unusable(node) if kind.bmc and not by_hand else None
+    problem = site.bmcs.why_unusable(node) if kind.needs_bmc and not by_hand else None
     if problem is not None and problem.id == "no-bmc" and site.inventory().is_ssh_only(node):
         ways = "`plasmatui install --kexec` installs it, and `plasmatui help rented` has the rest"
         return Problem("no-bmc", f"{node} has no BMC, and is reached only by SSH. {ways}.")
     return problem
 
 
-def in_use(plan: NodePlan, claim: Claim) -> NodePlan:
+def _blame_running_operation(plan: NodePlan, claim: Claim) -> NodePlan:
     """Return a skipped node's plan with the operation that works on it as the reason, if there is one. What the node
     answers meanwhile, such as an installer's host key, would mislead."""
-    holder = claim.holder if plan.skipped and claim.access is Access.WAITS else 0
+    holder = claim.holder if plan.skipped and claim.access is NodeAccess.WAITS else 0
     if not holder:
         return plan
     why = (
@@ -224,55 +260,56 @@ def in_use(plan: NodePlan, claim: Claim) -> NodePlan:
     return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error=plan.error)
 
 
-def _node_plan(kind: Kind, order: Order, node: str, site: Site, claim: Claim) -> NodePlan:
-    problem = obstacle(kind, node, site, claim)
+def _initial_node_plan(kind: OperationKind, order: Order, node: str, site: SiteAccess, claim: Claim) -> NodePlan:
+    problem = why_skipped(kind, node, site, claim)
     if problem is not None:
         return NodePlan(node, skipped=problem.message, error=problem.id)
     return NodePlan(node, kind.steps(order, node, site), notes=(claim.text,) if claim.holder else ())
 
 
-async def is_off(nodes: Sequence[str], site: Site) -> tuple[str, ...]:
+async def find_powered_off(nodes: Sequence[str], site: SiteAccess) -> tuple[str, ...]:
     """Return those of `nodes` whose BMC says off now. One that does not answer soon counts as it was last seen."""
 
     async def power(node: str) -> Power:
         try:
-            async with asyncio.timeout(POWER_TIMEOUT):
-                return await site.machines.controller(node).power()
+            async with asyncio.timeout(POWER_QUERY_TIMEOUT):
+                return await site.bmcs.controller(node).power()
         except (BmcError, TimeoutError):
             return site.state(node).power.value
 
-    asked = [node for node in nodes if site.machines.unusable(node) is None]
+    asked = [node for node in nodes if site.bmcs.why_unusable(node) is None]
     powers = await asyncio.gather(*map(power, asked))
     return tuple(node for node, each in zip(asked, powers, strict=True) if each is Power.OFF)
 
 
-def _if_no_system(plan: NodePlan, off: tuple[str, ...], kind: Kind, site: Site) -> NodePlan:
+def _explain_missing_system(plan: NodePlan, off: tuple[str, ...], kind: OperationKind, site: SiteAccess) -> NodePlan:
     """Say that a node is off or in its installer, instead of the SSH error that follows from that. Other reasons
     stay."""
-    if (plan.error or plan.cause) not in _UNREACHED:
+    if (plan.error or plan.cause) not in _SSH_UNREACHABLE_ERRORS:
         return plan
     if plan.node not in off:
-        if not (kind.on_system and site.state(plan.node).runs_installer):
+        if not (kind.depends_on_running_system and site.state(plan.node).runs_installer):
             return plan
         text = f"{plan.node}: it is running the installer, and this operation needs an installed system"
         return NodePlan(plan.node, skipped=text, error=plan.error)
-    goal, command = ("start its installer", "boot") if kind.vacant else ("power it on", "power on")
+    goal, command = ("start its installer", "boot") if kind.needs_unused_node else ("power it on", "power on")
     text = f"{plan.node}: it is off. To {goal}, run `plasmatui {command} {plan.node}`"
     return NodePlan(plan.node, skipped=text, error=plan.error)
 
 
-def _objected(plan: NodePlan, objection: Problem | None) -> NodePlan:
-    """Skip a node if there is an objection. It explains more than whatever the operation's own `Kind.look` found."""
+def _skip_if_refused(plan: NodePlan, objection: Problem | None) -> NodePlan:
+    """Skip a node if there is an objection. It explains more than whatever the operation's own
+    `OperationKind.complete_plans` found."""
     if objection is None:
         return plan
     return NodePlan(plan.node, skipped=objection.message, error=plan.error if plan.skipped else objection.id)
 
 
-def _left_out(node: str, problem: Problem) -> NodePlan:
+def _skipped_plan(node: str, problem: Problem) -> NodePlan:
     return NodePlan(node, skipped=f"{node}: {problem.message}", error=problem.id)
 
 
-def pace_options(choice: PaceChoice) -> str:
+def format_pace_options(choice: PaceChoice) -> str:
     """Return the options of the command line that make this choice, each after a blank."""
     chosen: dict[str, float] = msgspec.to_builtins(choice)
     return "".join(f" --{name.replace('_', '-')} {value:g}" for name, value in chosen.items())

@@ -1,4 +1,4 @@
-"""Keeps the precondition of a disruptive step fresh: `NodeWork.act` checks it again after each wait."""
+"""Keeps the precondition of a disruptive step fresh: `NodeWork.run_change_step` checks it again after each wait."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-FRESH: Final = 2.0
+MAX_EVIDENCE_AGE: Final = 2.0
 """Seconds for which evidence holds if nothing has made the node wait."""
 
 
-class Premise:
+class Precondition:
     """The evidence on which the next steps rest.
 
     Args:
@@ -19,17 +19,19 @@ class Premise:
     """
 
     def __init__(self, why_not: Callable[[], Awaitable[str]], waits: int | None) -> None:
-        self._why_not = why_not
-        self._waits = waits
-        self._seen = time.monotonic()
-        self._step = ""
+        self._why_not_needed = why_not
+        self._wait_count = waits
+        self._checked_at = time.monotonic()
+        self._checked_for_step = ""
 
     def holds_for(self, step: str, waits: int) -> bool:
         """Whether the evidence is still fresh enough for a step. Evidence that was renewed for a step outlasts the
         guard's last answer, which may take some seconds."""
-        return waits == self._waits and (step == self._step or time.monotonic() - self._seen < FRESH)
+        return waits == self._wait_count and (
+            step == self._checked_for_step or time.monotonic() - self._checked_at < MAX_EVIDENCE_AGE
+        )
 
-    async def renew(self, step: str, waits: int) -> str:
-        why = await self._why_not()
-        self._step, self._waits, self._seen = step, waits, time.monotonic()
+    async def recheck(self, step: str, waits: int) -> str:
+        why = await self._why_not_needed()
+        self._checked_for_step, self._wait_count, self._checked_at = step, waits, time.monotonic()
         return why

@@ -13,11 +13,11 @@ from plasmatui.model.words import OperationState
 
 Waves = tuple[tuple[str, ...], ...]
 
-RENEWED: Final = 1.0
+WAIT_REPORT_INTERVAL: Final = 1.0
 """Seconds after which a waiting node reports again what it waits for."""
 
 
-def waves(
+def group_into_waves(
     nodes: Sequence[str],
     voters: Collection[str],
     leaders: Collection[str],
@@ -30,16 +30,16 @@ def waves(
     With `canary`, the first node of each profile has a wave of its own. Within that, keep the order of `nodes`."""
     found: list[list[str]] = []
     tried: set[str] = set()
-    room = 0
+    free_slots = 0
     for node in (each for each in nodes if each not in voters):
         profile = (profiles or {}).get(node, "")
         alone = canary and profile not in tried
         tried.add(profile)
-        if alone or room <= 0:
+        if alone or free_slots <= 0:
             found.append([])
-            room = 1 if alone else batch
+            free_slots = 1 if alone else batch
         found[-1].append(node)
-        room -= 1
+        free_slots -= 1
     voting = sorted((node for node in nodes if node in voters), key=lambda node: node in leaders)
     return (*map(tuple, found), *((node,) for node in voting))
 
@@ -53,7 +53,7 @@ class OneAtATime:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
-class Turns:
+class WaveScheduler:
     """The turns of one operation's nodes. A wave starts when all nodes are ready and the waves before it are done.
     If a node does not finish, nothing more starts.
 
@@ -66,110 +66,111 @@ class Turns:
     def __init__(self, waves: Waves, regroup: Callable[[Collection[str]], Waves] | None = None) -> None:
         self._regroup = regroup
         self._unready = {node for wave in waves for node in wave}
-        self._gates = {node: asyncio.Event() for node in self._unready}
-        self._near = {node: asyncio.Event() for node in self._unready}  # set when the wave before has its turn
-        self._started = asyncio.Event()
+        self._turn_events = {node: asyncio.Event() for node in self._unready}
+        # Set when the wave before has its turn.
+        self._up_next_events = {node: asyncio.Event() for node in self._unready}
+        self._first_wave_started = asyncio.Event()
         self._withdrawn: set[str] = set()
-        self._spared: set[str] = set()
+        self._exempt_nodes: set[str] = set()
         self._ended: set[str] = set()
         self._untried: set[str] = set()
-        self._open: set[str] = set()  # the nodes that have their turn now
-        self._stopped = ""
-        self._group(waves)
+        self._current_nodes: set[str] = set()  # the nodes that have their turn now
+        self._stop_reason = ""
+        self._set_waves(waves)
 
-    def _group(self, waves: Waves) -> None:
+    def _set_waves(self, waves: Waves) -> None:
         self._waves = waves
-        self._place = {node: place for place, wave in enumerate(waves) for node in wave}
-        self._left = [set(wave) - self._ended for wave in waves]
-        self._next = 0
-        self._outdated = False
+        self._wave_index_by_node = {node: place for place, wave in enumerate(waves) for node in wave}
+        self._remaining_by_wave = [set(wave) - self._ended for wave in waves]
+        self._next_wave_index = 0
+        self._needs_regrouping = False
 
     @property
-    def stopped(self) -> str:
+    def stop_reason(self) -> str:
         """Return why nothing more starts, or ""."""
-        return self._stopped
+        return self._stop_reason
 
-    def together(self, node: str) -> frozenset[str]:
+    def wave_of(self, node: str) -> frozenset[str]:
         """Return the nodes of this node's wave; only itself if nodes do not take turns."""
-        return frozenset(self._waves[self._place[node]] if node in self._place else (node,))
+        return frozenset(self._waves[self._wave_index_by_node[node]] if node in self._wave_index_by_node else (node,))
 
-    def before(self, node: str) -> tuple[str, ...]:
+    def nodes_before(self, node: str) -> tuple[str, ...]:
         """Return the nodes of the waves before this node's, except those that have tried nothing."""
-        earlier = (each for wave in self._waves[: self._place.get(node, 0)] for each in wave)
+        earlier = (each for wave in self._waves[: self._wave_index_by_node.get(node, 0)] for each in wave)
         return tuple(each for each in earlier if each not in self._untried)
 
-    def is_last(self, node: str) -> bool:
+    def is_in_last_wave(self, node: str) -> bool:
         """Whether no wave comes after this node's."""
-        return self._place.get(node, len(self._waves)) >= len(self._waves) - 1
+        return self._wave_index_by_node.get(node, len(self._waves)) >= len(self._waves) - 1
 
-    def ahead(self, node: str) -> str:
+    def describe_wait(self, node: str) -> str:
         """Return what a node waits for, in words for the user."""
-        place = self._place[node]
+        place = self._wave_index_by_node[node]
         if self._unready:
             return f"{len(self._unready)} {'node is' if len(self._unready) == 1 else 'nodes are'} not ready yet"
-        left = sum(map(len, self._left[:place]))
+        left = sum(map(len, self._remaining_by_wave[:place]))
         return f"wave {place + 1} of {len(self._waves)}, {left} node{'' if left == 1 else 's'} ahead"
 
-    def ready(self, node: str) -> None:
+    def mark_ready(self, node: str) -> None:
         """Mark a node as ready: all its steps that disrupt nothing are done."""
         self._unready.discard(node)
         self._advance()
 
-    def withdraw(self, node: str) -> None:
+    def mark_withdrawn(self, node: str) -> None:
         """Let the others continue if this node ends as cancelled: a person took it out."""
         self._withdrawn.add(node)
 
-    def spare(self, node: str) -> None:
+    def mark_exempt(self, node: str) -> None:
         """Let the others continue however this node ends, and never take it for a canary: nothing was tried on it."""
-        self._spared.add(node)
+        self._exempt_nodes.add(node)
 
-    def ended(self, node: NodeRecord) -> None:
+    def mark_ended(self, node: NodeRecord) -> None:
         """Mark a node's part as ended."""
         name = node.node
-        if name not in self._place:
+        if name not in self._wave_index_by_node:
             return
         self._ended.add(name)
-        for nodes in (self._unready, self._open, self._left[self._place[name]]):
+        for nodes in (self._unready, self._current_nodes, self._remaining_by_wave[self._wave_index_by_node[name]]):
             nodes.discard(name)
         taken_out = node.state is OperationState.CANCELLED and name in self._withdrawn
-        if taken_out or name in self._spared or (node.state is OperationState.DONE and not node.disturbed):
+        if taken_out or name in self._exempt_nodes or (node.state is OperationState.DONE and not node.disturbed):
             self._untried.add(name)
-            self._outdated = True
-        elif node.state is not OperationState.DONE and not self._stopped:
+            self._needs_regrouping = True
+        elif node.state is not OperationState.DONE and not self._stop_reason:
             word = "failed" if node.state is OperationState.FAILED else "was cancelled"
-            self._stopped = f"not started, because {name} {word}"
-            for gate in (self._started, *self._gates.values(), *self._near.values()):
+            self._stop_reason = f"not started, because {name} {word}"
+            for gate in (self._first_wave_started, *self._turn_events.values(), *self._up_next_events.values()):
                 gate.set()
         self._advance()
 
-    async def turn(self, node: str, say: Callable[[str], None]) -> str:
-        """Wait for a node's turn. Return "", or why its turn will never come. `say` is called repeatedly with what
-        it waits for, once its wave is the next: a thousand nodes must not each report every node that ends."""
-        said = ""
-        for event in (self._started, self._near[node]):
-            if self._place[node] > 1 and not self._near[node].is_set():
-                if said != (said := f"wave {self._place[node] + 1} of {len(self._waves)}"):
-                    say(said)
+    async def wait_for_turn(self, node: str, show_progress: Callable[[str], None]) -> str:
+        """Wait for a node's turn. Return "", or why its turn will never come. `show_progress` is called repeatedly with
+        what it waits for, once its wave is the next: a thousand nodes must not each report every node that ends."""
+        shown = ""
+        for event in (self._first_wave_started, self._up_next_events[node]):
+            if self._wave_index_by_node[node] > 1 and not self._up_next_events[node].is_set():
+                if shown != (shown := f"wave {self._wave_index_by_node[node] + 1} of {len(self._waves)}"):
+                    show_progress(shown)
                 await event.wait()
-        while not (gate := self._gates[node]).is_set():
-            say(self.ahead(node))
+        while not (gate := self._turn_events[node]).is_set():
+            show_progress(self.describe_wait(node))
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(RENEWED):
+                async with asyncio.timeout(WAIT_REPORT_INTERVAL):
                     await gate.wait()
-        return self._stopped
+        return self._stop_reason
 
     def _advance(self) -> None:
         """Start the next wave, if all nodes are ready and none has its turn."""
-        if self._unready or self._open or self._stopped:
+        if self._unready or self._current_nodes or self._stop_reason:
             return
-        if self._outdated and self._regroup is not None:
-            self._group(self._regroup(self._untried))
-        self._started.set()
-        while not self._open and self._next < len(self._waves):
-            self._open = set(self._left[self._next])
-            for node in self._waves[self._next]:
-                self._gates[node].set()
-            for wave in self._waves[self._next : self._next + 2]:
+        if self._needs_regrouping and self._regroup is not None:
+            self._set_waves(self._regroup(self._untried))
+        self._first_wave_started.set()
+        while not self._current_nodes and self._next_wave_index < len(self._waves):
+            self._current_nodes = set(self._remaining_by_wave[self._next_wave_index])
+            for node in self._waves[self._next_wave_index]:
+                self._turn_events[node].set()
+            for wave in self._waves[self._next_wave_index : self._next_wave_index + 2]:
                 for node in wave:
-                    self._near[node].set()
-            self._next += 1
+                    self._up_next_events[node].set()
+            self._next_wave_index += 1

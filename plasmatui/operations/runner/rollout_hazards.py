@@ -17,26 +17,26 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, Step
 from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.step_history import History
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.step_history import StepHistory
 from plasmatui.trace.surprises import check_skipped
 
-RECENT: Final = 10.0
+MAX_HAZARD_READING_AGE: Final = 10.0
 """Seconds for which a reading of a node needs no repetition."""
 
 READING_TIMEOUT: Final = 300.0
 """Seconds for which a disruption waits for a reading. Monitoring gives a login 60 s, and each of its batches of
 programs up to 75 s if one of them hangs (`remote/isolated_queries.py`)."""
 
-SLOW_READING: Final = 5.0
+SLOW_READING_NOTICE_DELAY: Final = 5.0
 """Seconds after which the node's row says what it is waiting for."""
 
-_DISRUPTIONS: Final = (Effect.MOVES_WORK, Effect.INTERRUPTS, Effect.STOPS_MACHINE)
+_DISRUPTIVE_EFFECTS: Final = (Effect.MOVES_WORK, Effect.INTERRUPTS, Effect.STOPS_MACHINE)
 
-_OF_CHANGED_SYSTEM: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
-"""If one of these arises after the plan of a rollout, `TurnCheck` has already asked about the changed system."""
+_CHANGED_SYSTEM_HAZARDS: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
+"""If one of these arises after the plan of a rollout, `PlanRecheck` has already asked about the changed system."""
 
-_OF_NODE_IN_MAINTENANCE: Final = (HazardKind.CONSOLE_IN_USE, HazardKind.STOPPED_SERVICE, HazardKind.LOST_STORAGE)
+_HAZARDS_OF_TOUCHED_NODE: Final = (HazardKind.CONSOLE_IN_USE, HazardKind.STOPPED_SERVICE, HazardKind.LOST_STORAGE)
 """The hazards that still count once the rollout has touched a node. The others are its own doing, or concern a node
 that is down."""
 
@@ -45,20 +45,20 @@ class RolloutWork(Protocol):
     """The part of `NodeWork` that says what has happened to a node so far."""
 
     node: str
-    site: Site
+    site: SiteAccess
     record: NodeRecord
-    history: History
-    waits: int
+    history: StepHistory
+    wait_count: int
 
-    def say_waiting(self, text: str) -> None: ...
+    def show_waiting_reason(self, text: str) -> None: ...
 
 
-def usual_effects(steps: Collection[Step]) -> set[Effect]:
+def effects_on_success(steps: Collection[Step]) -> set[Effect]:
     """Return the effects of the steps that run if nothing fails."""
     return {step.effect for step in steps if not step.on_failure}
 
 
-async def read_storage_and_units(node: str, site: Site, timeout: float) -> None:
+async def read_storage_and_units(node: str, site: SiteAccess, timeout: float) -> None:
     """Let monitoring read a node now. If that takes too long, its last reading stands."""
     try:
         async with asyncio.timeout(timeout):
@@ -73,7 +73,7 @@ def _runs_users_command(step: Step) -> bool:
     return is_hook or (step.effect is Effect.INTERRUPTS and step.phase is Phase.RUN)
 
 
-def _activates(step: Step) -> bool:
+def _is_activation(step: Step) -> bool:
     return step.effect is Effect.INTERRUPTS and step.phase is Phase.SWITCH
 
 
@@ -98,47 +98,49 @@ class RolloutHazards:
         self._excused_stops: frozenset[str] | None = None
         self._excused_mounts: frozenset[str] = frozenset()
 
-    def is_due(self, step: Step, steps: Collection[Step]) -> bool:
+    def needs_check_before(self, step: Step, steps: Collection[Step]) -> bool:
         """Whether the hazards must be checked before this step.
 
         After an activation, the health gate judges the node, so only a wait expires the evidence. A service that is
         stopped then may be the doing of the new system or of a person. The node is held, since we cannot tell.
         """
-        if step.on_failure or step.effect not in _DISRUPTIONS:
+        if step.on_failure or step.effect not in _DISRUPTIVE_EFFECTS:
             return False
-        begun = self._begun(steps)
+        begun = self._started_steps(steps)
         if any(each.effect is Effect.STOPS_MACHINE for each in begun):
             return False
-        return self._work.waits != self._waits_at_last_check or not any(map(_activates, begun))
+        return self._work.wait_count != self._waits_at_last_check or not any(map(_is_activation, begun))
 
-    async def read(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
+    async def read_hazards(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
         """Return the node's hazards. It is read first, unless that was just done and showed none."""
         work = self._work
-        commands = sum(map(_runs_users_command, self._begun(steps)))
+        commands = sum(map(_runs_users_command, self._started_steps(steps)))
         has_command_run = commands != self._commands_at_last_check
         is_first_check = self._waits_at_last_check is None
-        is_outdated = time.monotonic() - self._read_at > RECENT
-        is_in_doubt = is_first_check and (not is_untouched or self.known(steps, is_untouched=is_untouched))
+        is_outdated = time.monotonic() - self._read_at > MAX_HAZARD_READING_AGE
+        is_in_doubt = is_first_check and (not is_untouched or self.known_hazards(steps, is_untouched=is_untouched))
         if is_outdated or has_command_run or is_in_doubt:
             await self._read_node()
         state = work.site.state(work.node)
         if has_command_run:  # it may stop services and unmount their storage to prepare the reboot
             self._excused_stops = frozenset(state.units_down.stopped)
             self._excused_mounts = frozenset(part.name for part in _missing_storage(state))
-        found = self.known(steps, is_untouched=is_untouched)
+        found = self.known_hazards(steps, is_untouched=is_untouched)
         if self._excused_stops is None:  # from now on, our own cordon must not hide a newly stopped service
             self._excused_stops = frozenset(state.units_down.stopped)
-        self._waits_at_last_check, self._commands_at_last_check = work.waits, commands
+        self._waits_at_last_check, self._commands_at_last_check = work.wait_count, commands
         return found
 
-    def known(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
+    def known_hazards(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
         """Return the hazards that monitoring knows of now."""
         site = self._work.site
         state = site.state(self._work.node)
-        found = hazards_of(usual_effects(steps), state, site.failed(), excused_stops=self._excused_stops)
+        found = hazards_of(
+            effects_on_success(steps), state, site.failed_operations(), excused_stops=self._excused_stops
+        )
         if is_untouched:
-            return [each for each in found if each.kind not in _OF_CHANGED_SYSTEM]
-        kinds = set(_OF_NODE_IN_MAINTENANCE)
+            return [each for each in found if each.kind not in _CHANGED_SYSTEM_HAZARDS]
+        kinds = set(_HAZARDS_OF_TOUCHED_NODE)
         if all(map(self._is_excused, _missing_storage(state))) and not state.finding(FILE_SYSTEM_FAILED):
             kinds.remove(HazardKind.LOST_STORAGE)
         return [each for each in found if each.kind in kinds]
@@ -146,16 +148,18 @@ class RolloutHazards:
     def _is_excused(self, missing: Part) -> bool:
         return missing.name in self._excused_mounts and _is_only_unmounted(missing)
 
-    def _begun(self, steps: Collection[Step]) -> list[Step]:
-        return [step for step in steps if self._work.history.begun(step.id)]
+    def _started_steps(self, steps: Collection[Step]) -> list[Step]:
+        return [step for step in steps if self._work.history.started_at(step.id)]
 
     async def _read_node(self) -> None:
         work = self._work
         loop = asyncio.get_running_loop()
-        notice = loop.call_later(SLOW_READING, work.say_waiting, "waiting for a reading of its storage and units")
+        notice = loop.call_later(
+            SLOW_READING_NOTICE_DELAY, work.show_waiting_reason, "waiting for a reading of its storage and units"
+        )
         try:
             await read_storage_and_units(work.node, work.site, READING_TIMEOUT)
         finally:
             notice.cancel()
-            work.say_waiting("")
+            work.show_waiting_reason("")
         self._read_at = time.monotonic()

@@ -38,46 +38,53 @@ from plasmatui.model.step import Effect
 from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.kind_registry import kind_of, order_of, word_of
+from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
 from plasmatui.operations.runner.console_typing import without_own_typing
-from plasmatui.operations.runner.flake_locking import is_foreign, locked
-from plasmatui.operations.runner.hazard_check import blockers_of
-from plasmatui.operations.runner.identify_lights import Lights
-from plasmatui.operations.runner.interfaces import Locks
-from plasmatui.operations.runner.node_claims import Access, Claim
-from plasmatui.operations.runner.node_lending import Claimant, Sharing
-from plasmatui.operations.runner.operation_run import Run
-from plasmatui.operations.runner.pacing import Budget
-from plasmatui.operations.runner.plan_contract import Contract
-from plasmatui.operations.runner.plans import command_line, judged, make_plan, objections, obstacle, pace_options
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.step_history import last_of_each
+from plasmatui.operations.runner.flake_locking import has_foreign_flake_lock, lock_flake_for_order
+from plasmatui.operations.runner.hazard_check import read_node_blockers
+from plasmatui.operations.runner.identify_lights import IdentifyLightTimers
+from plasmatui.operations.runner.interfaces import NodeLocks
+from plasmatui.operations.runner.node_claims import Claim, NodeAccess
+from plasmatui.operations.runner.node_lending import Claimant, NodeLending
+from plasmatui.operations.runner.operation_run import OperationRun
+from plasmatui.operations.runner.pacing import BandwidthBudget
+from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.plans import (
+    command_line,
+    find_refusals,
+    format_pace_options,
+    make_plan,
+    why_skipped,
+    with_guard_verdict,
+)
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.step_history import last_record_by_step
 from plasmatui.workloads.workload import snapshot
 
-CLOSE_LIMIT = 5.0
+CLOSE_TIMEOUT = 5.0
 """Seconds that running steps get to finish when the engine stops."""
 
-STALE = 900.0
+MAX_DOWNTIME_FOR_RESUME = 900.0
 """Seconds without an engine after which an operation is not resumed automatically: a person must release it."""
 
 
-NO_CHOICE = PaceChoice()
+DEFAULT_PACE_CHOICE = PaceChoice()
 
 
 class UnknownOperationError(Exception):
     """No operation with this number is running."""
 
 
-class StoppingError(Exception):
+class EngineStoppingError(Exception):
     """The engine is stopping and starts nothing new."""
 
 
 @dataclass(frozen=True)
-class Busy:
+class BusyWith:
     """The operation that a node is busy with, or will be."""
 
-    number: int
-    begun: bool
+    operation_number: int
+    has_started: bool
 
 
 class Runner:
@@ -88,34 +95,34 @@ class Runner:
         pace: returns the inventory's current pace policy.
     """
 
-    def __init__(self, site: Site, locks: Locks, *, pace: Callable[[], Pace], first_number: int = 1) -> None:
+    def __init__(self, site: SiteAccess, locks: NodeLocks, *, pace: Callable[[], Pace], first_number: int = 1) -> None:
         self._site = site
         self._pace = pace
-        self._next = first_number
-        self._runs: dict[int, Run] = {}
-        self._sharing = Sharing(locks, self._runs)
-        self._budget = Budget()
-        self._lights = Lights(site.ledger)
+        self._next_local_number = first_number
+        self._runs: dict[int, OperationRun] = {}
+        self._lending = NodeLending(locks, self._runs)
+        self._bandwidth_budget = BandwidthBudget()
+        self._identify_lights = IdentifyLightTimers(site.recorder)
         self._closed = False
 
     @property
-    def running(self) -> tuple[int, ...]:
+    def running_numbers(self) -> tuple[int, ...]:
         """Return the numbers of the operations that have not ended."""
         return tuple(self._runs)
 
     def busy_nodes(self) -> frozenset[str]:
         """Return the nodes that an operation works on, or will."""
-        return frozenset(self.busy())
+        return frozenset(self.operation_by_busy_node())
 
-    def busy(self) -> dict[str, Busy]:
+    def operation_by_busy_node(self) -> dict[str, BusyWith]:
         """Return the busy nodes, each with its operation. An operation that has already started with the node comes
         first."""
-        found: dict[str, Busy] = {}
+        found: dict[str, BusyWith] = {}
         for number, run in self._runs.items():
-            for node in run.unended():
+            for node in run.unfinished_nodes():
                 begun = run.has_begun(node)
                 if begun or node not in found:
-                    found[node] = Busy(number, begun)
+                    found[node] = BusyWith(number, begun)
         return found
 
     def guarded_workloads(self) -> tuple[str, ...]:
@@ -127,7 +134,7 @@ class Runner:
         order: Order,
         nodes: tuple[str, ...],
         pace: Pace | None = None,
-        choice: PaceChoice = NO_CHOICE,
+        choice: PaceChoice = DEFAULT_PACE_CHOICE,
         progress: Callable[[str], None] | None = lambda _: None,
         *,
         retry: bool = False,
@@ -136,12 +143,14 @@ class Runner:
         by: str = "",
         origin: Origin = NOWHERE,
     ) -> Plan:
-        """Return what `start` would do, or `retry`. For `progress`, `output` and `read_only`, see `Site`."""
+        """Return what `start` would do, or `retry`. For `progress`, `output` and `read_only`, see `SiteAccess`."""
         chosen = msgspec.structs.replace(self._pace_for(order, pace), **msgspec.to_builtins(choice))
-        site = dataclasses.replace(self._site, progress=progress, output=output, read_only=read_only)
+        site = dataclasses.replace(
+            self._site, show_plan_progress=progress, show_plan_output=output, read_only=read_only
+        )
         site = without_own_typing(site, by, origin, until=math.inf)
-        claims = self._claims(order, nodes)
-        queues = {node: self._queue(node, claim) for node, claim in claims.items() if claim.holder}
+        claims = self._check_claims(order, nodes)
+        queues = {node: self._queue_basis_fields(node, claim) for node, claim in claims.items() if claim.holder}
         plan = await make_plan(order, nodes, self._pace_for(order, chosen), site, claims, retry=retry)
         plans = tuple(
             msgspec.structs.replace(each, basis=msgspec.structs.replace(each.basis, **queues[each.node]))
@@ -149,54 +158,54 @@ class Runner:
             else each
             for each in plan.nodes
         )
-        return msgspec.structs.replace(plan, nodes=plans, cli=plan.cli + pace_options(choice))
+        return msgspec.structs.replace(plan, nodes=plans, cli=plan.cli + format_pace_options(choice))
 
-    async def objections(self, order: Order, nodes: Collection[str]) -> dict[str, Problem | GuardRefusal]:
-        """Return why the planner would not accept an operation for each of these nodes; see `plans.objections`."""
+    async def find_refusals(self, order: Order, nodes: Collection[str]) -> dict[str, Problem | GuardRefusal]:
+        """Return why the planner would not accept an operation for each of these nodes; see `plans.find_refusals`."""
         site = dataclasses.replace(self._site, read_only=True)
-        return await objections(order, site, self._claims(order, nodes))
+        return await find_refusals(order, site, self._check_claims(order, nodes))
 
-    def effects(self, order: Order, node: str) -> tuple[Effect, ...]:
+    def possible_effects(self, order: Order, node: str) -> tuple[Effect, ...]:
         """Return what the steps of an operation may do to a node."""
-        steps = Contract(order, self._site).steps_of(node)
+        steps = PlanContract(order, self._site).steps_of(node)
         return tuple(sorted({step.effect for step in steps}))
 
-    async def blockers(self, node: str) -> tuple[Blocker, ...]:
+    async def read_blockers(self, node: str) -> tuple[Blocker, ...]:
         """Ask a node what blocks its restart. One that cannot be asked has no blockers."""
-        return await blockers_of(node, self._site) or ()
+        return await read_node_blockers(node, self._site) or ()
 
-    async def with_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
+    async def with_flake_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
         """Return the order with its flake locked as it is now, for an operation that is started without a plan."""
-        return order if flake_of(order) else (await locked(order, nodes, self._site))[0]
+        return order if flake_of(order) else (await lock_flake_for_order(order, nodes, self._site))[0]
 
-    async def judged_again(self, plan: Plan) -> Plan:
+    async def recheck_guards(self, plan: Plan) -> Plan:
         """Return a plan that was made earlier, with what the guards say now."""
         with snapshot():
-            return await judged(plan, self._site)
+            return await with_guard_verdict(plan, self._site)
 
-    async def differences(
+    async def plan_differences(
         self, order: Order, bases: Mapping[str, Basis], failed: Collection[NodeRecord] = ()
     ) -> tuple[str, ...]:
         """Return why a confirmed plan no longer holds: one line for each difference, with its nodes. `failed`: the rows
         that the operation retries."""
-        if is_foreign(order, self._site):
+        if has_foreign_flake_lock(order, self._site):
             return ("the inventory's `flake` has changed since the plan was made",)
         rows = {row.node: row for row in failed}
         bases = {node: basis for node, basis in bases.items() if basis.entry or basis.kept}  # the others say nothing
-        contract = Contract(order, self._site, len(bases), retry=bool(rows))
-        claims = self._claims(order, bases)
-        await contract.observe([node for node in bases if claims[node].access is not Access.WAITS])
-        claims = self._claims(order, bases)
+        contract = PlanContract(order, self._site, len(bases), retry=bool(rows))
+        claims = self._check_claims(order, bases)
+        await contract.read_identity_and_use([node for node in bases if claims[node].access is not NodeAccess.WAITS])
+        claims = self._check_claims(order, bases)
         found: dict[str, list[str]] = {}
         for node, basis in bases.items():
             claim = claims[node]
-            kept = tuple(step.id for step in contract.kept(rows[node])) if node in rows else ()
-            objection = contract.obstacle(node, begun=bool(kept))
+            kept = tuple(step.id for step in contract.steps_kept_by_retry(rows[node])) if node in rows else ()
+            objection = contract.why_refused_without_name(node, begun=bool(kept))
             if basis.kept not in (None, kept):
                 found.setdefault(f"it {'is no longer' if kept else 'has been'} in service", []).append(node)
-            if basis.behind and claim.access is Access.WAITS:  # that operation may be changing the system
+            if basis.behind and claim.access is NodeAccess.WAITS:  # that operation may be changing the system
                 basis = msgspec.structs.replace(basis, running="")
-            texts = (objection.message,) if objection else contract.differences(node, basis)
+            texts = (objection.message,) if objection else contract.describe_differences(node, basis)
             for text in (*texts, *self._queue_differences(order, node, basis, claim)):
                 found.setdefault(text, []).append(node)
         return tuple(f"{fold(nodes)}: {text}" for text, nodes in found.items())
@@ -230,10 +239,10 @@ class Runner:
             StoppingError: the engine is stopping.
         """
         nodes = tuple(dict.fromkeys(nodes))
-        contract = Contract(order, self._site)
-        claims = self._claims(order, nodes)
-        records = tuple(self._admit(order, node, contract, bases, claims[node]) for node in nodes)
-        return self._begin(
+        contract = PlanContract(order, self._site)
+        claims = self._check_claims(order, nodes)
+        records = tuple(self._admit_node(order, node, contract, bases, claims[node]) for node in nodes)
+        return self._create_operation(
             order,
             records,
             by,
@@ -248,7 +257,7 @@ class Runner:
 
     async def next_number(self) -> int:
         """Return an operation number that no engine has used; 0 if this engine counts for itself."""
-        return await self._site.coordinator.number(self._next - 1)
+        return await self._site.coordinator.number(self._next_local_number - 1)
 
     def retry(
         self,
@@ -274,10 +283,10 @@ class Runner:
         if not record.state.ended or not again:
             raise UnknownOperationError(record.number)
         order = order_of(record)
-        contract = Contract(order, self._site)
-        claims = self._claims(order, [node.node for node in again])
-        records = tuple(self._admit_again(order, node, contract, bases, claims[node.node]) for node in again)
-        return self._begin(
+        contract = PlanContract(order, self._site)
+        claims = self._check_claims(order, [node.node for node in again])
+        records = tuple(self._admit_for_retry(order, node, contract, bases, claims[node.node]) for node in again)
+        return self._create_operation(
             order,
             records,
             by,
@@ -291,22 +300,26 @@ class Runner:
             unattended=unattended,
         )
 
-    def resume(self, record: OperationRecord, away: float) -> OperationRecord:
+    def resume(self, record: OperationRecord, downtime: float) -> OperationRecord:
         """Resume an operation that the previous engine did not finish.
 
         Args:
-            away: seconds since that engine last wrote. After a long time a person must release the operation.
+            downtime: seconds since that engine last wrote. After a long time a person must release the operation.
         """
-        nodes = tuple(_waiting(node) for node in record.nodes)
+        nodes = tuple(_reset_to_waiting(node) for node in record.nodes)
         if record.program != __version__:  # each version writes commands and digests in its own way
             nodes = tuple(msgspec.structs.replace(node, basis=None) for node in nodes)
         held = record.held
-        if away > STALE and not held:
-            gone = f"{away / 60:.0f} min" if math.isfinite(away) else "an unknown time, since the clock was set back"
+        if downtime > MAX_DOWNTIME_FOR_RESUME and not held:
+            gone = (
+                f"{downtime / 60:.0f} min"
+                if math.isfinite(downtime)
+                else "an unknown time, since the clock was set back"
+            )
             held = f"no engine was running for {gone}. To resume it, run `plasmatui ops release {record.number}`"
         record = msgspec.structs.replace(record, nodes=nodes, state=OperationState.RUNNING, held=held)
         text = f"{record.cli} (operation {record.number})"
-        self._site.ledger.audit(record.by, "", text, "resumed", origin=record.origin, operation=record.number)
+        self._site.recorder.audit(record.by, "", text, "resumed", origin=record.origin, operation=record.number)
         return self._launch(record, resumed=True)
 
     def cancel(self, number: int, by: str, origin: Origin = NOWHERE, nodes: Collection[str] = ()) -> OperationRecord:
@@ -316,39 +329,39 @@ class Runner:
         Raises:
             UnknownOperationError: the operation has ended or never existed.
         """
-        run = self._run(number)
+        run = self._find_run(number)
         for node in nodes or ("",):
-            self._site.ledger.audit(by, node, f"cancel operation {number}", "begun", origin=origin, operation=number)
+            self._site.recorder.audit(by, node, f"cancel operation {number}", "begun", origin=origin, operation=number)
         if nodes:
             run.cancel_nodes(nodes, f"cancelled by {by}")
         else:
             run.cancel(f"cancelled by {by}")
         return run.record
 
-    def take_back(self, number: int, by: str, origin: Origin) -> None:
+    def cancel_queued_nodes(self, number: int, by: str, origin: Origin) -> None:
         """Cancel what still waits for another operation, because the command that started this one has ended."""
         run = self._runs.get(number)
         if run is not None and not self._closed and (nodes := taken_back(run.record)):
             text = (
                 f"cancel operation {number} on {fold(nodes)}, because it still waited when its command was interrupted"
             )
-            self._site.ledger.audit(by, "", text, "done", origin=origin, operation=number)
+            self._site.recorder.audit(by, "", text, "done", origin=origin, operation=number)
             run.cancel_nodes(frozenset(nodes), "its command ended")
 
-    def having(self, nodes: Collection[str]) -> dict[tuple[int, str, bool], list[str]]:
+    def operations_on(self, nodes: Collection[str]) -> dict[tuple[int, str, bool], list[str]]:
         """Return the operations that have not ended for some of `nodes`: their number, their short description, and
         whether they have touched the nodes that are listed with them."""
         found: dict[tuple[int, str, bool], list[str]] = {}
         for node in nodes:
-            for run in map(self._runs.__getitem__, self._sharing.having(node)):
-                key = run.header.number, order_of(run.header).brief(), run.finishes(node)
+            for run in map(self._runs.__getitem__, self._lending.unfinished_operations_on(node)):
+                key = run.header.number, order_of(run.header).brief(), run.is_too_far_for_lock(node)
                 found.setdefault(key, []).append(node)
         return found
 
     def hold(self, number: int, by: str, origin: Origin = NOWHERE) -> OperationRecord:
         """Start no further node and no further step until `release`. Raises `UnknownOperationError`."""
-        run = self._run(number)
-        self._site.ledger.audit(by, "", f"hold operation {number}", "done", origin=origin, operation=number)
+        run = self._find_run(number)
+        self._site.recorder.audit(by, "", f"hold operation {number}", "done", origin=origin, operation=number)
         run.hold(f"held by {by}. To resume it, run `plasmatui ops release {number}`")
         return run.record
 
@@ -357,73 +370,73 @@ class Runner:
     ) -> OperationRecord | None:
         """Continue a held operation, or answer the question of one of its nodes. Return None if that node asks
         nothing or does not accept the answer. Raises `UnknownOperationError`."""
-        run = self._run(number)
+        run = self._find_run(number)
         what = f"answer {answer} of operation {number}" if node else f"release operation {number}"
-        self._site.ledger.audit(by, node, what, "done", origin=origin, operation=number)
+        self._site.recorder.audit(by, node, what, "done", origin=origin, operation=number)
         if node:
             return run.record if run.answer(node, answer) else None
         run.release()
         return run.record
 
-    def stood_still(self, seconds: float) -> None:
+    def on_host_resumed(self, seconds: float) -> None:
         """Hold the operations if this host was suspended for a long time: nobody expects them to continue."""
         for number, run in self._runs.items():
-            if seconds > STALE and not run.header.held:
+            if seconds > MAX_DOWNTIME_FOR_RESUME and not run.header.held:
                 run.hold(
                     f"this host was suspended or paused for {seconds / 60:.0f} min. To resume it, run `plasmatui ops "
                     f"release {number}`"
                 )
 
-    async def close(self, limit: float = CLOSE_LIMIT) -> None:
+    async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
         """Stop for good and start nothing more. Operations that another engine can resume are left as they are. In
-        others, running steps get `limit` seconds and are then marked as uncertain."""
+        others, running steps get `timeout` seconds and are then marked as uncertain."""
         self._closed = True
-        self._lights.close()
+        self._identify_lights.close()
         runs = tuple(self._runs.values())
         tasks = [run.task for run in runs if run.task is not None]
         if not tasks:
             return
         for run in runs:
-            run.stop()
-        _, late = await asyncio.wait(tasks, timeout=limit)
+            run.stop_for_shutdown()
+        _, late = await asyncio.wait(tasks, timeout=timeout)
         for task in late:
             task.cancel()
         if late:
-            await asyncio.wait(late, timeout=limit)
+            await asyncio.wait(late, timeout=timeout)
 
     # --- inside ---------------------------------------------------------------------------------------------------
 
-    def _run(self, number: int) -> Run:
+    def _find_run(self, number: int) -> OperationRun:
         run = self._runs.get(number)
         if run is None:
             raise UnknownOperationError(number)
         return run
 
-    def _claims(self, order: Order, nodes: Collection[str]) -> dict[str, Claim]:
+    def _check_claims(self, order: Order, nodes: Collection[str]) -> dict[str, Claim]:
         claimant, now = Claimant(order, frozenset(nodes)), time.time()
-        return {node: self._sharing.claim(claimant, node, now) for node in nodes}
+        return {node: self._lending.check_claim(claimant, node, now) for node in nodes}
 
-    def _queue(self, node: str, claim: Claim) -> dict[str, int]:
+    def _queue_basis_fields(self, node: str, claim: Claim) -> dict[str, int]:
         """Return the parts of a basis that are about other operations."""
-        if claim.access is Access.WAITS:
-            return {"behind": max(claim.holder, *self._sharing.having(node), 0)}
-        return {"awaited": claim.holder} if claim.access is Access.CUTS_IN else {}
+        if claim.access is NodeAccess.WAITS:
+            return {"behind": max(claim.holder, *self._lending.unfinished_operations_on(node), 0)}
+        return {"awaited": claim.holder} if claim.access is NodeAccess.CUTS_IN else {}
 
     def _queue_differences(self, order: Order, node: str, confirmed: Basis, claim: Claim) -> tuple[str, ...]:
         """Return what other operations have begun or ended with a node since its power command was planned."""
         if not isinstance(order, PowerOrder):
             return ()
-        awaited = self._queue(node, claim).get("awaited", 0)
+        awaited = self._queue_basis_fields(node, claim).get("awaited", 0)
         if awaited != confirmed.awaited:
             return (
                 f"operation {awaited} is now waiting for it"
                 if awaited
                 else f"operation {confirmed.awaited} has moved on",
             )
-        booter = self._sharing.last_boot(node)[1]
+        booter = self._lending.last_boot(node)[1]
         return (f"operation {booter} has booted it",) if booter == confirmed.behind != 0 else ()
 
-    def _begin(
+    def _create_operation(
         self,
         order: Order,
         records: tuple[NodeRecord, ...],
@@ -439,9 +452,9 @@ class Runner:
         retry_of: int = 0,
     ) -> OperationRecord:
         if self._closed:
-            raise StoppingError
-        number = number or self._next
-        self._next = max(self._next, number + 1)
+            raise EngineStoppingError
+        number = number or self._next_local_number
+        self._next_local_number = max(self._next_local_number, number + 1)
         cli = command_line(order, tuple(node.node for node in records))
         record = OperationRecord(
             number,
@@ -457,7 +470,7 @@ class Runner:
             retry_of=retry_of,
             origin=origin,
             break_lock=break_lock,
-            engine=self._site.engine,
+            engine=self._site.engine_id,
             unattended=unattended,
         )
         note = f" from the flake ({flake})" if (flake := flake_of(order)) else ""
@@ -465,24 +478,24 @@ class Runner:
         note += f" with the {' and '.join(overridden)} check skipped" if overridden else ""
         note += " with locks of others broken" if break_lock else ""
         text = f"{cli} (operation {number}){note}"
-        self._site.ledger.audit(by, "", text, "begun", origin=origin, operation=number)
+        self._site.recorder.audit(by, "", text, "begun", origin=origin, operation=number)
         return self._launch(record, resumed=False)
 
     def _launch(self, record: OperationRecord, *, resumed: bool) -> OperationRecord:
         number = record.number
         record = msgspec.structs.replace(record, program=__version__, format=RECORD_FORMAT)
-        run = Run(record, self._site, self._sharing, self._budget, resumed=resumed)
+        run = OperationRun(record, self._site, self._lending, self._bandwidth_budget, resumed=resumed)
         self._runs[number] = run
-        run.publish()
+        run.publish_and_claim_nodes()
         run.task = asyncio.create_task(run.run(), name=f"operation {number}")
-        run.task.add_done_callback(lambda task: self._ended(number, task))
+        run.task.add_done_callback(lambda task: self._on_run_done(number, task))
         return run.record
 
     def _pace_for(self, order: Order, pace: Pace | None) -> Pace:
         usual = self._pace()
         if pace is None:
             # Starts are staggered to limit inrush current, so only operations that switch machines on count.
-            pace = usual if kind_of(order).powers else msgspec.structs.replace(usual, stagger=0.0)
+            pace = usual if kind_of(order).powers_on else msgspec.structs.replace(usual, stagger=0.0)
         return Pace(
             max(1, pace.parallel),
             max(0.0, pace.stagger),
@@ -490,47 +503,55 @@ class Runner:
             max(0, pace.bandwidth or usual.bandwidth),
         )
 
-    def _admit(
-        self, order: Order, node: str, contract: Contract, bases: Mapping[str, Basis] | None, claim: Claim
+    def _admit_node(
+        self, order: Order, node: str, contract: PlanContract, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
-        if (problem := obstacle(kind_of(order), node, self._site, claim)) is not None:
+        if (problem := why_skipped(kind_of(order), node, self._site, claim)) is not None:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
-        if (problem := contract.objection(node)) is not None:
+        if (problem := contract.why_refused(node)) is not None:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
-        confirmed = msgspec.structs.replace(Basis(), **self._queue(node, claim)) if bases is None else bases.get(node)
+        confirmed = (
+            msgspec.structs.replace(Basis(), **self._queue_basis_fields(node, claim))
+            if bases is None
+            else bases.get(node)
+        )
         if confirmed is None:
             text = f"{node} was skipped in the plan that was confirmed. Run the command again for this node."
             return NodeRecord(node, OperationState.FAILED, error="refused", message=text)
-        usual = functools.partial(self._site.ledger.usual, word_of(order))
+        usual = functools.partial(self._site.recorder.typical_duration, command_name_of(order))
         phases = Phases(contract.steps_of(node), usual, self._site.inventory().policy.phase_times)
         state = OperationState.WAITING
-        return NodeRecord(node, state, basis=contract.completed(node, confirmed), phases=phases.of((), state))
+        return NodeRecord(node, state, basis=contract.complete_basis(node, confirmed), phases=phases.of((), state))
 
-    def _admit_again(
-        self, order: Order, node: NodeRecord, contract: Contract, bases: Mapping[str, Basis] | None, claim: Claim
+    def _admit_for_retry(
+        self, order: Order, node: NodeRecord, contract: PlanContract, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
-        """Admit a node as `_admit` does, with the steps that the confirmed plan keeps. Without a confirmed plan, keep
-        those that count now."""
+        """Admit a node as `_admit_node` does, with the steps that the confirmed plan keeps. Without a confirmed plan,
+        keep those that count now."""
         confirmed = (bases or {}).get(node.node, Basis()).kept
-        last = last_of_each(node.steps).values()
-        kept = contract.kept(node) if confirmed is None else tuple(step for step in last if step.id in confirmed)
-        admitted = self._admit(order, node.node, contract, bases, claim)
-        return msgspec.structs.replace(admitted, steps=kept, served=contract.service(node.node).times)
+        last = last_record_by_step(node.steps).values()
+        kept = (
+            contract.steps_kept_by_retry(node)
+            if confirmed is None
+            else tuple(step for step in last if step.id in confirmed)
+        )
+        admitted = self._admit_node(order, node.node, contract, bases, claim)
+        return msgspec.structs.replace(admitted, steps=kept, served=contract.service_history_of(node.node).times)
 
     def wake(self) -> None:
         """Check waiting operations again, because nodes were released."""
-        self._sharing.wake()
+        self._lending.wake_waiters()
 
-    def _ended(self, number: int, task: asyncio.Task[None]) -> None:
+    def _on_run_done(self, number: int, task: asyncio.Task[None]) -> None:
         run = self._runs.pop(number)
         self.wake()
         if isinstance(run.record.order, IdentifyOrder):
-            self._lights.follow(run.record, run.record.order)
+            self._identify_lights.on_operation_ended(run.record, run.record.order)
         if not task.cancelled():
             task.result()  # raises a program error to the loop's exception handler
 
 
-def _waiting(node: NodeRecord) -> NodeRecord:
+def _reset_to_waiting(node: NodeRecord) -> NodeRecord:
     """Return the record of a node from the previous engine's operation, ready to start again with its known steps."""
     if node.state.ended:
         return node
@@ -545,30 +566,30 @@ def _waiting(node: NodeRecord) -> NodeRecord:
     )
 
 
-def interrupted(record: OperationRecord, wall: float) -> OperationRecord:
+def mark_interrupted(record: OperationRecord, timestamp: float) -> OperationRecord:
     """Mark an operation as failed that the previous engine left unfinished and that cannot be resumed.
 
     A step without a result becomes uncertain: it was started, but nobody knows whether it took effect. Nothing is
     repeated automatically.
     """
-    nodes = tuple(_interrupted_node(node, wall) for node in record.nodes)
-    return msgspec.structs.replace(record, nodes=nodes, state=OperationState.FAILED, end=wall)
+    nodes = tuple(_interrupted_node(node, timestamp) for node in record.nodes)
+    return msgspec.structs.replace(record, nodes=nodes, state=OperationState.FAILED, end=timestamp)
 
 
-def _interrupted_node(node: NodeRecord, wall: float) -> NodeRecord:
+def _interrupted_node(node: NodeRecord, timestamp: float) -> NodeRecord:
     if node.state.ended:
         return node
     if not node.steps:
         text = f"the engine ended before work on {node.node} had started"
         return msgspec.structs.replace(node, state=OperationState.CANCELLED, error="cancelled", message=text)
     text = f'the engine ended during "{node.steps[-1].text}". Check whether {node.node} is on or off.'
-    steps = tuple(_interrupted_step(step, wall) for step in node.steps)
+    steps = tuple(_interrupted_step(step, timestamp) for step in node.steps)
     return msgspec.structs.replace(node, state=OperationState.FAILED, steps=steps, error="uncertain", message=text)
 
 
-def _interrupted_step(step: StepRecord, wall: float) -> StepRecord:
+def _interrupted_step(step: StepRecord, timestamp: float) -> StepRecord:
     if step.result is not None:
         return step
     return msgspec.structs.replace(
-        step, end=wall, result=StepResult.UNCERTAIN, message="the engine ended before the result was known"
+        step, end=timestamp, result=StepResult.UNCERTAIN, message="the engine ended before the result was known"
     )

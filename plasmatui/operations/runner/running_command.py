@@ -8,22 +8,22 @@ from __future__ import annotations
 from plasmatui.model.busy import BlockerKind
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.busy import read_command_blockers
-from plasmatui.remote.node_command import UNITS
+from plasmatui.remote.node_command import COMMAND_UNITS_GLOB
 
 
-async def require_no_command(work: NodeWork) -> None:
+async def require_no_running_command(work: NodeWork) -> None:
     """Ask the node, and raise `NodeFailedError` while a command runs."""
-    blockers = await read_command_blockers(system(work))
+    blockers = await read_command_blockers(system_host(work))
     if any(each.kind is BlockerKind.COMMAND for each in blockers):
         text = f"{work.node}: the command of an earlier `reboot --run` is still running"
-        look = f"plasmatui ssh {work.node} -- systemctl status '{UNITS}'"
+        look = f"plasmatui ssh {work.node} -- systemctl status '{COMMAND_UNITS_GLOB}'"
         raise NodeFailedError("refused", f"{text}. It is never interrupted. Wait, or kill it yourself: see `{look}`.")
 
 
-async def require_command_ended(work: NodeWork) -> None:
+async def require_earlier_command_ended(work: NodeWork) -> None:
     """Raise `NodeFailedError` while a command runs. A node is asked only if it has had a command, and was not seen to
     be healthy since."""
     if work.site.state(work.node).may_write_firmware:
-        await require_no_command(work)
+        await require_no_running_command(work)

@@ -15,20 +15,20 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin
-from plasmatui.operations.booting_nics import Cards
+from plasmatui.operations.booting_nics import BootingNics
 from plasmatui.operations.runner.interfaces import (
-    Boots,
+    BmcAccess,
+    BootObserver,
     Guard,
     Identities,
-    Ledger,
-    Machines,
-    Memory,
+    KeyValueStore,
     Monitoring,
     NoIdentities,
     NoMonitoring,
-    ShortMemory,
+    OperationRecorder,
+    VolatileStore,
 )
-from plasmatui.operations.runner.pacing import Copies
+from plasmatui.operations.runner.pacing import CopyLimiter
 
 if TYPE_CHECKING:  # imported when first used: asyncssh and httpx take a fifth of a second each
     from plasmatui.cluster.clients import ClusterClients
@@ -37,16 +37,16 @@ if TYPE_CHECKING:  # imported when first used: asyncssh and httpx take a fifth o
     from plasmatui.workloads.registry import Workloads
 
 
-BUILDS = max(2, len(os.sched_getaffinity(0)) // 2)
+MAX_PARALLEL_BUILDS = max(2, len(os.sched_getaffinity(0)) // 2)
 """Number of systems that are built at the same time. Most of the build of a system needs only one core."""
 
-Change = Callable[["Editor"], None]
+InventoryEdit = Callable[["Editor"], None]
 """A change of the inventory, applied with an editor to the current file. Raises `EditError`."""
 
-Amend = Callable[[Change], Awaitable[str]]
+InventoryEditor = Callable[[InventoryEdit], Awaitable[str]]
 
 
-async def _no_file() -> None:
+async def _refresh_nothing() -> None:
     """Do nothing, since an inventory that exists only in memory does not change."""
 
 
@@ -59,78 +59,78 @@ async def _no_recording(node: str, until: float, limit: int) -> tuple[int, bytes
 
 
 @dataclass(frozen=True)
-class Site:
+class SiteAccess:
     """The engine and the external systems, as operations use them.
 
     Attributes:
         inventory: the one in use now.
         hosts: SSH to nodes. cluster: the APIs of the cluster's services.
         workloads: what puts work on the nodes.
-        cordoned: nodes that are out of service, or will be soon.
-        amend: writes a change to the inventory file and then uses the new inventory. Returns the diff, "" if
+        cordoned_nodes: nodes that are out of service, or will be soon.
+        edit_inventory: writes a change to the inventory file and then uses the new inventory. Returns the diff, "" if
             nothing changed. Raises `EditError`.
-        locked: returns which nodes other people have locked, who and why; "" if none.
-        jobs: directory for the state of local programs that keep running when the engine ends.
-        stood_still: returns for how many seconds this host was suspended, paused or stopped since a Unix
+        describe_locks: returns which nodes other people have locked, who and why; "" if none.
+        jobs_dir: directory for the state of local programs that keep running when the engine ends.
+        suspended_seconds: returns for how many seconds this host was suspended, paused or stopped since a Unix
             time.
-        engine: the engine's id, "" for none.
-        other_engine: returns why another engine seems to work on these machines, "" if none does.
+        engine_id: the engine's id, "" for none.
+        other_engine_warning: returns why another engine seems to work on these machines, "" if none does.
         coordinator: shares with engines on other hosts what each does to these machines.
         state: returns what the engine knows about a node now, its facts included.
-        services, groups: a node's services and the raft groups, as they were last checked.
-        failed: the failed operations that nobody has retried, superseded or dismissed.
-        refresh: reads the inventory again if it changed on disk. An invalid one is ignored.
-        latest: the inventory as it was read last. `inventory` keeps the old entries of nodes in operations.
-        progress: while a plan is made, shows what it waits for. None: nobody will read the plan.
-        output: while a plan is made, takes what its programs print.
+        services, raft_groups: a node's services and the raft groups, as they were last checked.
+        failed_operations: the failed operations that nobody has retried, superseded or dismissed.
+        refresh_inventory: reads the inventory again if it changed on disk. An invalid one is ignored.
+        latest_inventory: the inventory as it was read last. `inventory` keeps the old entries of nodes in operations.
+        show_plan_progress: while a plan is made, shows what it waits for. None: nobody will read the plan.
+        show_plan_output: while a plan is made, takes what its programs print.
         read_only: the plan is for a client that may change nothing, so it writes no file of the site.
-        console: returns what a node's console printed since a Unix time; at most so many bytes, the last ones.
+        console_since: returns what a node's console printed since a Unix time; at most so many bytes, the last ones.
         console_until: the same up to a Unix time, after the offset of the first byte.
-        told: what programs of this host reported about themselves, by path and modification time. `asking` is held
-            during the query, so that each program is asked only once.
-        building: held while a system is built. Evaluations have their own queue, `nix.evaluation_queue`.
-        evaluated: nix's output by locked flake and command.
-        writing: held while files of the flake are written.
-        copies: limits copies of closures to nodes: how many at once, and how much bandwidth.
-        cards: the NICs that ask to boot, for the nodes that learn theirs.
+        program_info: what programs of this host reported about themselves, by path and modification time.
+            `program_info_lock` is held during the query, so that each program is asked only once.
+        build_slots: held while a system is built. Evaluations have their own queue, `nix.evaluation_queue`.
+        evaluation_cache: nix's output by locked flake and command.
+        flake_write_lock: held while files of the flake are written.
+        copy_limiter: limits copies of closures to nodes: how many at once, and how much bandwidth.
+        booting_nics: the NICs that ask to boot, for the nodes that learn theirs.
     """
 
-    machines: Machines
-    ledger: Ledger
-    boots: Boots
+    bmcs: BmcAccess
+    recorder: OperationRecorder
+    boots: BootObserver
     guard: Guard
     inventory: Callable[[], Inventory]
     hosts: Callable[[], Hosts]
     cluster: Callable[[], ClusterClients]
-    cordoned: Callable[[], frozenset[str]]
-    jobs: Path
-    amend: Amend
+    cordoned_nodes: Callable[[], frozenset[str]]
+    jobs_dir: Path
+    edit_inventory: InventoryEditor
     workloads: Workloads = field(kw_only=True)
-    locked: Callable[[tuple[str, ...], Origin], str] = lambda _, __: ""
-    stood_still: Callable[[float], float] = lambda _: 0.0
-    engine: str = ""
-    other_engine: Callable[[], str] = lambda: ""
+    describe_locks: Callable[[tuple[str, ...], Origin], str] = lambda _, __: ""
+    suspended_seconds: Callable[[float], float] = lambda _: 0.0
+    engine_id: str = ""
+    other_engine_warning: Callable[[], str] = lambda: ""
     coordinator: Coordinator = field(default_factory=Alone)
     state: Callable[[str], NodeState] = NodeState
     identities: Identities = field(default_factory=NoIdentities)
     services: Callable[[str], NodeServices | None] = lambda _: None
-    groups: Callable[[], tuple[GroupState, ...]] = tuple
-    failed: Callable[[], tuple[FailedOperation, ...]] = field(default=tuple, kw_only=True)
-    memory: Memory = field(default_factory=ShortMemory)
-    refresh: Callable[[], Awaitable[None]] = _no_file
-    latest: Callable[[], Inventory] | None = None
-    progress: Callable[[str], None] | None = None
-    output: Callable[[str], None] = field(default=lambda _: None, kw_only=True)
+    raft_groups: Callable[[], tuple[GroupState, ...]] = tuple
+    failed_operations: Callable[[], tuple[FailedOperation, ...]] = field(default=tuple, kw_only=True)
+    memory: KeyValueStore = field(default_factory=VolatileStore)
+    refresh_inventory: Callable[[], Awaitable[None]] = _refresh_nothing
+    latest_inventory: Callable[[], Inventory] | None = None
+    show_plan_progress: Callable[[str], None] | None = None
+    show_plan_output: Callable[[str], None] = field(default=lambda _: None, kw_only=True)
     read_only: bool = field(default=False, kw_only=True)
-    building: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(BUILDS))
-    evaluated: dict[str, dict[tuple[str, ...], bytes]] = field(default_factory=dict)
-    copies: Copies = field(default_factory=Copies)
-    console: Callable[[str, float, int], Awaitable[bytes]] = field(default=_no_console, kw_only=True)
+    build_slots: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(MAX_PARALLEL_BUILDS))
+    evaluation_cache: dict[str, dict[tuple[str, ...], bytes]] = field(default_factory=dict)
+    copy_limiter: CopyLimiter = field(default_factory=CopyLimiter)
+    console_since: Callable[[str, float, int], Awaitable[bytes]] = field(default=_no_console, kw_only=True)
     console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = field(
         default=_no_recording, kw_only=True
     )
-    told: dict[tuple[str, int], str] = field(default_factory=dict)
-    asking: asyncio.Lock = field(default_factory=asyncio.Lock)
-    writing: asyncio.Lock = field(default_factory=asyncio.Lock)
-    cards: Cards = field(default_factory=Cards, kw_only=True)
+    program_info: dict[tuple[str, int], str] = field(default_factory=dict)
+    program_info_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    flake_write_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    booting_nics: BootingNics = field(default_factory=BootingNics, kw_only=True)
     monitoring: Monitoring = field(default_factory=NoMonitoring, kw_only=True)

@@ -10,17 +10,17 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import StepResult
 
 
-def last_of_each(steps: Iterable[StepRecord]) -> dict[str, StepRecord]:
+def last_record_by_step(steps: Iterable[StepRecord]) -> dict[str, StepRecord]:
     """Return the last record of each step, by step id."""
     return {step.id: step for step in steps}
 
 
-def _is_begun(step: StepRecord) -> bool:
+def _was_started(step: StepRecord) -> bool:
     """Whether a step was started. A skipped step with a value stands for one that an earlier engine has done."""
     return step.result is not StepResult.SKIPPED or bool(step.value)
 
 
-class History:
+class StepHistory:
     """The started steps of one node's part.
 
     Args:
@@ -29,68 +29,72 @@ class History:
     """
 
     def __init__(self, prior: Mapping[str, StepRecord], now: Callable[[], tuple[StepRecord, ...]]) -> None:
-        self._prior = prior
-        self._now = now
-        self._since = 0.0
-        self._clock = time.time() - time.monotonic()
+        self._earlier_records = prior
+        self._current_records = now
+        self._ignore_before = 0.0
+        self._clock_offset = time.time() - time.monotonic()
 
     def note_clock(self) -> None:
-        """Begin to measure `set_back`."""
-        self._clock = time.time() - time.monotonic()
+        """Begin to measure `seconds_clock_set_back`."""
+        self._clock_offset = time.time() - time.monotonic()
 
     @property
-    def set_back(self) -> float:
+    def seconds_clock_set_back(self) -> float:
         """The whole seconds by which the clock has been set back since `note_clock`."""
-        return max(0, round(self._clock - (time.time() - time.monotonic())))
+        return max(0, round(self._clock_offset - (time.time() - time.monotonic())))
 
-    def before(self, id_: str) -> StepRecord | None:
+    def from_earlier_run(self, id_: str) -> StepRecord | None:
         """Return a step's last record from an earlier run. None if it was not started there, or no longer counts."""
-        return self._prior.get(id_)
+        return self._earlier_records.get(id_)
 
-    def last(self, id_: str) -> StepRecord | None:
+    def last_record(self, id_: str) -> StepRecord | None:
         """Return a step's last record from this run or an earlier one. None if it was never started."""
-        own = [step for step in self._now() if step.id == id_ and step.begin >= self._since]
-        return own[-1] if own else self._prior.get(id_)
+        own = [step for step in self._current_records() if step.id == id_ and step.begin >= self._ignore_before]
+        return own[-1] if own else self._earlier_records.get(id_)
 
-    def begun(self, id_: str) -> float:
+    def started_at(self, id_: str) -> float:
         """Return when a step was last started, in this run or an earlier one, in Unix seconds. 0 if never, or if it
         was not needed."""
-        last = self.last(id_)
-        return last.begin if last is not None and _is_begun(last) else 0.0
+        last = self.last_record(id_)
+        return last.begin if last is not None and _was_started(last) else 0.0
 
-    def was_begun(self, id_: str) -> bool:
+    def was_started_earlier(self, id_: str) -> bool:
         """Whether an earlier run started the step. A step that was not needed does not count."""
-        prior = self._prior.get(id_)
-        return prior is not None and _is_begun(prior)
+        prior = self._earlier_records.get(id_)
+        return prior is not None and _was_started(prior)
 
-    def drained(self) -> bool:
+    def has_begun_drain(self) -> bool:
         """Whether this run or an earlier one began to take work off the node."""
-        return any(map(_is_begun, self.having(Effect.MOVES_WORK)))
+        return any(map(_was_started, self.steps_with_effect(Effect.MOVES_WORK)))
 
-    def having(self, *effects: Effect) -> tuple[StepRecord, ...]:
+    def steps_with_effect(self, *effects: Effect) -> tuple[StepRecord, ...]:
         """Return the last record of each step with one of these effects, from this run or an earlier one."""
-        own = last_of_each(step for step in self._now() if step.begin >= self._since)
-        return tuple(step for step in {**self._prior, **own}.values() if step.effect in effects)
+        own = last_record_by_step(step for step in self._current_records() if step.begin >= self._ignore_before)
+        return tuple(step for step in {**self._earlier_records, **own}.values() if step.effect in effects)
 
-    def was_done(self, id_: str) -> bool:
+    def was_done_earlier(self, id_: str) -> bool:
         """Whether an earlier run finished the step."""
-        prior = self._prior.get(id_)
+        prior = self._earlier_records.get(id_)
         return prior is not None and prior.result in (StepResult.DONE, StepResult.SKIPPED)
 
-    def went_beyond(self, id_: str, planned: tuple[str, ...]) -> bool:
+    def has_started_later_step(self, id_: str, planned: tuple[str, ...]) -> bool:
         """Whether an earlier run started a step that comes after this one in the plan."""
-        return not self._prior.keys().isdisjoint(planned[planned.index(id_) + 1 :])
+        return not self._earlier_records.keys().isdisjoint(planned[planned.index(id_) + 1 :])
 
-    def unmet(self) -> tuple[StepRecord, ...]:
+    def unreached_steps(self) -> tuple[StepRecord, ...]:
         """Return the records of an earlier run whose steps this run has not reached yet."""
-        met = {step.id for step in self._now()}
-        return tuple(step for id_, step in self._prior.items() if id_ not in met)
+        met = {step.id for step in self._current_records()}
+        return tuple(step for id_, step in self._earlier_records.items() if id_ not in met)
 
-    def stopped(self) -> tuple[str, ...]:
+    def stopped_services(self) -> tuple[str, ...]:
         """Return services that this run or an earlier one stopped and did not start again, and whose raft group
         still has the node as a member."""
-        stops = (step for step in self.having(Effect.STOPS_SERVICE) if step.result is not StepResult.SKIPPED)
-        ends = [end for end in self.having(Effect.STARTS_SERVICE, Effect.LEAVES_GROUP) if end.result is StepResult.DONE]
+        stops = (step for step in self.steps_with_effect(Effect.STOPS_SERVICE) if step.result is not StepResult.SKIPPED)
+        ends = [
+            end
+            for end in self.steps_with_effect(Effect.STARTS_SERVICE, Effect.LEAVES_GROUP)
+            if end.result is StepResult.DONE
+        ]
         return tuple(
             stop.service
             for stop in stops
@@ -99,10 +103,10 @@ class History:
 
     def forget(self, *ids: str) -> None:
         """Ignore what an earlier run did in these steps, so that they are run again."""
-        self._prior = {id_: step for id_, step in self._prior.items() if id_ not in ids}
+        self._earlier_records = {id_: step for id_, step in self._earlier_records.items() if id_ not in ids}
 
     def forget_before(self, moment: float) -> None:
         """Ignore the steps that were begun before a moment, in any run: a later part of the operation uses them
         again."""
-        self._since = moment
-        self._prior = {id_: step for id_, step in self._prior.items() if step.begin >= moment}
+        self._ignore_before = moment
+        self._earlier_records = {id_: step for id_, step in self._earlier_records.items() if step.begin >= moment}

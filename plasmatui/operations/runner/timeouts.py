@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from plasmatui.bmc.power_cycle import OFF_LIMIT
-from plasmatui.bmc.retries import LONGEST_CALL
+from plasmatui.bmc.power_cycle import POWER_OFF_TIMEOUT
+from plasmatui.bmc.retries import MAX_CALL_SECONDS
 
-ASK_LIMIT = LONGEST_CALL
+BMC_CALL_TIMEOUT = MAX_CALL_SECONDS
 """Seconds for one call to a BMC, with its login and retries. The call ends by its own timeout first, and says why."""
 
-CYCLE_LIMIT = 2 * ASK_LIMIT + OFF_LIMIT
+POWER_CYCLE_TIMEOUT = 2 * BMC_CALL_TIMEOUT + POWER_OFF_TIMEOUT
 """Seconds for a power cycle. If the BMC does not support it, this covers power off, the wait, and power on."""

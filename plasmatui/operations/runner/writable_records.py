@@ -16,17 +16,17 @@ from plasmatui.inventory.text.replacing import check_writable
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-ROOM = 1 << 20
+MIN_FREE_BYTES = 1 << 20
 """Bytes that must be free for the records of an installation."""
 
 
-async def unwritable(steps: Iterable[Step], site: Site) -> Problem | None:
+async def why_records_unwritable(steps: Iterable[Step], site: SiteAccess) -> Problem | None:
     """Return why a file that the steps write cannot be written, or None."""
     steps = tuple(steps)
     if any(step.destroys for step in steps):
-        why = await site.ledger.trouble() or await asyncio.to_thread(_no_room, site.jobs)
+        why = await site.recorder.why_unwritable() or await asyncio.to_thread(_why_directory_unwritable, site.jobs_dir)
         if why:
             text = (
                 f"{why}. Nothing that destroys data starts without the journal. `plasmatui engine status` shows where "
@@ -42,7 +42,7 @@ async def unwritable(steps: Iterable[Step], site: Site) -> Problem | None:
     return None
 
 
-def _no_room(directory: Path) -> str:
+def _why_directory_unwritable(directory: Path) -> str:
     """Return why the engine's directory cannot be written to, or ""."""
     there = next((each for each in (directory, *directory.parents) if each.exists()), directory)
     try:
@@ -52,4 +52,4 @@ def _no_room(directory: Path) -> str:
     free = info.f_frsize * (info.f_bfree if os.geteuid() == 0 else info.f_bavail)  # root may use reserved blocks
     if info.f_flag & os.ST_RDONLY or not os.access(there, os.W_OK):
         return f"the journal is not kept: {there} cannot be written"
-    return f"the journal is not kept: the disk of {there} is full" if free < ROOM else ""
+    return f"the journal is not kept: the disk of {there} is full" if free < MIN_FREE_BYTES else ""

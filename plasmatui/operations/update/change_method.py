@@ -13,74 +13,74 @@ from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.words import Lifecycle, RebootRule
 from plasmatui.nix import system_history
-from plasmatui.nix.boot_loader import Trial
-from plasmatui.operations.health_gate.verdict import NodeHealth
+from plasmatui.nix.boot_loader import TrialBoot
+from plasmatui.operations.health_gate.verdict import HealthBaseline
 
-NO_HELP = "not-recovered"
+NOT_RECOVERED_ERROR = "not-recovered"
 """Id of the error of a system that is no worse than the one before, but did not cure the node."""
 
 
-class Purpose(Enum):
+class ChangePurpose(Enum):
     """What a change is for. It decides what happens if the node is no worse than before, but not healthy."""
 
-    CHANGE = "change"
+    ROUTINE = "change"
     """Services that ran unhealthy before may stay so."""
 
     RESCUE = "rescue"
     """A person rolls an unhealthy node back: the target stays, and the operation fails."""
 
-    ATTEMPT = "attempt"
+    RECOVERY_ATTEMPT = "attempt"
     """`recover` tries whether the target helps: it is undone."""
 
 
 @dataclass(frozen=True)
-class Method:
+class ChangeMethod:
     """How a node gets another system.
 
     Attributes:
-        next_boot: the system only becomes the boot default. Nothing is disrupted, and nothing tried.
-        drain, any_time: see `rolling_steps.Rolling`.
-        settle, soak: seconds that the node may take to become healthy, and that it must stay so.
-        confirm: seconds after which a node that is not reached rolls back by itself.
+        is_for_next_boot: the system only becomes the boot default. Nothing is disrupted, and nothing tried.
+        drain, any_time: see `rolling_steps.MaintenanceOptions`.
+        settle_seconds, soak_seconds: seconds that the node may take to become healthy, and that it must stay so.
+        confirm_seconds: seconds after which a node that is not reached rolls back by itself.
         lifecycle: what the node shows meanwhile.
-        without_way_back: a person allows a reboot from which the node cannot return by itself.
+        without_rollback: a person allows a reboot from which the node cannot return by itself.
         ignore_units: patterns of units whose failure a person accepts.
     """
 
-    reboot: RebootRule
+    reboot_rule: RebootRule
     drain: bool
-    settle: int
-    confirm: int
-    soak: int = 0
-    next_boot: bool = False
+    settle_seconds: int
+    confirm_seconds: int
+    soak_seconds: int = 0
+    is_for_next_boot: bool = False
     any_time: bool = True
-    purpose: Purpose = Purpose.CHANGE
+    purpose: ChangePurpose = ChangePurpose.ROUTINE
     lifecycle: Lifecycle = Lifecycle.UPDATING
-    without_way_back: bool = False
+    without_rollback: bool = False
     ignore_units: tuple[str, ...] = ()
 
-    def reboots(self, changes: Sequence[consequences.Change] | None, *, live: bool = True) -> Reboot:
+    def will_reboot(self, changes: Sequence[consequences.Change] | None, *, live: bool = True) -> Reboot:
         """Return whether the node reboots. Plan, warnings and operation all ask this.
 
         Args:
             changes: what a boot of the new system would change; None while that is not known.
             live: False if the node has refused to activate the new system live.
         """
-        if self.next_boot or self.reboot is RebootRule.NEVER:
+        if self.is_for_next_boot or self.reboot_rule is RebootRule.NEVER:
             return Reboot.NO
-        if self.reboot is not RebootRule.AUTO or changes or not live:
+        if self.reboot_rule is not RebootRule.AUTO or changes or not live:
             return Reboot.YES
         return Reboot.UNKNOWN if changes is None else Reboot.NO
 
-    def leaves_alone(self, facts: SystemFacts, changes: Sequence[consequences.Change], new: str) -> bool:
+    def has_nothing_to_change(self, facts: SystemFacts, changes: Sequence[consequences.Change], new: str) -> bool:
         """Whether a node runs the system `new`, boots it next, and needs no reboot. Plan and operation ask this."""
-        return facts.base == facts.next == new and self.reboots(changes) is Reboot.NO
+        return facts.base == facts.next == new and self.will_reboot(changes) is Reboot.NO
 
     @property
-    def may_go_without_way_back(self) -> bool:
+    def allows_no_rollback(self) -> bool:
         """Whether the node may be rebooted even if it could not roll back. An unhealthy node loses little if it cannot
         return to the system that it runs."""
-        return self.without_way_back or self.purpose is not Purpose.CHANGE
+        return self.without_rollback or self.purpose is not ChangePurpose.ROUTINE
 
 
 class OldSystem(msgspec.Struct, frozen=True):
@@ -98,58 +98,60 @@ class OldSystem(msgspec.Struct, frozen=True):
     specialisation: str = ""
 
     @classmethod
-    def of(cls, facts: SystemFacts, known: Sequence[system_history.Entry] | None = None) -> OldSystem:
+    def from_facts(cls, facts: SystemFacts, known: Sequence[system_history.HistoryEntry] | None = None) -> OldSystem:
         """Return what a node runs. Without its generations, the running system is taken to be one of them."""
-        entry = system_history.entry_of(known or (), facts.base, facts.generation)
+        entry = system_history.generation_of(known or (), facts.base, facts.generation)
         default = facts.base if entry is not None or known is None else facts.next
         number = entry.number if entry is not None and not entry.profile else facts.generation
         return cls(number, default, facts.running, facts.specialisation)
 
-    def trial(self, *, written: bool = False) -> Trial:
-        return Trial(self.number, (self.default, *((self.running,) if self.specialisation else ())), written)
+    def as_boot_trial(self, *, written: bool = False) -> TrialBoot:
+        return TrialBoot(self.number, (self.default, *((self.running,) if self.specialisation else ())), written)
 
     def __str__(self) -> str:
         return f"generation {self.number}: {self.running}"
 
 
 @dataclass(frozen=True)
-class Target:
-    """The system that a node gets. `number`: its generation in the system profile; 0: it is added as the newest."""
+class TargetSystem:
+    """The system that a node gets. `generation`: its generation in the system profile; 0: it is added as the newest."""
 
     system: str
-    number: int = 0
+    generation: int = 0
 
 
 @dataclass(frozen=True)
-class Change:
+class SystemChange:
     """One node's change of system.
 
     Attributes:
-        runs: what is activated: the target's system, or its specialisation of the name that ran before.
-        before: the node's health before the change.
-        boot_changes: what a boot of `runs` would have changed when the change began.
-        found: the node when the change began; None if a version up to 0.6.0 began it.
-        boots_on_trial: a reboot follows that can be rolled back.
+        system_to_run: what is activated: the target's system, or its specialisation of the name that ran before.
+        health_before: the node's health before the change.
+        boot_changes: what a boot of `system_to_run` would have changed when the change began.
+        facts_at_start: the node when the change began; None if a version up to 0.6.0 began it.
+        has_trial_boot: a reboot follows that can be rolled back.
     """
 
-    method: Method
+    method: ChangeMethod
     old: OldSystem
-    new: Target
-    runs: str
-    before: NodeHealth
+    new: TargetSystem
+    system_to_run: str
+    health_before: HealthBaseline
     boot_changes: tuple[consequences.Change, ...] = ()
-    found: SystemFacts | None = None
-    boots_on_trial: bool = False
+    facts_at_start: SystemFacts | None = None
+    has_trial_boot: bool = False
 
     @property
-    def before_live(self) -> NodeHealth:
+    def live_trial_baseline(self) -> HealthBaseline:
         """What the live trial is compared with. A unit may need the new kernel, as those of a GPU's driver do, so
         units are judged after the reboot if the node can return from it."""
-        return msgspec.structs.replace(self.before, ignored=("*",)) if self.boots_on_trial else self.before
+        return (
+            msgspec.structs.replace(self.health_before, ignored=("*",)) if self.has_trial_boot else self.health_before
+        )
 
-    def is_overtaken(self, facts: SystemFacts) -> bool:
+    def was_changed_by_others(self, facts: SystemFacts) -> bool:
         """Whether somebody else has activated a third system, or has put one into the profile."""
-        own = (self.old.running, self.old.default, self.new.system, self.runs)
-        found = self.found or facts
+        own = (self.old.running, self.old.default, self.new.system, self.system_to_run)
+        found = self.facts_at_start or facts
         chosen_by_loader = facts.running == facts.booted and facts.boot_id != found.boot_id
         return facts.profile not in (*own, found.profile) or not (facts.running in own or chosen_by_loader)

@@ -16,40 +16,51 @@ from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import hidden_networks, unit_changes
-from plasmatui.nix.boot_loader import Kind, loses_entry
-from plasmatui.operations.runner.plan_contract import Contract
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
-from plasmatui.operations.update.change_method import Method
-from plasmatui.operations.update.generations import LIMIT
-from plasmatui.remote.batch import ask_batch
-from plasmatui.remote.retrying import ask
+from plasmatui.nix.boot_loader import LoaderKind, would_lose_entry
+from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, describe_no_rollback
+from plasmatui.operations.update.change_method import ChangeMethod
+from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.remote.batch import run_batch_with_retries
+from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
 from plasmatui.trace.surprises import check_skipped
 from plasmatui.units import first_few
 
-MAX_NAMED: Final = 8
+MAX_LISTED_NAMES: Final = 8
 
-_PORTS: Final = "services.openssh.ports"
-_KEYS, _KEY_NAMES = "deployment.keys.*.destDir", "deployment.keys.*.name"
-_LUKS, _KEY_FILES = "boot.initrd.luks.devices.*.device", "boot.initrd.luks.devices.*.keyFile"
-_CRYPTTAB, _CLEVIS = "boot.initrd.luks.devices.*.crypttabExtraOpts", "boot.initrd.clevis.enable"
-_LIMIT: Final = "boot.loader.systemd-boot.configurationLimit"
-_GRUB_LIMIT: Final = "boot.loader.grub.configurationLimit"
-_AUTO_UPGRADE: Final = "system.autoUpgrade.enable"
+_SSH_PORTS_OPTION: Final = "services.openssh.ports"
+_KEY_DIRS_OPTION, _KEY_NAMES_OPTION = "deployment.keys.*.destDir", "deployment.keys.*.name"
+_LUKS_DEVICES_OPTION, _LUKS_KEY_FILES_OPTION = "boot.initrd.luks.devices.*.device", "boot.initrd.luks.devices.*.keyFile"
+_CRYPTTAB_OPTION, _CLEVIS_OPTION = "boot.initrd.luks.devices.*.crypttabExtraOpts", "boot.initrd.clevis.enable"
+_SYSTEMD_BOOT_LIMIT_OPTION: Final = "boot.loader.systemd-boot.configurationLimit"
+_GRUB_LIMIT_OPTION: Final = "boot.loader.grub.configurationLimit"
+_AUTO_UPGRADE_OPTION: Final = "system.autoUpgrade.enable"
 
-OPTIONS: Final = (
-    *(_PORTS, _KEYS, _KEY_NAMES, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT, _GRUB_LIMIT, _AUTO_UPGRADE),
-    *hidden_networks.OPTIONS,
+NIXOS_OPTIONS_TO_READ: Final = (
+    *(
+        _SSH_PORTS_OPTION,
+        _KEY_DIRS_OPTION,
+        _KEY_NAMES_OPTION,
+        _LUKS_DEVICES_OPTION,
+        _LUKS_KEY_FILES_OPTION,
+        _CRYPTTAB_OPTION,
+        _CLEVIS_OPTION,
+        _SYSTEMD_BOOT_LIMIT_OPTION,
+        _GRUB_LIMIT_OPTION,
+        _AUTO_UPGRADE_OPTION,
+    ),
+    *hidden_networks.NETWORK_OPTIONS,
 )
 """The options of the new configuration that this module reads."""
 
 
-def with_consequences(
+def with_reboot_and_rollback(
     plan: NodePlan,
-    method: Method,
+    method: ChangeMethod,
     state: BootState | None,
-    contract: Contract,
+    contract: PlanContract,
     options: Mapping[str, Any] | None = None,
 ) -> NodePlan:
     """Add to a plan whether the node reboots, and how it can roll back. Skip the node if it must not reboot.
@@ -57,13 +68,17 @@ def with_consequences(
     Args:
         state: None if the new system is not built yet.
     """
-    reboots = method.reboots(state.changes if state is not None else None)
-    if reboots is Reboot.YES and (problem := contract.own_host(plan.node, (Effect.STOPS_MACHINE,))):
+    reboots = method.will_reboot(state.boot_changes if state is not None else None)
+    if reboots is Reboot.YES and (problem := contract.own_host_problem(plan.node, (Effect.STOPS_MACHINE,))):
         return NodePlan(plan.node, skipped=f"{plan.node}: {problem.message}", error=problem.id)
-    why = state.no_way_back(state.running, entry_limit(options or {})) if state and reboots is Reboot.YES else ""
-    if why and not method.may_go_without_way_back:
-        return NodePlan(plan.node, skipped=f"{plan.node}: {refusal(why)}", error=NO_WAY_BACK)
-    if method.next_boot:
+    why = (
+        state.why_no_rollback(state.running_system, boot_entry_limit(options or {}))
+        if state and reboots is Reboot.YES
+        else ""
+    )
+    if why and not method.allows_no_rollback:
+        return NodePlan(plan.node, skipped=f"{plan.node}: {describe_no_rollback(why)}", error=NO_ROLLBACK_ERROR)
+    if method.is_for_next_boot:
         way_back = WayBack.NOT_NEEDED
     elif reboots is Reboot.NO:
         way_back = WayBack.TIMER
@@ -72,24 +87,24 @@ def with_consequences(
     consequences = replace(
         plan.consequences,
         reboots=reboots,
-        boot_changes=state.changes if state is not None else (),
+        boot_changes=state.boot_changes if state is not None else (),
         way_back=way_back,
         no_way_back=why,
-        generation=state.running.number if state is not None else plan.consequences.generation,
+        generation=state.running_system.number if state is not None else plan.consequences.generation,
     )
     return replace(plan, consequences=consequences)
 
 
-def entry_limit(options: Mapping[str, Any]) -> int | None:
+def boot_entry_limit(options: Mapping[str, Any]) -> int | None:
     """Return systemd-boot's `configurationLimit`, if a configuration has one."""
-    return limit if isinstance(limit := options.get(_LIMIT), int) else None
+    return limit if isinstance(limit := options.get(_SYSTEMD_BOOT_LIMIT_OPTION), int) else None
 
 
-def fallback_warning(state: BootState, options: Mapping[str, Any], keep: int) -> str | None:
+def lost_fallback_warning(state: BootState, options: Mapping[str, Any], keep: int) -> str | None:
     """Return a warning if an update without a reboot drops the booted generation from the boot menu."""
-    limit = options.get(_GRUB_LIMIT if state.loader.kind is Kind.GRUB else _LIMIT)
-    if not loses_entry(
-        state.loader, state.history, state.facts.booted, limit if isinstance(limit, int) else None, keep
+    limit = options.get(_GRUB_LIMIT_OPTION if state.loader.kind is LoaderKind.GRUB else _SYSTEMD_BOOT_LIMIT_OPTION)
+    if not would_lose_entry(
+        state.loader, state.generations, state.facts.booted, limit if isinstance(limit, int) else None, keep
     ):
         return None
     return (
@@ -98,84 +113,94 @@ def fallback_warning(state: BootState, options: Mapping[str, Any], keep: int) ->
     )
 
 
-async def with_restarts(plan: NodePlan, method: Method, toplevel: str, site: Site) -> NodePlan:
+async def with_service_restarts(plan: NodePlan, method: ChangeMethod, toplevel: str, site: SiteAccess) -> NodePlan:
     """Add the services that a live activation restarts, reloads and stops. Raises `CommandError`."""
-    if method.next_boot or method.reboot is RebootRule.INSTEAD:
+    if method.is_for_next_boot or method.reboot_rule is RebootRule.INSTEAD:
         return replace(plan, consequences=replace(plan.consequences, restarts=()))
-    if not (new := await asyncio.to_thread(unit_changes.read_units, toplevel)):
+    if not (new := await asyncio.to_thread(unit_changes.read_unit_files, toplevel)):
         return plan
-    ran = await ask(site.hosts().system(plan.node), unit_changes.RUNNING_ARGV, limit=LIMIT, sudo=False)
+    ran = await run_with_retries(
+        site.hosts().system(plan.node), unit_changes.READ_RUNNING_UNITS_ARGV, timeout=QUERY_TIMEOUT, sudo=False
+    )
     found = unit_changes.unit_changes(ran.out.decode(errors="replace"), new)
     names = {verb: [unit.removesuffix(".service") for unit in units] for verb, units in found.items()}
-    details = [SharedDetail((plan.node,), plan.node, f"{verb}s {_some(units)}") for verb, units in names.items()]
+    details = [
+        SharedDetail((plan.node,), plan.node, f"{verb}s {_list_first_few(units)}") for verb, units in names.items()
+    ]
     restarts = (*found.get("restart", ()), *found.get("stop", ()))
     return replace(plan.with_shared(details), consequences=replace(plan.consequences, restarts=restarts))
 
 
-def warnings(
+def configuration_warnings(
     order: UpdateOrder, options: Mapping[str, Any], reboots: Reboot, ssh_port: int, *, unlocks: bool = False
 ) -> tuple[str, ...]:
     """Return what a person must know before a node gets this configuration. It is reached on `ssh_port` now. `unlocks`
     means that the engine can open its disk."""
     found = []
-    ports = options.get(_PORTS)
+    ports = options.get(_SSH_PORTS_OPTION)
     # A forwarded port is not sshd's own, so only a node that is reached on 22 is known to lose its login.
     if isinstance(ports, list) and ports and ssh_port == 22 and not any(port in ports for port in (22, order.ssh_port)):
         found.append(
             f"its sshd moves to port {ports[0]}, so the node would roll back automatically. Add --ssh-port {ports[0]}"
         )
-    if options.get(_AUTO_UPGRADE) is True:
+    if options.get(_AUTO_UPGRADE_OPTION) is True:
         found.append("system.autoUpgrade is on, so the node may later replace this system by itself, without a drain")
     if reboots is not Reboot.NO:
         found += reboot_warnings(options, unlocks=unlocks)
     return tuple(clean_line(text, 300) for text in found)
 
 
-async def node_warnings(node: str, site: Site, options: Mapping[str, Any]) -> tuple[str, ...]:
+async def node_warnings(node: str, site: SiteAccess, options: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the warnings about a configuration for which the node may have to be asked."""
-    return await key_warnings(node, site, options) + await _network_warnings(node, site, options)
+    return await missing_key_warnings(node, site, options) + await _network_warnings(node, site, options)
 
 
-async def _network_warnings(node: str, site: Site, options: Mapping[str, Any]) -> tuple[str, ...]:
+async def _network_warnings(node: str, site: SiteAccess, options: Mapping[str, Any]) -> tuple[str, ...]:
     links: tuple[hidden_networks.Link, ...] = ()
-    if any(each.macs for each in hidden_networks.overlaps(options)):
+    if any(each.macs for each in hidden_networks.find_overlaps(options)):
         with contextlib.suppress(CommandError):  # the warning then names its condition
-            ran = await ask(site.hosts().system(node), hidden_networks.LINKS_ARGV, limit=LIMIT, sudo=False)
+            ran = await run_with_retries(
+                site.hosts().system(node), hidden_networks.IP_LINK_ARGV, timeout=QUERY_TIMEOUT, sudo=False
+            )
             links = hidden_networks.parse_links(ran.out)
-    return hidden_networks.hidden_warnings(options, links)
+    return hidden_networks.ignored_network_warnings(options, links)
 
 
-async def key_warnings(node: str, site: Site, options: Mapping[str, Any]) -> tuple[str, ...]:
+async def missing_key_warnings(node: str, site: SiteAccess, options: Mapping[str, Any]) -> tuple[str, ...]:
     """Return a warning if the node lacks keys that colmena would have uploaded before the activation."""
-    keys, names = _named(options, _KEYS), _named(options, _KEY_NAMES)
+    keys, names = _option_values_by_name(options, _KEY_DIRS_OPTION), _option_values_by_name(options, _KEY_NAMES_OPTION)
     tests = [("test", "-e", f"{directory}/{names.get(key) or key}") for key, directory in keys.items()]
     try:
-        found = await ask_batch(site.hosts().system(node), tests, limit=LIMIT) if tests else []
+        found = await run_batch_with_retries(site.hosts().system(node), tests, timeout=QUERY_TIMEOUT) if tests else []
     except CommandError as error:
         check_skipped(node, "whether its deployment.keys exist", error.fault)
         return ()
-    missing = clean_line(_some([key for key, ran in zip(keys, found, strict=True) if ran.status]), 200)
+    missing = clean_line(_list_first_few([key for key, ran in zip(keys, found, strict=True) if ran.status]), 200)
     return (f"it lacks deployment.keys ({missing}). Send them with `colmena upload-keys`",) if missing else ()
 
 
 def reboot_warnings(options: Mapping[str, Any], *, unlocks: bool = False) -> list[str]:
     """Return what a reboot loses or asks for, from options of the configuration."""
-    keys, devices, key_files, crypttab = (_named(options, name) for name in (_KEYS, _LUKS, _KEY_FILES, _CRYPTTAB))
+    keys, devices, key_files, crypttab = (
+        _option_values_by_name(options, name)
+        for name in (_KEY_DIRS_OPTION, _LUKS_DEVICES_OPTION, _LUKS_KEY_FILES_OPTION, _CRYPTTAB_OPTION)
+    )
     found = []
     if lost := [name for name, directory in keys.items() if str(directory).startswith("/run/")]:
         found.append(
-            f"its reboot will lose deployment.keys ({_some(lost)}). Send them again with `colmena upload-keys`"
+            f"its reboot will lose deployment.keys ({_list_first_few(lost)}). Send "
+            "them again with `colmena upload-keys`"
         )
     asking = [name for name in devices if not key_files.get(name) and "-device=" not in str(crypttab.get(name))]
-    if asking and not options.get(_CLEVIS) and not unlocks:
-        found.append(f"when it reboots, someone may have to type the passphrase of {_some(asking)}")
+    if asking and not options.get(_CLEVIS_OPTION) and not unlocks:
+        found.append(f"when it reboots, someone may have to type the passphrase of {_list_first_few(asking)}")
     return found
 
 
-def _named(options: Mapping[str, Any], name: str) -> dict[str, Any]:
+def _option_values_by_name(options: Mapping[str, Any], name: str) -> dict[str, Any]:
     value = options.get(name)
     return value if isinstance(value, dict) else {}
 
 
-def _some(names: Sequence[str]) -> str:
-    return first_few(names, MAX_NAMED)
+def _list_first_few(names: Sequence[str]) -> str:
+    return first_few(names, MAX_LISTED_NAMES)

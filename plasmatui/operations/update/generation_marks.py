@@ -12,17 +12,17 @@ from msgspec.structs import replace
 from plasmatui.decoding import prepare_decoding
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.system import Mark
-from plasmatui.nix.system_history import Entry, entry_of
-from plasmatui.operations.runner.interfaces import Memory
+from plasmatui.nix.system_history import HistoryEntry, generation_of
+from plasmatui.operations.runner.interfaces import KeyValueStore
 
-GENERATIONS: Final = "generations:"
+GENERATIONS_KEY_PREFIX: Final = "generations:"
 """Journal key prefix, before a node's name."""
 
-MAX_BOOTED: Final = 10
+MAX_BOOTED_SYSTEMS: Final = 10
 """Booted systems that are remembered for each node. Boot menus rarely have entries for more."""
 
 
-class Boot(msgspec.Struct, frozen=True):
+class SuccessfulBoot(msgspec.Struct, frozen=True):
     """The last boot of a system that ended in a login.
 
     Attributes:
@@ -37,7 +37,7 @@ class Boot(msgspec.Struct, frozen=True):
     created: float = 0.0
 
 
-class KnownMarks(msgspec.Struct, frozen=True):
+class KnownGenerations(msgspec.Struct, frozen=True):
     """The generations of one node.
 
     Attributes:
@@ -52,7 +52,7 @@ class KnownMarks(msgspec.Struct, frozen=True):
     marks: dict[str, Mark] = {}
     tried: frozenset[str] = frozenset()
     unbootable: frozenset[str] = frozenset()
-    booted: dict[str, Boot] = {}
+    booted: dict[str, SuccessfulBoot] = {}
     broken: str = ""
     default: str = ""
 
@@ -62,81 +62,81 @@ class KnownMarks(msgspec.Struct, frozen=True):
         default = self.default or self.broken or next(reversed(self.booted), "")
         return default in self.booted and self.marks.get(default) is not Mark.REJECTED
 
-    def without_attempts(self) -> KnownMarks:
+    def without_attempts(self) -> KnownGenerations:
         return replace(self, tried=frozenset(), unbootable=frozenset())
 
 
-prepare_decoding(KnownMarks)
+prepare_decoding(KnownGenerations)
 
 
-def known_marks(node: str, memory: Memory) -> KnownMarks:
+def load_known_generations(node: str, memory: KeyValueStore) -> KnownGenerations:
     try:
-        return msgspec.json.decode(memory.get(GENERATIONS + node) or b"{}", type=KnownMarks)
+        return msgspec.json.decode(memory.get(GENERATIONS_KEY_PREFIX + node) or b"{}", type=KnownGenerations)
     except msgspec.DecodeError:  # another version wrote it
-        return KnownMarks()
+        return KnownGenerations()
 
 
-def note_history(node: str, memory: Memory, history: Sequence[Entry]) -> None:
+def note_generations(node: str, memory: KeyValueStore, history: Sequence[HistoryEntry]) -> None:
     """Remember all generations, as they were just read from the node."""
-    known = known_marks(node, memory)
+    known = load_known_generations(node, memory)
     booted = dict(known.booted)
     for system, boot in known.booted.items():
-        if entry := entry_of(history, system):
-            booted[system] = replace(boot, number=entry.number, created=entry.created)
+        if entry := generation_of(history, system):
+            booted[system] = replace(boot, number=entry.number, created=entry.created_at)
     marks = {entry.system: entry.mark for entry in history}
-    _store(node, memory, replace(known, marks=marks, booted=booted))
+    _save_known_generations(node, memory, replace(known, marks=marks, booted=booted))
 
 
-def note_marks(node: str, memory: Memory, marks: Mapping[str, Mark]) -> None:
+def note_marks(node: str, memory: KeyValueStore, marks: Mapping[str, Mark]) -> None:
     """Remember marks that are being set on the node."""
-    known = known_marks(node, memory)
+    known = load_known_generations(node, memory)
     if Mark.GOOD in marks.values():
         known = known.without_attempts()
     if known.broken in marks:
         known = replace(known, broken="")
-    _store(node, memory, replace(known, marks={**known.marks, **marks}))
+    _save_known_generations(node, memory, replace(known, marks={**known.marks, **marks}))
 
 
-def note_login(node: str, memory: Memory, facts: SystemFacts) -> None:
+def note_booted_system(node: str, memory: KeyValueStore, facts: SystemFacts) -> None:
     """Remember that the node's booted system does boot, and which one it boots next."""
-    known = known_marks(node, memory)
+    known = load_known_generations(node, memory)
     has_booted_default = facts.booted == facts.running and facts.base == facts.next
     default = facts.booted if has_booted_default else facts.next  # the booted one may be its specialisation
     if default != known.default:
         known = replace(known, default=default)
-        _store(node, memory, known)
-    earlier = known.booted.get(facts.booted, Boot("", facts.at))
+        _save_known_generations(node, memory, known)
+    earlier = known.booted.get(facts.booted, SuccessfulBoot("", facts.at))
     if not facts.booted or earlier.id == facts.boot_id:
         return
-    boot = Boot(facts.boot_id, facts.at, earlier.number, earlier.created or earlier.seen)
+    boot = SuccessfulBoot(facts.boot_id, facts.at, earlier.number, earlier.created or earlier.seen)
     if facts.booted == facts.profile:
         boot = replace(boot, number=facts.generation)
     others = [(system, each) for system, each in known.booted.items() if system != facts.booted]
-    known = replace(known, booted=dict([*others, (facts.booted, boot)][-MAX_BOOTED:]))
+    known = replace(known, booted=dict([*others, (facts.booted, boot)][-MAX_BOOTED_SYSTEMS:]))
     if facts.booted in (facts.next, known.broken):  # its default boots, so whatever stopped the others may have passed
         known = known.without_attempts()
     if facts.booted == known.broken:
         known = replace(known, broken="")
-    _store(node, memory, known)
+    _save_known_generations(node, memory, known)
 
 
-def note_broken_default(node: str, memory: Memory, system: str) -> None:
-    _store(node, memory, replace(known_marks(node, memory), broken=system))
+def note_broken_default(node: str, memory: KeyValueStore, system: str) -> None:
+    _save_known_generations(node, memory, replace(load_known_generations(node, memory), broken=system))
 
 
-def note_attempt(node: str, memory: Memory, system: str, *, is_unbootable: bool) -> None:
-    known = known_marks(node, memory)
+def note_recovery_attempt(node: str, memory: KeyValueStore, system: str, *, is_unbootable: bool) -> None:
+    known = load_known_generations(node, memory)
     unbootable = known.unbootable | {system} if is_unbootable else known.unbootable
-    _store(node, memory, replace(known, tried=known.tried | {system}, unbootable=unbootable))
+    _save_known_generations(node, memory, replace(known, tried=known.tried | {system}, unbootable=unbootable))
 
 
-def forget_attempts(node: str, memory: Memory) -> None:
-    _store(node, memory, known_marks(node, memory).without_attempts())
+def forget_recovery_attempts(node: str, memory: KeyValueStore) -> None:
+    _save_known_generations(node, memory, load_known_generations(node, memory).without_attempts())
 
 
-def forget_generations(node: str, memory: Memory) -> None:
-    _store(node, memory, KnownMarks())
+def forget_generations(node: str, memory: KeyValueStore) -> None:
+    _save_known_generations(node, memory, KnownGenerations())
 
 
-def _store(node: str, memory: Memory, known: KnownMarks) -> None:
-    memory.put(GENERATIONS + node, msgspec.json.encode(known))
+def _save_known_generations(node: str, memory: KeyValueStore, known: KnownGenerations) -> None:
+    memory.put(GENERATIONS_KEY_PREFIX + node, msgspec.json.encode(known))

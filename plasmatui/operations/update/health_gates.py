@@ -5,107 +5,135 @@ from __future__ import annotations
 from functools import partial
 
 from plasmatui.model.consequences import Reboot
-from plasmatui.operations.drain.rolling_steps import was_drained
-from plasmatui.operations.health_gate.gate import Judge, lost_storage, run_gate_step, sample_of, wait_healthy
+from plasmatui.operations.drain.rolling_steps import was_drained_by_user
+from plasmatui.operations.health_gate.gate import (
+    ProblemFinder,
+    find_lost_storage,
+    read_health_sample,
+    run_gate_step,
+    wait_for_healthy_node,
+)
 from plasmatui.operations.health_gate.verdict import (
-    NodeHealth,
-    Problem,
-    Sample,
-    ailments,
-    how_to_ignore,
-    problems,
-    regressions,
+    HealthBaseline,
+    HealthProblem,
+    HealthSample,
+    find_health_problems,
+    find_regressions,
+    ignore_unit_advice,
+    why_not_working,
 )
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.update.change_method import NO_HELP, Change, Purpose
-from plasmatui.operations.update.generations import LIMIT
-from plasmatui.operations.update.trial_activation import live_trial, not_live
-from plasmatui.operations.update.trial_state import on_trial, require_on_trial
-from plasmatui.remote.batch import ask_batch
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.update.change_method import NOT_RECOVERED_ERROR, ChangePurpose, SystemChange
+from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.operations.update.trial_activation import live_trial_result, why_not_activated_live
+from plasmatui.operations.update.trial_state import require_still_on_trial, system_on_trial
+from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.units import read_units
 
 
-async def pass_gate(work: NodeWork, change: Change, step: str, *, last: bool) -> str:
+async def pass_health_gate(work: NodeWork, change: SystemChange, step: str, *, is_last: bool) -> str:
     """Run a step that waits until the node is healthy. Return what is still wrong on a node that is being rescued, or
-    "". `last` means that no reboot can follow."""
+    "". `is_last` means that no reboot can follow."""
     # Once the system is verified, the node may have its work again, and must not be rolled back without a drain.
-    if work.history.was_done("verify-system") and work.history.was_done(step):
-        work.done_before(step)
+    if work.history.was_done_earlier("verify-system") and work.history.was_done_earlier(step):
+        work.record_as_done_earlier(step)
     else:
-        work.keep(step, await run_gate_step(work, step, lambda: _gate(work, change, last=last)))
-    return work.recall(step, str) or ""
+        work.save_step_value(
+            step, await run_gate_step(work, step, lambda: _wait_until_healthy(work, change, is_last=is_last))
+        )
+    return work.saved_step_value(step, str) or ""
 
 
-async def _gate(work: NodeWork, change: Change, *, last: bool) -> str:
-    method, subject = change.method, on_trial(work, change)
-    last = last or method.reboots(change.boot_changes, live=not not_live(work)) is Reboot.NO
-    if was_drained(work.node, work.site):
-        await _start_services(work, change)
-    if method.purpose is Purpose.CHANGE or not last:
-        judge: Judge = problems if method.purpose is Purpose.CHANGE else regressions
-        if change.boots_on_trial and not last:
-            judge = partial(_unless_its_unit_failed, judge)
-        before = change.before if last else change.before_live
-        work.log(await wait_healthy(work, subject, before, method.settle, method.soak if last else 0, judge))
-        if last:
-            await _require_started(work, change)
+async def _wait_until_healthy(work: NodeWork, change: SystemChange, *, is_last: bool) -> str:
+    method, subject = change.method, system_on_trial(work, change)
+    is_last = is_last or method.will_reboot(change.boot_changes, live=not why_not_activated_live(work)) is Reboot.NO
+    if was_drained_by_user(work.node, work.site):
+        await _start_stopped_services(work, change)
+    if method.purpose is ChangePurpose.ROUTINE or not is_last:
+        judge: ProblemFinder = find_health_problems if method.purpose is ChangePurpose.ROUTINE else find_regressions
+        if change.has_trial_boot and not is_last:
+            judge = partial(_problems_unless_unit_failed, judge)
+        before = change.health_before if is_last else change.live_trial_baseline
+        work.log(
+            await wait_for_healthy_node(
+                work, subject, before, method.settle_seconds, method.soak_seconds if is_last else 0, judge
+            )
+        )
+        if is_last:
+            await _require_units_started(work, change)
         return ""
-    await _start_services(work, change)
+    await _start_stopped_services(work, change)
     try:
-        work.log(await wait_healthy(work, subject, change.before, method.settle, judge=_not_cured))
+        work.log(
+            await wait_for_healthy_node(
+                work, subject, change.health_before, method.settle_seconds, judge=_remaining_problems
+            )
+        )
     except NodeFailedError as error:
-        sample = await sample_of(work.node, work.site)
-        await require_on_trial(work, change)
-        if regressions(sample, change.before) or not (left := ailments(sample)):
+        sample = await read_health_sample(work.node, work.site)
+        await require_still_on_trial(work, change)
+        if find_regressions(sample, change.health_before) or not (left := why_not_working(sample)):
             raise
-        if await lost_storage(work, change.before, sample.units):
+        if await find_lost_storage(work, change.health_before, sample.units):
             raise
-        if method.purpose is Purpose.ATTEMPT:
+        if method.purpose is ChangePurpose.RECOVERY_ATTEMPT:
             text = f"{work.node}: the rollback to the previous system did not help"
-            raise NodeFailedError(NO_HELP, text, (error.message, *error.evidence)) from None
+            raise NodeFailedError(NOT_RECOVERED_ERROR, text, (error.message, *error.evidence)) from None
         return "; ".join(each.text for each in left[:3])
     return ""
 
 
-async def judge_units_now(work: NodeWork, change: Change) -> None:
+async def check_deferred_units(work: NodeWork, change: SystemChange) -> None:
     """Check the units that were to be checked after a reboot, when it turns out that the reboot cannot be rolled
     back."""
-    if change.boots_on_trial and work.history.begun("see-health"):
-        await wait_healthy(work, on_trial(work, change), change.before, change.method.settle, judge=regressions)
-        await _require_started(work, change)
+    if change.has_trial_boot and work.history.started_at("see-health"):
+        await wait_for_healthy_node(
+            work,
+            system_on_trial(work, change),
+            change.health_before,
+            change.method.settle_seconds,
+            judge=find_regressions,
+        )
+        await _require_units_started(work, change)
 
 
-async def _require_started(work: NodeWork, change: Change) -> None:
+async def _require_units_started(work: NodeWork, change: SystemChange) -> None:
     """Check the units whose start job has failed in the live trial. They are only inactive, so no gate sees them."""
-    names = [name for name in live_trial(work).unstarted if not change.before.excuses(name)]
-    if not names or not change.boots_on_trial:
+    names = [name for name in live_trial_result(work).unstarted if not change.health_before.excuses_failure_of(name)]
+    if not names or not change.has_trial_boot:
         return
-    units, booted = await read_units(system(work), names, LIMIT), work.history.begun("wait-system")
+    units, booted = await read_units(system_host(work), names, QUERY_TIMEOUT), work.history.started_at("wait-system")
     for name in names:
         unit = units.get(name)
-        stopped = unit is None or unit.active == "inactive"
+        stopped = unit is None or unit.active_state == "inactive"
         # A job that has run in this boot may have succeeded, and systemd unloads a unit that nothing wants.
-        if stopped and not (booted and (unit is None or unit.run)):
-            raise NodeFailedError("activation-failed", f"{work.node}: unit {name} did not start. {how_to_ignore(name)}")
+        if stopped and not (booted and (unit is None or unit.invocation_id)):
+            raise NodeFailedError(
+                "activation-failed", f"{work.node}: unit {name} did not start. {ignore_unit_advice(name)}"
+            )
 
 
-def _unless_its_unit_failed(judge: Judge, sample: Sample, before: NodeHealth) -> list[Problem]:
+def _problems_unless_unit_failed(
+    judge: ProblemFinder, sample: HealthSample, before: HealthBaseline
+) -> list[HealthProblem]:
     """Return what `judge` finds, or nothing if the unit of a service has failed. The unit of a service may need the new
     kernel too, and the node's other services may need that one."""
-    return [] if any(sample.unit_state(name) == "failed" for name in sample.services) else judge(sample, before)
+    return [] if any(sample.unit_state(name) == "failed" for name in sample.unit_by_service) else judge(sample, before)
 
 
-def _not_cured(sample: Sample, before: NodeHealth) -> list[Problem]:
-    return list(dict.fromkeys((*regressions(sample, before), *ailments(sample))))
+def _remaining_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
+    return list(dict.fromkeys((*find_regressions(sample, before), *why_not_working(sample))))
 
 
-async def _start_services(work: NodeWork, change: Change) -> None:
+async def _start_stopped_services(work: NodeWork, change: SystemChange) -> None:
     """Start the profile's services, so that the gate can judge them: an activation leaves a unit alone that had
     stopped before and has not changed."""
-    sample = await sample_of(work.node, work.site)
-    if units := [unit for name, unit in sample.services.items() if sample.unit_state(name) in ("inactive", "failed")]:
-        await require_on_trial(work, change)
+    sample = await read_health_sample(work.node, work.site)
+    if units := [
+        unit for name, unit in sample.unit_by_service.items() if sample.unit_state(name) in ("inactive", "failed")
+    ]:
+        await require_still_on_trial(work, change)
         programs = (("systemctl", "reset-failed", "--", *units), ("systemctl", "start", "--no-block", "--", *units))
-        await ask_batch(system(work), programs, limit=LIMIT)
+        await run_batch_with_retries(system_host(work), programs, timeout=QUERY_TIMEOUT)

@@ -20,28 +20,30 @@ from plasmatui.model.step import Effect
 from plasmatui.model.system import InputChange, LockedFlake, Pin, Renewal, flake_of
 from plasmatui.nix import lockfile
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.site_access import SiteAccess
 
-OLD: Final = 7 * 86400.0
+OFFER_RENEWAL_AGE: Final = 7 * 86400.0
 """Age in seconds of a generated flake's packages from which a plan offers new ones, even if it has other changes."""
 
-STALE: Final = 31 * 86400.0
+ENDED_RELEASE_AGE: Final = 31 * 86400.0
 """Age in seconds from which the newest nixpkgs of a branch suggests that its release has ended. A living one moves
 every week."""
 
-MAX_NAMED: Final = 6
+MAX_LISTED_INPUTS: Final = 6
 
-STEP = "write-lock"
+WRITE_LOCK_STEP = "write-lock"
 
 
-def lock_steps(order: UpdateOrder) -> tuple[Step, ...]:
-    """Return the step of `keep_lock`, if the operation renews the lock."""
+def write_lock_steps(order: UpdateOrder) -> tuple[Step, ...]:
+    """Return the step of `save_renewed_lock`, if the operation renews the lock."""
     text = "Save the renewed flake.lock (done once, by the first node that is updated)"
-    step = Step(STEP, text, f"write {lockfile.NAME}", 60.0, effect=Effect.HARMLESS, repeatable=True)
+    step = Step(
+        WRITE_LOCK_STEP, text, f"write {lockfile.LOCK_FILE_NAME}", 60.0, effect=Effect.HARMLESS, repeatable=True
+    )
     return (step,) if order.renew_lock else ()
 
 
-def not_renewed(order: UpdateOrder) -> str:
+def why_lock_not_renewed(order: UpdateOrder) -> str:
     """Return why an operation that is to renew the lock cannot do so, or ""."""
     flake = flake_of(order)
     if not order.renew_lock:
@@ -58,61 +60,68 @@ def with_lock_notes(order: UpdateOrder, plans: tuple[NodePlan, ...]) -> tuple[No
     notes: list[str] = []
     if flake.renewal is not None:
         changes = flake.renewal.changes
-        notes = [_change_text(each) for each in changes[:MAX_NAMED]] or ["The lock is up to date: no input is newer"]
-        notes += [f"{len(changes) - MAX_NAMED} more inputs change"] if changes[MAX_NAMED:] else []
-        if 0 < flake.packages_date < time.time() - STALE:
+        notes = [_describe_input_change(each) for each in changes[:MAX_LISTED_INPUTS]] or [
+            "The lock is up to date: no input is newer"
+        ]
+        notes += [f"{len(changes) - MAX_LISTED_INPUTS} more inputs change"] if changes[MAX_LISTED_INPUTS:] else []
+        if 0 < flake.packages_date < time.time() - ENDED_RELEASE_AGE:
             notes.append(
                 f"nixpkgs is still from {units.date(flake.packages_date)}, so its release may get no more security "
                 "fixes. Name the next release in flake.nix"
             )
     elif flake.generated and (
-        0 < flake.packages_date < time.time() - OLD or all(plan.consequences.unchanged for plan in taking)
+        0 < flake.packages_date < time.time() - OFFER_RENEWAL_AGE or all(plan.consequences.unchanged for plan in taking)
     ):
         date = f" from {units.date(flake.packages_date)}" if flake.packages_date else ""
         notes = [f"The flake is locked to packages{date}. For newer ones, add --renew-lock (p in the dialog)"]
     return tuple(replace(plan, notes=(*plan.notes, *notes)) if plan is taking[0] else plan for plan in plans)
 
 
-def _change_text(change: InputChange) -> str:
-    return f"New lock: {change.name} {_pin_text(change.old)} -> {_pin_text(change.new)}"
+def _describe_input_change(change: InputChange) -> str:
+    return f"New lock: {change.name} {_describe_pin(change.old)} -> {_describe_pin(change.new)}"
 
 
-def _pin_text(pin: Pin) -> str:
+def _describe_pin(pin: Pin) -> str:
     return (pin.revision[:7] or "none") + (f" ({units.date(pin.date)})" if pin.date else "")
 
 
-async def keep_lock(work: NodeWork, *, changed: bool) -> None:
-    """Run the step of `lock_steps`. The node has its system by now, so a lock that cannot be written only warns."""
+async def save_renewed_lock(work: NodeWork, *, changed: bool) -> None:
+    """Run the step of `write_lock_steps`. The node has its system by now, so a lock that cannot be written only
+    warns."""
     flake = work.flake
-    if not work.is_planned(STEP) or flake is None or (renewal := flake.renewal) is None:
+    if not work.is_planned(WRITE_LOCK_STEP) or flake is None or (renewal := flake.renewal) is None:
         return
     if not (renewal.changes and changed):
-        work.skip(STEP, "this node has not tried the new lock" if renewal.changes else "the lock is up to date")
+        work.skip_step(
+            WRITE_LOCK_STEP, "this node has not tried the new lock" if renewal.changes else "the lock is up to date"
+        )
         return
 
     async def write() -> None:
         try:
-            problem = await asyncio.to_thread(_write, flake, renewal, _directory(work.site) / lockfile.NAME)
+            problem = await asyncio.to_thread(
+                _replace_lock_file, flake, renewal, _flake_directory(work.site) / lockfile.LOCK_FILE_NAME
+            )
         except OSError as error:
             problem = str(error)
         if problem:
             text = f"the renewed flake.lock could not be saved, so the next update needs --renew-lock again: {problem}"
-            work.update(message="; ".join(filter(None, (work.record.message, text))))
+            work.update_record(message="; ".join(filter(None, (work.record.message, text))))
 
-    with work.uncancelled():
-        await work.act(STEP, write)
+    with work.defer_cancel():
+        await work.run_change_step(WRITE_LOCK_STEP, write)
 
 
-def _directory(site: Site) -> Path:
+def _flake_directory(site: SiteAccess) -> Path:
     directory = site.inventory().flake_directory
     if directory is None:
         raise FileNotFoundError("the inventory names no flake on this host any more")
     return directory
 
 
-def _write(flake: LockedFlake, renewal: Renewal, path: Path) -> str:
+def _replace_lock_file(flake: LockedFlake, renewal: Renewal, path: Path) -> str:
     """Replace the lock that the plan has renewed. Return why it was left alone, or "". Raises OSError."""
-    new, now = lockfile.stored(flake).read_bytes(), lockfile.read(path)
+    new, now = lockfile.stored_lock_path(flake).read_bytes(), lockfile.read_lock(path)
     if now == new:
         return ""
     if lockfile.digest(now) != renewal.replaces:

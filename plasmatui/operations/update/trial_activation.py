@@ -12,78 +12,83 @@ from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.nix import generations, trials
-from plasmatui.nix.switching import Outcome, Result
+from plasmatui.nix.switching import SwitchOutcome, SwitchResult
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.health_gate.judged_system import Subject, reset_error
+from plasmatui.operations.health_gate.judged_system import SystemInBoot, unexpected_reset_error
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.update.activation import Activation, ended, require_activated, start
-from plasmatui.operations.update.change_method import Change, Method
-from plasmatui.operations.update.generations import LIMIT, nixos_facts
-from plasmatui.operations.update.trial_state import observe_own, on_trial, require_on_trial
-from plasmatui.remote.answers import is_silent
-from plasmatui.remote.batch import Guard, Question, Required, ask_batch
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.update.activation import (
+    ActivationResult,
+    require_success_before_gate,
+    start_activation,
+    wait_for_activation,
+)
+from plasmatui.operations.update.change_method import ChangeMethod, SystemChange
+from plasmatui.operations.update.generations import QUERY_TIMEOUT, parse_nixos_facts
+from plasmatui.operations.update.trial_state import require_no_foreign_change, require_still_on_trial, system_on_trial
+from plasmatui.remote.answers import failed_without_reason
+from plasmatui.remote.batch import MustAnswer, MustSucceed, StopIfFails, run_batch_with_retries
 from plasmatui.remote.facts import FACTS_ARGV
 
-SILENCE = 180.0
+RETURN_AFTER_ROLLBACK_TIMEOUT = 180.0
 """Extra seconds, after the rollback timer fires, for an unreachable node to come back."""
 
-PACE = 1.0
+POLL_INTERVAL = 1.0
 
-REARM = trials.ARM_DELAY / 3
+REARM_DELAY = trials.ARM_DELAY / 3
 """Seconds after which the rollback timer is armed again before the trial begins."""
 
 
-class _Decision(Guard, Question):
+class _GuardedQuestion(StopIfFails, MustAnswer):
     __slots__ = ()
 
 
-def trial_unit(work: NodeWork) -> str:
-    return f"plasmatui-update-{work.mark}.service"
+def trial_unit_name(work: NodeWork) -> str:
+    return f"plasmatui-update-{work.operation_mark}.service"
 
 
-def back_unit(work: NodeWork) -> str:
-    return f"plasmatui-update-{work.mark}-back.service"
+def rollback_unit_name(work: NodeWork) -> str:
+    return f"plasmatui-update-{work.operation_mark}-back.service"
 
 
-def silence(method: Method) -> float:
+def self_recovery_timeout(method: ChangeMethod) -> float:
     """Return the seconds that an unreachable node gets to come back without help."""
-    return trials.ARM_DELAY + method.confirm + SILENCE
+    return trials.ARM_DELAY + method.confirm_seconds + RETURN_AFTER_ROLLBACK_TIMEOUT
 
 
-class LiveTrial(msgspec.Struct, frozen=True):
-    """What later steps need to know of the activation; see `not_live` and `Outcome`."""
+class LiveTrialResult(msgspec.Struct, frozen=True):
+    """What later steps need to know of the activation; see `why_not_activated_live` and `SwitchOutcome`."""
 
     refusal: str = ""
     unstarted: tuple[str, ...] = ()
     warning: str = ""
 
 
-def live_trial(work: NodeWork) -> LiveTrial:
+def live_trial_result(work: NodeWork) -> LiveTrialResult:
     """Return what the step `test` has stored. Versions up to 0.6.0 stored the refusal alone."""
-    stored = work.recall("test", object) or ""
-    return LiveTrial(stored) if isinstance(stored, str) else msgspec.convert(stored, LiveTrial)
+    stored = work.saved_step_value("test", object) or ""
+    return LiveTrialResult(stored) if isinstance(stored, str) else msgspec.convert(stored, LiveTrialResult)
 
 
-def not_live(work: NodeWork) -> str:
+def why_not_activated_live(work: NodeWork) -> str:
     """Return why the new system can only be booted, or "" if it was activated live."""
-    return live_trial(work).refusal
+    return live_trial_result(work).refusal
 
 
-def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
+def live_trial_steps(method: ChangeMethod, node: str) -> tuple[Step, ...]:
     """Return the steps: arm the rollback timer, activate, reconnect, disarm."""
     ssh = f"ssh {node} "
     trial, back = "plasmatui-update-N", "plasmatui-update-N-back"
     return (
         Step(
             "arm",
-            f"Arm automatic rollback: the old system comes back if SSH does not answer within {method.confirm} s "
-            "after the activation",
+            f"Arm automatic rollback: the old system comes back if SSH does not answer within {method.confirm_seconds} "
+            "s after the activation",
             f"{ssh}systemd-run --unit={back} --on-active={trials.ARM_DELAY} --property=After={trial} "
-            f"--property='ExecStartPre=sleep {method.confirm}' OLD/bin/switch-to-configuration test",
-            LIMIT,  # so that the guard is asked before anything is changed
+            f"--property='ExecStartPre=sleep {method.confirm_seconds}' OLD/bin/switch-to-configuration test",
+            QUERY_TIMEOUT,  # so that the guard is asked before anything is changed
             precondition="every node's system is built and copied, and the nodes before it are done",
             effect=Effect.INTERRUPTS,
             phase=Phase.SWITCH,
@@ -93,7 +98,7 @@ def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
             "test",
             "Activate the new system on trial: a reboot would return to the old one",
             f"{ssh}systemd-run --unit={trial} TOPLEVEL/bin/switch-to-configuration test",
-            trials.TRIAL_LIMIT + silence(method),
+            trials.ACTIVATION_TIMEOUT + self_recovery_timeout(method),
             proof="systemd on the node reports that the activation has succeeded",
             effect=Effect.INTERRUPTS,
         ),
@@ -101,177 +106,215 @@ def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
             "see-ssh",
             "Check that the new system accepts a new SSH connection",
             f"{ssh}realpath /run/current-system",
-            silence(method) + LIMIT,
+            self_recovery_timeout(method) + QUERY_TIMEOUT,
         ),
         Step(
             "disarm",
             "Cancel automatic rollback",
             f"{ssh}systemctl stop {back}.timer {back}.service",
-            LIMIT,
+            QUERY_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
         ),
     )
 
 
-async def try_new(work: NodeWork, change: Change) -> None:
-    """Run the steps of `trial_steps`. If the node refuses a live switch (`not_live`), it is left unchanged.
+async def run_live_trial(work: NodeWork, change: SystemChange) -> None:
+    """Run the steps of `live_trial_steps`. If the node refuses a live switch (`why_not_activated_live`), it is left
+    unchanged.
 
     Raises:
         NodeFailedError: the activation failed, or the node rolled back by itself.
     """
-    await _void(work, change)
+    await _forget_expired_trial(work, change)
     while True:
         begin = time.time()
         try:
-            await _try_once(work, change, begin)
+            await _arm_activate_disarm(work, change, begin)
             break
         except NodeFailedError:
-            if not work.site.stood_still(begin) or not await _went_back(work, change):
+            if not work.site.suspended_seconds(begin) or not await _has_rolled_back(work, change):
                 raise
             work.log(
                 "the node rolled back while this host was suspended or paused, so the new system will be tried again"
             )
 
 
-async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
+async def _arm_activate_disarm(work: NodeWork, change: SystemChange, begin: float) -> None:
     """Arm the rollback timer, activate, and disarm the timer when the node answers. `begin` is the present time. Raises
-    as `try_new`."""
-    await work.act("arm", lambda: _arm(work, change))
-    outcomes: list[Outcome] = []
-    await work.act("test", lambda: _test(work, change, outcomes, begin), seen=lambda: _tested(work, change, outcomes))
+    as `run_live_trial`."""
+    await work.run_change_step("arm", lambda: _arm_rollback_timer(work, change))
+    outcomes: list[SwitchOutcome] = []
+    await work.run_change_step(
+        "test",
+        lambda: _activate_on_trial(work, change, outcomes, begin),
+        took_effect=lambda: _follow_earlier_trial(work, change, outcomes),
+    )
     for outcome in outcomes:
-        why = outcome.message if outcome.result is Result.NEEDS_REBOOT else ""
+        why = outcome.message if outcome.result is SwitchResult.NEEDS_REBOOT else ""
         message = f"left to the health gate: {', '.join(outcome.units)}" if outcome.units else why
-        work.keep("test", LiveTrial(why, outcome.unstarted, outcome.warning), message=message)
-    if not_live(work):
-        work.skip("see-ssh", "it is running its old system")
-    elif work.history.was_done("disarm"):  # it may be rebooting
-        work.done_before("see-ssh")
+        work.save_step_value("test", LiveTrialResult(why, outcome.unstarted, outcome.warning), message=message)
+    if why_not_activated_live(work):
+        work.skip_step("see-ssh", "it is running its old system")
+    elif work.history.was_done_earlier("disarm"):  # it may be rebooting
+        work.record_as_done_earlier("see-ssh")
     else:
-        await work.look("see-ssh", lambda: _answers(work, change))
-    await work.act("disarm", lambda: _disarm(work))
+        await work.run_read_step("see-ssh", lambda: _check_new_ssh_connection(work, change))
+    await work.run_change_step("disarm", lambda: _remove_rollback_units(work))
 
 
-async def _went_back(work: NodeWork, change: Change) -> bool:
+async def _has_rolled_back(work: NodeWork, change: SystemChange) -> bool:
     """Whether the node runs the old system again, and not because it was reset."""
     try:
-        async with asyncio.timeout(trials.TRIAL_LIMIT):
-            facts = await _settled(work)
+        async with asyncio.timeout(trials.ACTIVATION_TIMEOUT):
+            facts = await _wait_until_settled(work)
     except (CommandError, TimeoutError):
         return False
-    return facts.running == change.old.running and not on_trial(work, change).was_reset(facts)
+    return facts.running == change.old.running and not system_on_trial(work, change).was_reset(facts)
 
 
-async def _void(work: NodeWork, change: Change) -> None:
+async def _forget_expired_trial(work: NodeWork, change: SystemChange) -> None:
     """Repeat the trial after a restart of the engine if nobody disarmed the timer in time: the node rolled back
     although nothing was wrong."""
-    armed, disarmed = work.history.last("arm"), work.history.last("disarm")
+    armed, disarmed = work.history.last_record("arm"), work.history.last_record("disarm")
     if armed is None or (disarmed is not None and disarmed.result is not None):
         return
-    went_back = await _went_back(work, change)  # for an unreachable node, the steps wait
+    went_back = await _has_rolled_back(work, change)  # for an unreachable node, the steps wait
     if went_back and armed.result is not None:
         work.log("the node rolled back while no engine was running, so the new system will be tried again")
         work.history.forget("arm", "test")
 
 
-async def _arm(work: NodeWork, change: Change) -> None:
+async def _arm_rollback_timer(work: NodeWork, change: SystemChange) -> None:
     work.commit()
-    work.keep("arm", Subject.of(await observe_own(work, change)))
-    argv = trials.back_argv(back_unit(work), trial_unit(work), change.old.running, change.method.confirm, change.runs)
-    await _disarm(work, Required(argv))
+    work.save_step_value("arm", SystemInBoot.from_facts(await require_no_foreign_change(work, change)))
+    argv = trials.arm_rollback_argv(
+        rollback_unit_name(work),
+        trial_unit_name(work),
+        change.old.running,
+        change.method.confirm_seconds,
+        change.system_to_run,
+    )
+    await _remove_rollback_units(work, MustSucceed(argv))
 
 
-async def _test(work: NodeWork, change: Change, outcomes: list[Outcome], begin: float) -> None:
-    timer_is_lost = on_trial(work, change).was_reset(await observe_own(work, change))
+async def _activate_on_trial(work: NodeWork, change: SystemChange, outcomes: list[SwitchOutcome], begin: float) -> None:
+    timer_is_lost = system_on_trial(work, change).was_reset(await require_no_foreign_change(work, change))
     # The guard may have made the node wait, or this host was paused: the timer may fire before the trial begins.
-    if timer_is_lost or work.site.stood_still(begin) or time.time() - work.history.begun("arm") > REARM:
-        await _arm(work, change)
-    done = await start(work, trial_unit(work), change.runs, "test", silence=silence(change.method))
-    await _judge(work, change, done, outcomes)
+    if (
+        timer_is_lost
+        or work.site.suspended_seconds(begin)
+        or time.time() - work.history.started_at("arm") > REARM_DELAY
+    ):
+        await _arm_rollback_timer(work, change)
+    done = await start_activation(
+        work,
+        trial_unit_name(work),
+        change.system_to_run,
+        "test",
+        unreachable_timeout=self_recovery_timeout(change.method),
+    )
+    await _check_trial_outcome(work, change, done, outcomes)
 
 
-async def _tested(work: NodeWork, change: Change, outcomes: list[Outcome]) -> bool:
+async def _follow_earlier_trial(work: NodeWork, change: SystemChange, outcomes: list[SwitchOutcome]) -> bool:
     """Follow a trial that an earlier engine has started. Return whether there was one."""
-    await _judge(work, change, await ended(work, trial_unit(work), silence=silence(change.method)), outcomes)
+    await _check_trial_outcome(
+        work,
+        change,
+        await wait_for_activation(
+            work, trial_unit_name(work), unreachable_timeout=self_recovery_timeout(change.method)
+        ),
+        outcomes,
+    )
     return bool(outcomes)
 
 
-async def _judge(work: NodeWork, change: Change, done: Activation | None, outcomes: list[Outcome]) -> None:
-    """Add the outcome of a trial to `outcomes`. Raises: as `require_activated`.
+async def _check_trial_outcome(
+    work: NodeWork, change: SystemChange, done: ActivationResult | None, outcomes: list[SwitchOutcome]
+) -> None:
+    """Add the outcome of a trial to `outcomes`. Raises: as `require_success_before_gate`.
 
     A trial does not wait for another tool's activation: after that, the timer would lead back to the wrong system.
     """
     if done is not None:
-        await require_activated(work, done, change.before_live)
+        await require_success_before_gate(work, done, change.live_trial_baseline)
         outcomes.append(done.outcome)
-    elif on_trial(work, change).was_reset(await observe_own(work, change)):
-        raise await reset_error(work)
+    elif system_on_trial(work, change).was_reset(await require_no_foreign_change(work, change)):
+        raise await unexpected_reset_error(work)
 
 
-async def _answers(work: NodeWork, change: Change) -> None:
+async def _check_new_ssh_connection(work: NodeWork, change: SystemChange) -> None:
     """Check that the node accepts a new SSH connection. The old one may still work when the node accepts no new ones.
 
     Raises:
         NodeFailedError: "ssh-lost": the node did not answer, whether or not it rolled back by itself.
     """
-    host = system(work)
-    await host.drop()
+    host = system_host(work)
+    await host.abort_connection()
     try:
         try:
-            state = await _settled(work)
+            state = await _wait_until_settled(work)
         except CommandError:
-            await host.wait_up(silence(change.method), on_try=lambda each: work.progress(f"SSH: {each.reason}"))
-            state = await _settled(work)
+            await host.wait_until_up(
+                self_recovery_timeout(change.method), on_try=lambda each: work.show_progress(f"SSH: {each.reason}")
+            )
+            state = await _wait_until_settled(work)
     except CommandError as error:
         text = f"{work.node} has not answered on SSH since the new system was activated: {error.message}"
         raise NodeFailedError("ssh-lost", text, (error.message,)) from error
-    if state.running == change.old.running != change.runs and not on_trial(work, change).was_reset(state):
-        seconds = f"{change.method.confirm} to {trials.ARM_DELAY + change.method.confirm} s"
+    if state.running == change.old.running != change.system_to_run and not system_on_trial(work, change).was_reset(
+        state
+    ):
+        seconds = f"{change.method.confirm_seconds} to {trials.ARM_DELAY + change.method.confirm_seconds} s"
         text = f"{work.node} did not answer on SSH with the new system, so its timer ended the trial {seconds} later"
         raise NodeFailedError("ssh-lost", text)
-    await require_on_trial(work, change, state)
+    await require_still_on_trial(work, change, state)
 
 
-async def _settled(work: NodeWork) -> SystemFacts:
+async def _wait_until_settled(work: NodeWork) -> SystemFacts:
     """Wait for a trial or rollback in progress, and return the system that runs then."""
-    programs = (generations.unit_argv(trial_unit(work)), trials.not_going_back_argv(back_unit(work)), FACTS_ARGV)
-    async for _ in Polls(PACE):
-        trial, back, facts = await ask_batch(system(work), programs, limit=LIMIT)
-        if _runs(trial):
-            work.progress("the activation is still running")
-        elif is_silent(trial) or is_silent(back):
-            work.progress("systemd does not answer; an activation may be restarting it")
+    programs = (
+        generations.unit_state_argv(trial_unit_name(work)),
+        trials.check_not_rolling_back_argv(rollback_unit_name(work)),
+        FACTS_ARGV,
+    )
+    async for _ in PollLoop(POLL_INTERVAL):
+        trial, back, facts = await run_batch_with_retries(system_host(work), programs, timeout=QUERY_TIMEOUT)
+        if _is_unit_running(trial):
+            work.show_progress("the activation is still running")
+        elif failed_without_reason(trial) or failed_without_reason(back):
+            work.show_progress("systemd does not answer; an activation may be restarting it")
         elif back.status != 0:
-            work.progress("it is rolling back automatically")
+            work.show_progress("it is rolling back automatically")
         else:
             break
-    return nixos_facts(work.node, work.site, facts)
+    return parse_nixos_facts(work.node, work.site, facts)
 
 
-def _runs(shown: Completed) -> bool:
+def _is_unit_running(shown: Completed) -> bool:
     try:
-        return generations.parse_unit(shown.out.decode(errors="replace")).running
+        return generations.parse_unit_state(shown.out.decode(errors="replace")).running
     except OutputError:
         return False
 
 
-async def _disarm(work: NodeWork, *then: Required) -> None:
+async def _remove_rollback_units(work: NodeWork, *then: MustSucceed) -> None:
     """Remove the rollback, unless it is in progress, and the trial. systemd keeps a stopped unit for as long as another
     names it in After=, so the trial must go after its rollback, and before a new one."""
-    back = back_unit(work)
-    release = generations.release_argv(trial_unit(work))
+    back = rollback_unit_name(work)
+    release = generations.remove_unit_argv(trial_unit_name(work))
     programs = (
-        _Decision(trials.not_going_back_argv(back)),
-        *map(Question, trials.disarm_argvs(back)),
+        _GuardedQuestion(trials.check_not_rolling_back_argv(back)),
+        *map(MustAnswer, trials.disarm_rollback_argvs(back)),
         release,
         *then,
     )
-    if (await ask_batch(system(work), programs, limit=LIMIT))[0].status != 0:
+    if (await run_batch_with_retries(system_host(work), programs, timeout=QUERY_TIMEOUT))[0].status != 0:
         raise NodeFailedError("ssh-lost", f"{work.node}: it is already rolling back to the old system automatically")
 
 
-async def disarm(work: NodeWork) -> None:
+async def disarm_rollback_timer(work: NodeWork) -> None:
     """Disarm the rollback timer. Wait for a trial or rollback that still runs: a node does one activation at a time."""
-    await _settled(work)
-    await _disarm(work)
+    await _wait_until_settled(work)
+    await _remove_rollback_units(work)

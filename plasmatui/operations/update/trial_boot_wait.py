@@ -11,32 +11,38 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import PowerAction, Stage
-from plasmatui.operations.disk_unlock.passphrase import DISK_LOCKED
-from plasmatui.operations.power.boot_goals import System
-from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
-from plasmatui.operations.power.started_boot import boot_after
-from plasmatui.operations.recover.unresponsive_node import RESTART_TIMEOUT, Life, Signs, restart_for_rollback, signs_of
+from plasmatui.operations.disk_unlock.passphrase import DISK_LOCKED_FINDING
+from plasmatui.operations.power.boot_goals import SystemSshGoal
+from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS_ERROR, wait_for_boot
+from plasmatui.operations.power.started_boot import boot_started_by
+from plasmatui.operations.recover.unresponsive_node import (
+    RESTART_BY_BMC_TIMEOUT,
+    Liveness,
+    LivenessReading,
+    read_liveness,
+    restart_for_rollback,
+)
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.site_access import Site
-from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.update.change_method import Change
-from plasmatui.operations.update.generations import LIMIT, observe_nixos
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.update.change_method import SystemChange
+from plasmatui.operations.update.generations import QUERY_TIMEOUT, read_nixos_facts
 
-FORCE_BOOT: Final = "force-boot"
+FORCE_BOOT_STEP: Final = "force-boot"
 
 
-def force_steps(node: str, site: Site) -> tuple[Step, ...]:
+def force_boot_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the step that cycles the power; none without a BMC."""
     try:
-        call = site.machines.describe(node, PowerAction.CYCLE)
+        call = site.bmcs.describe_call(node, PowerAction.CYCLE)
     except BmcError:
         return ()
     step = Step(
-        FORCE_BOOT,
+        FORCE_BOOT_STEP,
         "Restart it through the BMC, so that the new system gets its trial",
         call,
-        RESTART_TIMEOUT,
+        RESTART_BY_BMC_TIMEOUT,
         precondition="the old system hangs in its shutdown, or nothing shows that the new one has started",
         effect=Effect.STOPS_MACHINE,
         phase=Phase.REBOOT,
@@ -45,56 +51,66 @@ def force_steps(node: str, site: Site) -> tuple[Step, ...]:
     return (step,)
 
 
-def trial_boot(work: NodeWork) -> BootTimeline | None:
+def trial_boot_timeline(work: NodeWork) -> BootTimeline | None:
     """Return the boot in which the new system is to start."""
-    return boot_after(work, "reboot", FORCE_BOOT)
+    return boot_started_by(work, "reboot", FORCE_BOOT_STEP)
 
 
-async def wait_for_trial(work: NodeWork, change: Change, old_boot: str) -> None:
-    """Run the step "wait-system", and those of `force_steps` if they are needed. Raises: as `wait_for_boot`."""
+async def wait_for_trial_boot(work: NodeWork, change: SystemChange, old_boot: str) -> None:
+    """Run the step "wait-system", and those of `force_boot_steps` if they are needed. Raises: as `wait_for_boot`."""
 
     async def wait() -> None:
-        await wait_for_boot(work, System(other_than=old_boot, toplevel=change.new.system), "reboot", FORCE_BOOT)
+        await wait_for_boot(
+            work, SystemSshGoal(previous_boot_id=old_boot, toplevel=change.new.system), "reboot", FORCE_BOOT_STEP
+        )
 
     try:
-        await work.look("wait-system", wait)
+        await work.run_read_step("wait-system", wait)
         return
     except NodeFailedError as error:
-        if not await _force_boot(work, change, error, old_boot):
+        if not await _restart_if_untried(work, change, error, old_boot):
             raise
         failure = error
 
     async def wait_again() -> bool:
         await wait()
-        facts = await observe_nixos(work.node, work.site)
-        return facts.booted in (change.new.system, change.runs)
+        facts = await read_nixos_facts(work.node, work.site)
+        return facts.booted in (change.new.system, change.system_to_run)
 
-    has_booted_new = await work.look("wait-system", wait_again)
-    if not has_booted_new and failure.id != SHUTDOWN_HANGS:
+    has_booted_new = await work.run_read_step("wait-system", wait_again)
+    if not has_booted_new and failure.id != SHUTDOWN_HANGS_ERROR:
         raise failure  # the choice for one boot was used up, so it was the new system that hung
     note = f"{failure.message.rstrip('. ')}. It was restarted through its BMC"
-    work.update(message="; ".join(filter(None, (work.record.message, note))))
+    work.update_record(message="; ".join(filter(None, (work.record.message, note))))
 
 
-async def _force_boot(work: NodeWork, change: Change, error: NodeFailedError, old_boot: str) -> bool:
+async def _restart_if_untried(work: NodeWork, change: SystemChange, error: NodeFailedError, old_boot: str) -> bool:
     """Restart the machine once, if the new system may not have started yet. Return whether that was done."""
-    if not work.is_planned(FORCE_BOOT) or work.history.begun(FORCE_BOOT) or error.id in (DISK_LOCKED, POWER_CUT):
+    if (
+        not work.is_planned(FORCE_BOOT_STEP)
+        or work.history.started_at(FORCE_BOOT_STEP)
+        or error.id in (DISK_LOCKED_FINDING, POWER_CUT)
+    ):
         return False
-    is_stuck_in_shutdown = error.id == SHUTDOWN_HANGS
-    if not is_stuck_in_shutdown and not (change.boots_on_trial and _may_be_untried(trial_boot(work))):
+    is_stuck_in_shutdown = error.id == SHUTDOWN_HANGS_ERROR
+    if not is_stuck_in_shutdown and not (change.has_trial_boot and _may_be_untried(trial_boot_timeline(work))):
         return False
 
-    async def observe() -> Signs:
+    async def observe() -> LivenessReading:
         if not is_stuck_in_shutdown:
-            return await signs_of(work.node, work.site)
+            return await read_liveness(work.node, work.site)
         # A system that shuts down ignores its power button.
-        return Signs(Life.DEAD, error.message) if await _is_shutting_down(work, old_boot) else Signs(Life.ANSWERS)
+        return (
+            LivenessReading(Liveness.DEAD, error.message)
+            if await _is_shutting_down(work, old_boot)
+            else LivenessReading(Liveness.ACCEPTS_LOGIN)
+        )
 
     signs = await observe()
-    if signs.life not in (Life.DEAD, Life.SILENT):
+    if signs.liveness not in (Liveness.DEAD, Liveness.UNRESPONSIVE):
         return False
     try:
-        await restart_for_rollback(work, FORCE_BOOT, signs, observe)
+        await restart_for_rollback(work, FORCE_BOOT_STEP, signs, observe)
     except NodeFailedError as refusal:
         work.log(refusal.message)
         return False
@@ -114,11 +130,11 @@ def _may_be_untried(boot: BootTimeline | None) -> bool:
 
 async def _is_shutting_down(work: NodeWork, old_boot: str) -> bool:
     """Whether the old system is past saving. One that has not begun its shutdown, or has ended it, keeps its power."""
-    host = system(work)
+    host = system_host(work)
     try:
-        if await host.boot_id() != old_boot:
+        if await host.read_boot_id() != old_boot:
             return False
-        state = await host.run(("systemctl", "is-system-running"), limit=LIMIT)
+        state = await host.run(("systemctl", "is-system-running"), timeout=QUERY_TIMEOUT)
     except CommandError:
         return True  # the wait has seen the shutdown, which stops sshd or bars logins
     return state.out.strip() == b"stopping"

@@ -3,38 +3,43 @@
 from __future__ import annotations
 
 from plasmatui.model.facts import SystemFacts
-from plasmatui.operations.health_gate.judged_system import Subject, require_subject
+from plasmatui.operations.health_gate.judged_system import SystemInBoot, require_same_system_and_boot
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.update.change_method import Change
-from plasmatui.operations.update.generations import observe_nixos
+from plasmatui.operations.update.change_method import SystemChange
+from plasmatui.operations.update.generations import read_nixos_facts
 
 
-def on_trial(work: NodeWork, change: Change) -> Subject:
+def system_on_trial(work: NodeWork, change: SystemChange) -> SystemInBoot:
     """Return the new system, in the boot in which it was last activated or booted."""
-    step = "check-system" if work.history.begun("wait-system") else "arm"
-    return Subject(change.runs, (work.recall(step, Subject) or Subject()).boot_id)
+    step = "check-system" if work.history.started_at("wait-system") else "arm"
+    return SystemInBoot(change.system_to_run, (work.saved_step_value(step, SystemInBoot) or SystemInBoot()).boot_id)
 
 
-async def observe_own(work: NodeWork, change: Change, facts: SystemFacts | None = None) -> SystemFacts:
+async def require_no_foreign_change(
+    work: NodeWork, change: SystemChange, facts: SystemFacts | None = None
+) -> SystemFacts:
     """Check that nobody else has given the node a system, and return what it runs. Each step calls this before it
     changes the node's system, or reboots it.
 
     Raises:
         NodeFailedError: "generation-drift": somebody else has given it a system.
     """
-    facts = facts or await observe_nixos(work.node, work.site)
-    if change.is_overtaken(facts):
-        raise overtaken_error(work, facts)
+    facts = facts or await read_nixos_facts(work.node, work.site)
+    if change.was_changed_by_others(facts):
+        raise foreign_change_error(work, facts)
     return facts
 
 
-async def require_on_trial(work: NodeWork, change: Change, facts: SystemFacts | None = None) -> None:
-    """Check that the node still runs the new system. Raises as `observe_own` and `require_subject`."""
-    await require_subject(work, on_trial(work, change), await observe_own(work, change, facts))
+async def require_still_on_trial(work: NodeWork, change: SystemChange, facts: SystemFacts | None = None) -> None:
+    """Check that the node still runs the new system. Raises as `require_no_foreign_change` and
+    `require_same_system_and_boot`."""
+    await require_same_system_and_boot(
+        work, system_on_trial(work, change), await require_no_foreign_change(work, change, facts)
+    )
 
 
-def overtaken_error(work: NodeWork, facts: SystemFacts) -> NodeFailedError:
+def foreign_change_error(work: NodeWork, facts: SystemFacts) -> NodeFailedError:
     return NodeFailedError(
         "generation-drift",
         f"{work.node}: someone else has deployed a different system in the meantime, so it was left alone",

@@ -9,9 +9,9 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.boot import UnknownClient
 from plasmatui.model.checks import CheckState
-from plasmatui.report.checks import state_part
-from plasmatui.report.images import version_words
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.checks import check_state_part
+from plasmatui.report.images import image_version_cells
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.sources import source_parts
 from plasmatui.ui.state.pxe_side import Look
@@ -57,7 +57,7 @@ def section_lines(context: Context) -> list[list[TextLine]]:
 _NO_IMAGE = frozenset(("kernel-missing", "initrd-missing"))
 
 
-def wrong_parts(context: Context) -> list[Part]:
+def wrong_parts(context: Context) -> list[TextPart]:
     """Summarise the problems, for the line above the view."""
     store, side = context.store, context.store.pxe
     if store.past is not None:
@@ -98,10 +98,10 @@ def _without_image(context: Context) -> list[str]:
     return [state.name for state in states if any(finding.id in _NO_IMAGE for finding in state.findings)]
 
 
-def _heading(context: Context, title: str, kind: type[Look], at: float | None, *more: Part) -> TextLine:
+def _heading(context: Context, title: str, kind: type[Look], at: float | None, *more: TextPart) -> TextLine:
     problem = context.store.pxe.problems.get(kind, "")
     when = f"  checked {units.ago(context.clock() - at)}" if at else "" if problem else "  checking ..."
-    trouble: Part = (f"  {context.glyphs['error']} {problem}", "role-error") if problem else ("", "")
+    trouble: TextPart = (f"  {context.glyphs['error']} {problem}", "role-error") if problem else ("", "")
     return text_line((f" {title}", "bold"), *more, (when, "role-muted"), trouble)
 
 
@@ -115,7 +115,7 @@ def _services(context: Context) -> list[TextLine]:
     if told is None:
         lines.append(_nothing("services", "not checked yet"))
     for service in told.services if told is not None else ():
-        head: list[Part] = [("   ", ""), state_part(context.glyphs, service.state)]
+        head: list[TextPart] = [("   ", ""), check_state_part(context.glyphs, service.state)]
         head += [(f"{service.name:<12} ", "bold"), (f"{service.software:<10} ", "role-muted")]
         lines.append(text_line(*head, (service.reason, ""), key=key_of(SERVICE, service.name)))
         if service.fix and service.state is not CheckState.OK:
@@ -160,11 +160,11 @@ def _images(context: Context) -> list[TextLine]:
 
 def _version(context: Context, version: wire.ImageVersion, versions: Sequence[wire.ImageVersion]) -> list[TextLine]:
     glyph, role = _IMAGE[version.state]
-    state: Part = (f"   {context.glyphs[glyph]} {version.state:<8} ", role)
+    state: TextPart = (f"   {context.glyphs[glyph]} {version.state:<8} ", role)
     if version.name in context.store.pxe.reading:
         read = units.size(context.store.pxe.reading[version.name])
         state = (f"   {context.glyphs['busy']} read {read:<7}", "bold role-busy")
-    words = version_words(version, context.clock())
+    words = image_version_cells(version, context.clock())
     width = max(len(each.name) for each in versions)
     lines = [
         text_line(
@@ -195,7 +195,7 @@ def _drift(context: Context) -> list[TextLine]:
     for file in told.files:
         glyph, role = _DRIFT[file.state]
         reason = f"  {file.reason}" if file.reason else ""
-        parts: tuple[Part, ...] = (
+        parts: tuple[TextPart, ...] = (
             (f"   {context.glyphs[glyph]} {file.state:<10} ", role),
             (f"{file.output:<10} ", "role-muted"),
             (file.path, "" if file.state is wire.DriftState.MISSING else "bold"),
@@ -236,8 +236,8 @@ def version_lines(context: Context, version: wire.ImageVersion) -> list[TextLine
     now, side = context.clock(), context.store.pxe
     glyph, role = _IMAGE[version.state]
     seen = f", read {units.age(now - version.verified)} ago" if version.verified else ", sizes only; v verifies it"
-    words = version_words(version, now)
-    facts: list[tuple[str, list[Part]]] = [
+    words = image_version_cells(version, now)
+    facts: list[tuple[str, list[TextPart]]] = [
         ("state", [(f"{context.glyphs[glyph]} {version.state}", role), (seen, "role-muted")]),
         ("", [(version.reason, role)]),
         ("profile", [(version.profile, "bold"), (", machines boot it now" if version.active else ", not active", "")]),

@@ -11,7 +11,7 @@ from textual.containers import Vertical
 from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.model.event import EventLine
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.text import clean_line
 from plasmatui.ui.boot.lines import CLIENT, FILE, IMAGE, SERVICE, SOURCE, parse_key, section_lines, wrong_parts
 from plasmatui.ui.lines import LinesPane, wrapped
@@ -180,7 +180,7 @@ class BootView(View):
             or self._pattern.search(f"{line.node} {line.source} {line.kind} {line.text}") is not None
         )
 
-    def crumbs(self) -> list[Part]:
+    def crumbs(self) -> list[TextPart]:
         wrong = wrong_parts(self.context)
         if self.context.store.past is not None:
             wrong = [(" events", "role-muted")]

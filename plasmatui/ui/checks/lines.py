@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.checks import CHECKS, Check, CheckAnswer
-from plasmatui.report.checks import WORST_FIRST, answer_lines, count_parts
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.checks import STATES_WORST_FIRST, check_result_lines, state_count_parts
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context
 from plasmatui.ui.state.checklist import Checklist, rank
 from plasmatui.units import first_few
@@ -29,19 +29,19 @@ def check_lines(context: Context, words: str = "") -> list[TextLine]:
     return lines or [text_line((f" no check matches {words!r}", "role-muted"))]
 
 
-def progress_parts(context: Context) -> list[Part]:
+def progress_parts(context: Context) -> list[TextPart]:
     """Return the progress of the run, the running checks, and the number of answers of each kind."""
     checklist = context.store.checklist
-    parts: list[Part] = [(" checklist  ", "bold")]
+    parts: list[TextPart] = [(" checklist  ", "bold")]
     if checklist.running:
         waiting = [check.id for check in CHECKS if check.id in checklist.waiting]
         parts.append((f"{len(CHECKS) - len(waiting)} of {len(CHECKS)} checked  ", "bold role-busy"))
-        parts += count_parts(
-            context.glyphs, _answers(checklist), WORST_FIRST[:2]
+        parts += state_count_parts(
+            context.glyphs, _answers(checklist), STATES_WORST_FIRST[:2]
         )  # names have no room beside all of them
         parts.append((f"waiting for {first_few(waiting, WAITED)}" if waiting else "ending", "role-muted"))
         return parts
-    parts += count_parts(context.glyphs, _answers(checklist))
+    parts += state_count_parts(context.glyphs, _answers(checklist))
     if checklist.problem:
         parts.append((f" {context.glyphs['error']} {checklist.problem}", "role-error"))
     elif checklist.end:
@@ -49,7 +49,7 @@ def progress_parts(context: Context) -> list[Part]:
     return parts
 
 
-def _counted(checklist: Checklist, checks: list[Check]) -> list[Part]:
+def _counted(checklist: Checklist, checks: list[Check]) -> list[TextPart]:
     wrong = sum(rank(checklist, check) < 3 for check in checks)
     return [(f"  {wrong} of {len(checks)} not ok", "role-muted")] if wrong else []
 
@@ -57,7 +57,7 @@ def _counted(checklist: Checklist, checks: list[Check]) -> list[Part]:
 def _lines(context: Context, check: Check) -> list[TextLine]:
     checklist = context.store.checklist
     seen = checklist.seen.get(check.id)
-    name: Part = (f"{check.id}  ", "bold")
+    name: TextPart = (f"{check.id}  ", "bold")
     if check.id in checklist.waiting:
         return [text_line((f"   {context.glyphs['busy']} waiting ", "role-busy"), name, (check.what, ""), key=check.id)]
     if seen is None:
@@ -65,7 +65,7 @@ def _lines(context: Context, check: Check) -> list[TextLine]:
             text_line((f"   {context.glyphs['none']} pending ", "role-muted"), name, (check.what, ""), key=check.id)
         ]
     old = f"  {units.age(context.clock() - seen.at)} ago" if seen.at < checklist.begin else ""
-    return answer_lines(context.glyphs, seen.answer, old, key=check.id)
+    return check_result_lines(context.glyphs, seen.answer, old, key=check.id)
 
 
 def _answers(checklist: Checklist) -> list[CheckAnswer]:

@@ -8,7 +8,7 @@ from textual.worker import Worker
 
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.checks.lines import check_lines, progress_parts
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.prompt import PromptUse
@@ -57,7 +57,7 @@ class ChecksView(View):
         self.pane.set_lines(check_lines(self.context, self._filter))
         self.refresh_bars()
 
-    def crumbs(self) -> list[Part]:
+    def crumbs(self) -> list[TextPart]:
         parts = progress_parts(self.context)
         return [parts[0], (f"/{self._filter}  ", "role-busy"), *parts[1:]] if self._filter else parts
 

@@ -14,7 +14,7 @@ from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.operation import BootOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Role
-from plasmatui.report.operation import asks
+from plasmatui.report.operation import awaits_answer
 from plasmatui.text import shown
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.nodes import remedies
@@ -164,7 +164,7 @@ class NodeActions:
     def action_answer(self) -> None:
         """Open the question of the selected node, else of the first one that has one, else a plan that is ready."""
         targets, running = self._targets(), self._main.context.store.running
-        asking = [(record, node.node) for record in running for node in record.nodes if asks(node)]
+        asking = [(record, node.node) for record in running for node in record.nodes if awaits_answer(node)]
         asking += [(record, "") for record in running if record.held]
         if asking:
             self._main.operations.answer(*min(asking, key=lambda each: each[1] not in targets))

@@ -11,7 +11,7 @@ from plasmatui.model.operation import OperationRecord, Order, PowerOrder, Unknow
 from plasmatui.model.order import traits_of
 from plasmatui.model.retries import can_start_anew, order_again
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.report.operation import asks, by_reason, counts, order_text
+from plasmatui.report.operation import awaits_answer, count_nodes_by_state, group_by_failure_reason, operation_title
 from plasmatui.ui.commands.pending import PendingPlans
 from plasmatui.ui.screens.messages import OrderRequested, Verb
 
@@ -114,7 +114,7 @@ class OperationActions:
         """Ask whether to retry the failed nodes, or `only` some of them if these can begin anew."""
         from plasmatui.ui.dialogs.running import RetryDialog
 
-        found = counts(record)
+        found = count_nodes_by_state(record)
         if not record.state.ended and not can_start_anew(record):
             self._refuse(record, "is still running. Retry when it ends.")
         elif found.failed + found.cancelled == 0:
@@ -154,7 +154,7 @@ class OperationActions:
             if request is not None:
                 self._main.spawn(self._send(request), f"answer {request.number}")
 
-        asking = [node for node in record.nodes if asks(node) and name in ("", node.node)]
+        asking = [node for node in record.nodes if awaits_answer(node) and name in ("", node.node)]
         if asking:
             self._main.app.push_screen(AnswerDialog(record, asking[0]), answered)
         elif record.held and not record.state.ended:
@@ -212,10 +212,10 @@ class OperationActions:
         key = self._main.context.keymap.first("global.answer")
         for record in self._main.context.store.running:
             if record.held:
-                text = f"operation {record.number} {order_text(record)} is held: {record.held}"
+                text = f"operation {record.number} {operation_title(record)} is held: {record.held}"
                 held[(record.number, "", record.held)] = f"{text}  ({key}: release)"
             for node in record.nodes:
-                if asks(node):
+                if awaits_answer(node):
                     text = f"operation {record.number} needs an answer: {node.question}"
                     held[(record.number, node.node, node.question)] = f"{text}  ({key}: answer)"
         new = [text for place, text in held.items() if place not in self._held]
@@ -239,11 +239,11 @@ def way_back(order: Order | UnknownOrder) -> tuple[str, PowerOrder | None] | Non
 
 def ending(record: OperationRecord, arrow: str) -> str:
     """Describe how an operation ended, with the change if there is one node or all nodes changed alike."""
-    lines = [f"operation {record.number} {order_text(record)}: {record.state}"]
+    lines = [f"operation {record.number} {operation_title(record)}: {record.state}"]
     changes = {f"{node.before} {arrow} {node.after}" for node in record.nodes if node.before and node.after}
     if len(changes) == 1 and record.state is OperationState.DONE:
         lines[0] += f", {changes.pop()}"
-    why = by_reason(node for node in record.nodes if node.state is OperationState.FAILED)
+    why = group_by_failure_reason(node for node in record.nodes if node.state is OperationState.FAILED)
     lines += [f"{fold(names)}: {text}" for text, names in why[:TOLD]]
     chores = [node for node in record.nodes if node.state is OperationState.DONE and node.remedy]
     lines += [f"{node.node}: {node.message}" for node in chores[:TOLD]]

@@ -17,7 +17,7 @@ from plasmatui.model.order import Act, BaseOrder, settings
 from plasmatui.model.orders import ACTS, orders_of
 from plasmatui.model.words import Power
 from plasmatui.report.conditions import Condition, condition_of
-from plasmatui.report.operation import is_queued, order_text
+from plasmatui.report.operation import is_queued, operation_title
 from plasmatui.ui.dialogs.act import ActDialog
 from plasmatui.ui.nodes.next_steps import fitting_installation
 from plasmatui.ui.operations.progress import at_work
@@ -72,7 +72,7 @@ class Orders:
         for name in targets:
             state = store.state(name)
             if name in work and not is_queued(work[name][1]):
-                reason = f"operation {work[name][0].number} ({order_text(work[name][0])}) is working on that node"
+                reason = f"operation {work[name][0].number} ({operation_title(work[name][0])}) is working on that node"
             elif (condition := condition_of(state, None)) in _NO_SYSTEM:
                 reason = _NO_SYSTEM[condition]
             elif state.power.value is Power.OFF:
@@ -131,7 +131,7 @@ class Orders:
 
         running = self._main.context.store.running
         lines = ["The engine will keep running, to record consoles and finish operations."]
-        lines += [f"  operation {record.number}: {order_text(record)}, {record.state}" for record in running]
+        lines += [f"  operation {record.number}: {operation_title(record)}, {record.state}" for record in running]
         again, stop = self._main.context.cli(), self._main.context.cli("engine", "stop")
         lines += ["", f"open it again:   {again}", f"stop the engine: {stop}"]
 

@@ -11,7 +11,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.orders import ORDERS
 from plasmatui.report import pending_plan as report
-from plasmatui.report.operation import order_text
+from plasmatui.report.operation import operation_title
 from plasmatui.ui.context import app_of
 
 if TYPE_CHECKING:
@@ -49,7 +49,9 @@ class PendingPlans:
         context, app = self._main.context, app_of(self._main.app)
         ready = {(each.number, each.begin): each for each in context.store.pending if each.end}
         for pending in (each for key, each in ready.items() if key not in self._told):
-            self._bell.ring(f"{report.title(pending)} {report.state(pending, context.clock())}")
+            self._bell.ring(
+                f"{report.pending_plan_title(pending)} {report.pending_plan_status(pending, context.clock())}"
+            )
             if self._awaited == (pending.number, app.inputs) and len(app.screen_stack) == 1:
                 self._open(pending)
         self._told = set(ready)
@@ -66,7 +68,8 @@ class PendingPlans:
         if record is not None and not record.state.ended:
             only = tuple(filter(None, nodes))
             entries.insert(
-                0, (f"operation {record.number}: {order_text(record)}", lambda: self._cancel_operation(record, only))
+                0,
+                (f"operation {record.number}: {operation_title(record)}", lambda: self._cancel_operation(record, only)),
             )
         self._choose("What do you want to cancel?", entries)
 
@@ -74,7 +77,7 @@ class PendingPlans:
     def _entries(
         plans: list[wire.PendingPlan], act: Callable[[wire.PendingPlan], None]
     ) -> list[tuple[str, Callable[[], None]]]:
-        return [(f"{each.by}'s plan: {report.title(each)}", partial(act, each)) for each in plans]
+        return [(f"{each.by}'s plan: {report.pending_plan_title(each)}", partial(act, each)) for each in plans]
 
     def _choose(self, question: str, entries: list[tuple[str, Callable[[], None]]]) -> None:
         from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
@@ -97,7 +100,7 @@ class PendingPlans:
                 self._drop(pending)
 
         lines = (
-            f"Cancel {pending.by}'s plan: {report.title(pending)}.",
+            f"Cancel {pending.by}'s plan: {report.pending_plan_title(pending)}.",
             "No machine has been changed. What nix has built stays in its store.",
         )
         self._main.app.push_screen(ConfirmDialog("Cancel the plan", lines, yes="cancel it", no="keep it"), answered)

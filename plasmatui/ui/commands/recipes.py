@@ -8,7 +8,7 @@ from plasmatui.base.pages import find_page
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.next_step import ByHand
-from plasmatui.report.fault_text import below_fault, fault_text
+from plasmatui.report.fault_text import build_fault_text, without_shown_facts
 from plasmatui.report.faults import faults_to_show, fits_on_tile
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.repair_steps import recipe_of
@@ -31,18 +31,18 @@ def place_of(context: Context, recipe: Recipe, node: str, step: ByHand | None = 
         if kind is None or recipe != recipe_of(fault):
             continue
         shown.add(kind.id)
-        text = fault_text(state, (fault,), context.clock())
+        text = build_fault_text(state, (fault,), context.clock())
         part = fault.part
         fact = text.fact
         if part is not None and part.serial and (part.array is None or fits_on_tile(part)):
             fact = f"{part.short_name}, serial number {part.serial}"
         facts.append(text_line((f"{node}: {fact}", "bold")))
         facts += (text_line((f"   {line}", "role-warning"), hang=5) for line in text.details)
-        if text.fix and (text.cause or not is_in_manual):
-            facts.append(text_line((f"   {text.fix.replace('NODE', node)}", ""), hang=3))
+        if text.remedy and (text.cause or not is_in_manual):
+            facts.append(text_line((f"   {text.remedy.replace('NODE', node)}", ""), hang=3))
     facts = list(dict.fromkeys(facts))  # the partitions of a disk share its headline
     if step is not None:
-        facts += step_lines(below_fault(step, shown), key="")
+        facts += step_lines(without_shown_facts(step, shown), key="")
     if facts:
         facts.append(text_line())
     # The list of findings quotes examples of evidence. With this node's name, they would pass for its own.

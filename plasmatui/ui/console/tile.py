@@ -10,8 +10,8 @@ from textual.worker import Worker
 from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.paths import UnsafeDirectoryError, make_private, state_root
-from plasmatui.report.conditions import BROKEN, Condition, sign_of
-from plasmatui.report.node_summary import standing
+from plasmatui.report.conditions import BROKEN_CONDITIONS, Condition, sign_of
+from plasmatui.report.node_summary import node_status
 from plasmatui.ui.commands.actions import STOP_TYPING, TYPING
 from plasmatui.ui.console.feeds import ConsoleHub
 from plasmatui.ui.console.recorded import MOST_ROWS, excerpts
@@ -116,8 +116,8 @@ class Tile:
         console.node = f"{context.glyphs['closed']} {self.node}" if self.here else self.node
         state = context.store.state(self.node)
         console.status = f"{TYPING}, {STOP_TYPING}" if console.writing else self.other_typist()
-        told = standing(state, context.glyphs, 0.0, context.work.get(self.node))
-        console.set_class(told.condition in BROKEN, "failed")
+        told = node_status(state, context.glyphs, 0.0, context.work.get(self.node))
+        console.set_class(told.condition in BROKEN_CONDITIONS, "failed")
         calm = told.condition in (Condition.HEALTHY, Condition.ON)
         doing = "" if calm else f"{sign_of(told.condition, context.glyphs)} {told.word}"
         if console.preview:  # it has no lower border

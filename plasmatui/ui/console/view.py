@@ -10,7 +10,7 @@ from textual.app import ComposeResult
 from textual.containers import Container
 
 from plasmatui.model.words import Power
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.console.tile import Tile
 from plasmatui.ui.console.writer import COMMANDS, Writer
 from plasmatui.ui.nodes.columns import natural
@@ -239,10 +239,10 @@ class ConsolesView(View):
         if selects and self._shown and self.tile.node and not self.context.marks:
             self.select(self.tile.node)
 
-    def crumbs(self) -> list[Part]:
+    def crumbs(self) -> list[TextPart]:
         names = self.names()
         last = min(self.first + self.size_now, len(names))
-        parts: list[Part] = [(f" consoles {self.first + 1 if names else 0}-{last} of {len(names)}", "bold")]
+        parts: list[TextPart] = [(f" consoles {self.first + 1 if names else 0}-{last} of {len(names)}", "bold")]
         wide = self.app.size.width >= 100
         if wide or not self.tile.console.writing:
             parts.append((f"  {self.size_now} tile{'s' * (self.size_now > 1)}", "role-muted"))

@@ -19,7 +19,7 @@ from plasmatui.client.console_keys import Command, PrefixParser
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.words import ConsoleStatus
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.text import clean_line, decode
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, OTHER_BACKSPACE, PREFIX, STOP_TYPING, TYPING
 from plasmatui.ui.commands.key_pause import PAUSE, KeyPause
@@ -96,9 +96,9 @@ class Writer:
     def _app(self) -> TypeAheadApp:
         return cast(TypeAheadApp, self._view.app)
 
-    def parts(self) -> list[Part]:
+    def parts(self) -> list[TextPart]:
         """Return the text for the second line."""
-        parts: list[Part] = []
+        parts: list[TextPart] = []
         if self._tile is not None:
             parts += [
                 (f"  {TYPING} ON {fold(node for _, node in self._all)} ", "reverse role-write"),

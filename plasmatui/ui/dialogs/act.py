@@ -23,10 +23,10 @@ from plasmatui.model.operation import (
 from plasmatui.model.order import Act, BaseOrder, Setting, command_line, filled, settings
 from plasmatui.model.orders import ORDERS, orders_of
 from plasmatui.model.words import Power, PowerAction
-from plasmatui.report.lines import Part
-from plasmatui.report.node import boot_words
-from plasmatui.report.node_summary import standing
-from plasmatui.report.plan_details import LABEL
+from plasmatui.report.lines import TextPart
+from plasmatui.report.node import describe_boot_override
+from plasmatui.report.node_summary import node_status
+from plasmatui.report.plan_details import LABEL_WIDTH
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.order import OrderDialog
 from plasmatui.ui.paragraph import Paragraph, Unit
@@ -105,14 +105,14 @@ class Command:
         self.kind = kind
         self.path = setting.path
         self.declared = setting.options[0]
-        self.label = Paragraph(id="command-label", indent=LABEL - 1)
+        self.label = Paragraph(id="command-label", indent=LABEL_WIDTH - 1)
         self.field = CommandField(setting.of(given) if isinstance(given, kind) else "")
         self.is_edited = False
 
     def show(self, *, is_chosen: bool) -> None:
         self.label.display = is_chosen
         self.field.display = is_chosen and (self.is_edited or bool(self.field.command))
-        key: Part = (f"{'':<{LABEL}}{self.declared.keys}", "bold role-busy")
+        key: TextPart = (f"{'':<{LABEL_WIDTH}}{self.declared.keys}", "bold role-busy")
         self.label.say([key, (f" {self.declared.title}: ", ""), ("" if self.field.display else "none", "bold")])
 
 
@@ -319,12 +319,12 @@ class ActDialog(OrderDialog):
         given = self._given if isinstance(self._given, self._kind) else None
         return filled(self._kind, values | self._variants[self.what.chosen].values, given)
 
-    def now(self, name: str) -> Part:
+    def now(self, name: str) -> TextPart:
         state = self.context.store.state(name)
         power, role = super().now(name)
         if self.act.id == "bootdev":
-            return (f"{power}  boot: {boot_words(state) or 'not read yet'}", role)
+            return (f"{power}  boot: {describe_boot_override(state) or 'not read yet'}", role)
         if self.act.id == "identify":
             return ("light on", "role-mark") if state.identify else ("light off", "role-muted")
-        told = standing(state, self.context.glyphs, 0.0, self.context.work.get(name))
+        told = node_status(state, self.context.glyphs, 0.0, self.context.work.get(name))
         return (power, role) if told.word == state.power.value else (f"{power}  {told.word}", told.style or role)

@@ -15,7 +15,7 @@ from textual.screen import ModalScreen
 from textual.widget import Widget
 from textual.widgets import Input, Static
 
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.text import clean_line
 from plasmatui.ui.commands.keymap import typed
 from plasmatui.ui.context import Context, app_of, context_of
@@ -245,14 +245,18 @@ class Confirm(Dialog[Answer]):
             await self.pressed(event.key)
 
     def ask_for_phrase(self) -> None:
-        asked: list[Part] = [('To go ahead, type "', ""), (self.phrase, "bold role-error"), ('" and press enter:', "")]
+        asked: list[TextPart] = [
+            ('To go ahead, type "', ""),
+            (self.phrase, "bold role-error"),
+            ('" and press enter:', ""),
+        ]
         self.phrase_line.say(asked, [("shift+tab: change options ", "role-muted")] if self.shows_options() else [])
 
     def shows_options(self) -> bool:
         """Whether options are in sight, whose letters the field of the phrase would take."""
         return False
 
-    def _verdict(self) -> list[Part]:
+    def _verdict(self) -> list[TextPart]:
         if self.blocked:
             return [(f"{self.context.glyphs['error']} {self.blocked}", "bold role-error")]
         return [(self.missing, "bold role-busy")] if self.missing else []

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from textual.widget import Widget
 
-from plasmatui.report.lines import Part, text_line
+from plasmatui.report.lines import TextPart, text_line
 from plasmatui.ui.dialogs.base import Dialog
 from plasmatui.ui.lines import Line, LinesPane
 
@@ -20,7 +20,7 @@ class ChecklistDialog(Dialog[tuple[str, ...]]):
         self._chosen = set(chosen)
         self._pane = LinesPane(wrap=True)
 
-    def entries(self) -> dict[str, list[Part]]:
+    def entries(self) -> dict[str, list[TextPart]]:
         """Return the entries by key."""
         return {}
 

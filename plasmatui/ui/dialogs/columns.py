@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.dialogs.checklist import ChecklistDialog
 from plasmatui.ui.nodes.columns import COLUMNS
 
@@ -13,5 +13,5 @@ class ColumnsDialog(ChecklistDialog):
     def __init__(self, chosen: tuple[str, ...]) -> None:
         super().__init__("Columns", chosen)
 
-    def entries(self) -> dict[str, list[Part]]:
+    def entries(self) -> dict[str, list[TextPart]]:
         return {field.id: [(field.title.lower(), "")] for field in COLUMNS[1:]}

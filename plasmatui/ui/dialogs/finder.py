@@ -10,7 +10,7 @@ from textual.widget import Widget
 from textual.widgets import Input
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.report.conditions import legend
+from plasmatui.report.conditions import legend_lines
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.commands.action import MOVES, SCOPES, Action
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, own_actions
@@ -53,7 +53,7 @@ class LegendDialog(ListDialog[None]):
         self.show_lines()
 
     def lines(self) -> list[TextLine]:
-        return legend(self.context.glyphs)
+        return legend_lines(self.context.glyphs)
 
 
 class FinderDialog(Dialog[Action]):
@@ -116,7 +116,7 @@ class FinderDialog(Dialog[Action]):
             matches = self._found(words)
             lines = [self._line(action) for action in matches] or [text_line((" nothing found", "role-muted"))]
             if matches[:1] == [BY_ID["global.legend"]]:
-                lines += [text_line(), *legend(self.context.glyphs)]
+                lines += [text_line(), *legend_lines(self.context.glyphs)]
         for title, actions in () if words else sections.items():
             moves = [action for action in actions if action.id.partition(".")[2] in MOVES]
             found = [self._line(action) for action in actions if action not in moves]

@@ -9,7 +9,7 @@ from textual.widget import Widget
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.system import Generation, Mark
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.dialogs.lists import KeyDialog
 from plasmatui.ui.lines import Line
 
@@ -115,7 +115,7 @@ class GenerationsDialog(KeyDialog):
     def _holders(self, number: int) -> list[Generation]:
         return [each for found in self.found.values() for each in found if each.number == number]
 
-    def _mark(self, number: int) -> Part:
+    def _mark(self, number: int) -> TextPart:
         """Say how the generation did on its nodes, the worst first."""
         marks = [each.mark for each in self._holders(number)]
         mark = next((each for each in _MARKS if each in marks), None)
@@ -125,7 +125,7 @@ class GenerationsDialog(KeyDialog):
         some = f" on {marks.count(mark)}" if marks.count(mark) < len(self.found) else ""
         return (f"{self.context.glyphs[sign]} {mark}{some}  ", style)
 
-    def _differ(self, number: int) -> Part:
+    def _differ(self, number: int) -> TextPart:
         """Say if not all nodes have the same system under this number."""
         holders = self._holders(number)
         if len(holders) < len(self.found):

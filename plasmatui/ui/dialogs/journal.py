@@ -14,7 +14,7 @@ from textual.widgets import Input
 from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.model.boot import LogLine
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.dialogs.base import Dialog
 from plasmatui.ui.nodes.unit_log import fetch_journal
 from plasmatui.ui.paragraph import Paragraph
@@ -101,7 +101,7 @@ class JournalDialog(Dialog[None]):
         self._show_status()
 
     def _show_status(self) -> None:
-        mode: Part = ("FOLLOW ", "bold role-ok") if self._is_following else ("FOLLOW off ", "role-warning")
+        mode: TextPart = ("FOLLOW ", "bold role-ok") if self._is_following else ("FOLLOW off ", "role-warning")
         if self._request.previous_boot:
             mode = ("PREVIOUS BOOT ", "bold role-warning")
         self._status.say([mode, (self._problem, "role-error") if self._problem else (self._updated, "role-muted")])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from itertools import zip_longest
 
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.paragraph import Unit
 
 
@@ -57,11 +57,11 @@ class Option:
     def units(self, *, named: bool = True) -> list[Unit]:
         """Return the text of the option: each value with its letter."""
         if len(self.letters) == 1:
-            name: Part = (f" {self.name}: ", "")
+            name: TextPart = (f" {self.name}: ", "")
             return [((f" {self.letters}", "bold role-busy"), name, (self.values[self.chosen], "bold"), ("  ", ""))]
         units: list[Unit] = [((f" {self.name}:", ""),)] if self.name and named else []
         for place, value in enumerate(self.values):
             here = place == self.chosen
-            shown: Part = (f"({value})", "reverse") if here else (f" {value} ", "")
+            shown: TextPart = (f"({value})", "reverse") if here else (f" {value} ", "")
             units.append(((f" {self.letters[place]} ", "bold role-busy"), shown))
         return units

@@ -20,9 +20,15 @@ from plasmatui.model.starting import start_request
 from plasmatui.model.words import Role
 from plasmatui.report import glyphs
 from plasmatui.report import plan_steps as report
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.operation import order_words, without_store_paths
-from plasmatui.report.plan_details import LABEL, decision_lines, detail_lines, labelled, target_lines
+from plasmatui.report.plan_details import (
+    LABEL_WIDTH,
+    detail_lines,
+    labelled_lines,
+    plan_overview_lines,
+    target_node_lines,
+)
 from plasmatui.ui.dialogs.base import Confirm
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.summary import refusal_sentence, summary_page
@@ -100,7 +106,9 @@ class OrderDialog(Confirm[Outcome]):
         self.parallel = Option("batch size", tuple(str(n) if n else "default" for n in PARALLEL), "a")
         self.stagger = Option("delay", tuple(f"{s:g}s" if s else "default" for s in STAGGER), "t")
         self.per_rack = Option("per rack", tuple(str(n) if n else "default" for n in PER_RACK), "k")
-        self._option_lines = [Paragraph(id=name, indent=LABEL - 1, most=4) for name in ("kinds", "options", "pace")]
+        self._option_lines = [
+            Paragraph(id=name, indent=LABEL_WIDTH - 1, most=4) for name in ("kinds", "options", "pace")
+        ]
         self._planning: Worker[None] | None = None
         self._overriding = False
         self._override = ""
@@ -235,10 +243,10 @@ class OrderDialog(Confirm[Outcome]):
         """Return the request that starts the accepted plan."""
         return start_request(plan, override, self._break_lock, guards=self._guards)
 
-    def now(self, name: str) -> Part:
+    def now(self, name: str) -> TextPart:
         """Describe the current value of what the order would change."""
         power = self.context.store.state(name).power.value
-        glyph, role = glyphs.POWER[power]
+        glyph, role = glyphs.POWER_SIGNS[power]
         return (f"{self.context.glyphs[glyph]} {power}", f"role-{role}")
 
     def pace(self) -> PaceChoice:
@@ -308,7 +316,7 @@ class OrderDialog(Confirm[Outcome]):
 
     def _show_options(self) -> None:
         """The summary has only the options that stand out. Their letters work on every page."""
-        every = self.plan is None or self._page == DETAILS or self._left_field or not report.targets(self.plan)
+        every = self.plan is None or self._page == DETAILS or self._left_field or not report.affected_nodes(self.plan)
         rows = {"What": self.kinds(), "Options": self.options(), "Batches": self._paces()}
         for line, (label, row) in zip(self._option_lines, rows.items(), strict=True):
             shown = [
@@ -317,7 +325,7 @@ class OrderDialog(Confirm[Outcome]):
             units_ = [unit for option in shown for unit in option.units(named=label != "What")]
             units_ += self.more_options() if label == "Options" and every else []
             line.display = bool(units_)
-            line.say_units([((f"{label:<{LABEL - 1}}", "role-muted"),), *units_])
+            line.say_units([((f"{label:<{LABEL_WIDTH - 1}}", "role-muted"),), *units_])
         self._fit()
 
     def _changed(self) -> None:
@@ -405,7 +413,10 @@ class OrderDialog(Confirm[Outcome]):
         else:
             verb = "retry" if plan.order is None else order_words(plan.order)
             self.question(
-                lines, plan.confirm, phrase=plan.phrase or self._phrase(), yes=f"{verb} {fold(report.targets(plan))}"
+                lines,
+                plan.confirm,
+                phrase=plan.phrase or self._phrase(),
+                yes=f"{verb} {fold(report.affected_nodes(plan))}",
             )
 
     def _phrase(self) -> str:
@@ -417,7 +428,7 @@ class OrderDialog(Confirm[Outcome]):
         return f"{verb} {len(self.targets)}"
 
     def _targets(self) -> list[TextLine]:
-        return [*self._step_warnings(), *target_lines(self.targets, self._now)]
+        return [*self._step_warnings(), *target_node_lines(self.targets, self._now)]
 
     def _step_warnings(self) -> list[TextLine]:
         meant = self.context.meant
@@ -429,8 +440,8 @@ class OrderDialog(Confirm[Outcome]):
             lines.append(text_line((RECIPE, "bold role-busy"), (" opens the instructions.", "")))
         return lines
 
-    def _now(self, name: str) -> list[Part]:
-        hidden: Part = ("  (hidden by the filter)" if name in self.hidden_marks else "", "role-warning")
+    def _now(self, name: str) -> list[TextPart]:
+        hidden: TextPart = ("  (hidden by the filter)" if name in self.hidden_marks else "", "role-warning")
         return [self.now(name), hidden]
 
     def _has_options(self) -> bool:
@@ -455,8 +466,10 @@ class OrderDialog(Confirm[Outcome]):
         if self._page == STEP_LIST:
             return self._step_lines(plan)
         if self._page == DETAILS:
-            refusal = labelled({"Refused": [[(report.refusal(plan), "role-error")]] if plan.refused else []})
-            return [*refusal, *decision_lines(glyph, plan, self._now), *detail_lines(plan)]
+            refusal = labelled_lines(
+                {"Refused": [[(report.refusal_reason(plan), "role-error")]] if plan.refused else []}
+            )
+            return [*refusal, *plan_overview_lines(glyph, plan, self._now), *detail_lines(plan)]
         summary = summary_page(self.context, plan, STEPS)
         return [*self.reason_lines(), *self._step_warnings(), *summary]
 
@@ -466,15 +479,18 @@ class OrderDialog(Confirm[Outcome]):
 
     def _step_lines(self, plan: Plan) -> list[TextLine]:
         lines: list[TextLine] = []
-        alike = {} if self._every else report.alike(plan)
+        alike = {} if self._every else report.groups_worth_folding(plan)
         for names, first in (alike or {(node.node,): node for node in plan.nodes if not node.skipped}).items():
-            lines += [text_line((f"On {'each of ' * (len(names) > 1)}{fold(names)}:", "bold")), *report.steps(first)]
+            lines += [
+                text_line((f"On {'each of ' * (len(names) > 1)}{fold(names)}:", "bold")),
+                *report.node_step_lines(first),
+            ]
         if alike:
             lines.append(text_line((f"    Commands are shown for {next(iter(alike.values())).node}.", "role-muted"),
                                    (f"  {EVERY}", "bold role-busy"), (" shows all", "")))  # fmt: skip
-        return [*lines, *report.inventory_changes(plan), text_line(("", "")), text_line(*self._same_as(plan.cli))]
+        return [*lines, *report.inventory_diff_lines(plan), text_line(("", "")), text_line(*self._same_as(plan.cli))]
 
-    def _same_as(self, command: str) -> tuple[Part, ...]:
+    def _same_as(self, command: str) -> tuple[TextPart, ...]:
         shown = self.context.same_as(command)
         return ("same as: ", "role-muted"), (shown, "role-muted"), (f"  {SAME}", "bold role-busy"), (" copy", "")
 

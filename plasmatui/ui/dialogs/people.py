@@ -9,7 +9,7 @@ from textual.widgets import Input
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.text import clean_line
 from plasmatui.ui.dialogs.base import Dialog
 from plasmatui.ui.dialogs.lists import KeyDialog
@@ -27,7 +27,7 @@ class WhoDialog(KeyDialog):
     def lines(self) -> list[TextLine]:
         store, now = self.context.store, self.context.clock()
         own = store.welcome.client if store.welcome is not None else 0
-        rows: list[list[Part]] = [
+        rows: list[list[TextPart]] = [
             [(title, "role-muted") for title in ("USER", "ROLE", "CLIENT", "FROM", "SINCE", "VIEWING", "")]
         ]
         rows += [

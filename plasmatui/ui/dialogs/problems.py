@@ -13,12 +13,12 @@ from textual.widget import Widget
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.next_step import NextStep
-from plasmatui.report.fault_text import below_fault, fix_of
-from plasmatui.report.faults import explained, faults_to_show
-from plasmatui.report.health import group_lines
+from plasmatui.report.fault_text import remedy_unless_replaced, without_shown_facts
+from plasmatui.report.faults import faults_to_show, standalone_finding_lines
+from plasmatui.report.health import raft_group_lines
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.lost_majority import QUORUM_LOST, voter_lines
-from plasmatui.report.problems import Problem, Source
+from plasmatui.report.problems import ListedProblem, ProblemSource
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
@@ -40,7 +40,7 @@ RETRY, DISMISS = "F", "D"
 class Jump:
     """Where to go: to the problem's node or operation, to its log lines, or to its next step."""
 
-    problem: Problem
+    problem: ListedProblem
     logs: bool = False
     step: NextStep | None = None
 
@@ -70,7 +70,7 @@ class ProblemsDialog(ListDialog[Jump]):
             self.pane.ends(-1)
         self._explain()
 
-    def _selected(self) -> Problem | None:
+    def _selected(self) -> ListedProblem | None:
         return next((each for each in self.context.problems if each.key == self.pane.cursor), None)
 
     def chosen(self) -> Jump | None:
@@ -83,7 +83,7 @@ class ProblemsDialog(ListDialog[Jump]):
             self.dismiss(Jump(problem, logs=True))
         elif key == "y" and problem is not None:
             self.say(clipboard.copy(self.app, problem_text(self.context, problem)))
-        elif key == DISMISS and problem is not None and problem.source is Source.FAILED:
+        elif key == DISMISS and problem is not None and problem.source is ProblemSource.FAILED_OPERATION:
             if refusal := self.context.disabled(BY_ID["nodes.retry"]):
                 self.say(refusal)
             else:
@@ -113,17 +113,22 @@ class ProblemsDialog(ListDialog[Jump]):
             return [text_line((unread, "role-muted"))]
         return lines or [text_line((f"{glyph['ok']} No problems", "role-ok"))]
 
-    def _fact_and_evidence(self, problem: Problem) -> list[TextLine]:
+    def _fact_and_evidence(self, problem: ListedProblem) -> list[TextLine]:
         """The evidence of several nodes is that of the first one."""
         glyph, now = self.context.glyphs, self.context.clock()
-        sign, style = problem.look(glyph)
-        if problem.source is Source.NODE and problem.key != QUORUM_LOST:
+        sign, style = problem.sign_and_style(glyph)
+        if problem.source is ProblemSource.NODE and problem.key != QUORUM_LOST:
             state = self.context.store.state(problem.nodes[0])
             if faults := [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]:
                 headline = text_line((f" {sign} {state.name} {problem.fact}", f"bold {style}"))
                 stopped = aftermath_lines(self.context, state.name, problem.finding.id)
                 return [headline, *detail_lines(state, faults, now), *stopped]
-        return explained(glyph, replace(problem.finding, remedy=fix_of(problem.finding)), now, look=(sign, style))
+        return standalone_finding_lines(
+            glyph,
+            replace(problem.finding, remedy=remedy_unless_replaced(problem.finding)),
+            now,
+            appearance=(sign, style),
+        )
 
     def _explain(self) -> None:
         """Show the selected problem in full."""
@@ -133,16 +138,16 @@ class ProblemsDialog(ListDialog[Jump]):
             return
         step = step_of_problem(self.context, problem)
         lines = self._fact_and_evidence(problem)
-        lines += step_lines(step and below_fault(step, (problem.finding.id,), (problem.operation,)), RETRY)
-        if problem.source is Source.NOTICE:
+        lines += step_lines(step and without_shown_facts(step, (problem.finding.id,), (problem.operation,)), RETRY)
+        if problem.source is ProblemSource.NOTICE:
             lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
-        elif problem.source is Source.GROUP:
+        elif problem.source is ProblemSource.RAFT_GROUP:
             groups = [group for group in self.context.store.groups if group.name == problem.subject]
-            lines += group_lines(glyph, groups, {}, members=False)[:2]
+            lines += raft_group_lines(glyph, groups, {}, members=False)[:2]
         if problem.key == QUORUM_LOST:
             lines[1:1] = voter_lines(problem, self.context.store.states)
         elif problem.nodes[1:]:
             lines.append(text_line((f"   {len(problem.nodes)} nodes: {fold(problem.nodes)}", "role-muted")))
-        if problem.source is Source.FAILED:
+        if problem.source is ProblemSource.FAILED_OPERATION:
             lines.insert(1, text_line((f"   {DISMISS}", "bold role-write"), (" dismiss", "")))
         self.about.set_lines(lines)

@@ -11,9 +11,15 @@ from plasmatui.model.retries import can_start_anew, failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.operation import by_reason, order_text, order_words, question, running_step
-from plasmatui.report.operation_steps import LAST_LINES
-from plasmatui.report.plan_details import Row, labelled
+from plasmatui.report.operation import (
+    group_by_failure_reason,
+    operation_title,
+    order_words,
+    question_text,
+    running_step,
+)
+from plasmatui.report.operation_steps import MAX_QUOTED_OUTPUT_LINES
+from plasmatui.report.plan_details import Row, labelled_lines
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
 from plasmatui.ui.dialogs.option import Option
@@ -41,7 +47,7 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
     """Shows the question of a held node and what led to it, and returns one of the answers."""
 
     def __init__(self, record: OperationRecord, node: NodeRecord) -> None:
-        super().__init__(f"{node.node} needs an answer (operation {record.number}: {order_text(record)})")
+        super().__init__(f"{node.node} needs an answer (operation {record.number}: {operation_title(record)})")
         self._number, self._node = record.number, node
         meanings = tuple(
             f"{meaning[:1].upper()}{meaning[1:]}." + " This destroys data." * (answer in node.destroying)
@@ -72,9 +78,9 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
         answers: list[Row] = [[(line.plain.strip(), style if at == chosen else "role-muted")] for at, line in listed]
         steps = [f"{step.text}: {step.message or step.result}" for step in node.steps[-3:] if step.result]
         command = self.context.cli("ops", "release", str(self._number), node.node, "ANSWER")
-        return labelled(
+        return labelled_lines(
             {
-                "Asks": [[(question(node), "bold role-warning")]],
+                "Asks": [[(question_text(node), "bold role-warning")]],
                 "Answer": answers,
                 "Seen": [[(line, "role-muted")] for line in node.evidence],
                 "Before": [[(line, "role-muted")] for line in steps],
@@ -108,7 +114,7 @@ class RetryDialog(OrderDialog):
         wanted = tuple(name for name in failed if name in only)
         targets = wanted if wanted and can_start_anew(record) else failed
         self.retries, self.retry_of = record.state.ended and targets == failed, record.number
-        super().__init__(f"Retry operation {record.number} ({order_text(record)})", targets, frozenset())
+        super().__init__(f"Retry operation {record.number} ({operation_title(record)})", targets, frozenset())
 
     def order(self) -> Order:
         return self._order
@@ -128,10 +134,10 @@ class RetryDialog(OrderDialog):
         failed = [node for node in rows if node.state is OperationState.FAILED]
         lines = [
             text_line((f"{fold(names)} failed: ", "bold role-error"), (why, "role-error"), hang=2)
-            for why, names in by_reason(failed)[:REASONS]
+            for why, names in group_by_failure_reason(failed)[:REASONS]
         ]
         if len(failed) == 1:
-            lines += evidence_lines(failed[0].evidence[-LAST_LINES:], cut=True)
+            lines += evidence_lines(failed[0].evidence[-MAX_QUOTED_OUTPUT_LINES:], cut=True)
         if not_begun(self._record):
             names, key = fold(node.node for node in failed), self.context.keymap.first("operations.retry")
             way = f"To skip {names}, press {key} in Operations on a node that has not started."
@@ -155,7 +161,7 @@ class ChangedDialog(OrderDialog):
 
     def reason_lines(self) -> list[TextLine]:
         rows = [[(text, "bold role-warning")] for text in self._reply.differences]
-        return labelled({"Changed": [*rows, [("Nothing has been done yet.", "")]]})
+        return labelled_lines({"Changed": [*rows, [("Nothing has been done yet.", "")]]})
 
     def request(self, plan: Plan, override: str) -> Request:
         if isinstance(self._before, wire.RetryOperation):
@@ -210,8 +216,8 @@ def _about(
     context: Context, record: OperationRecord, rows: dict[str, list[Row]], verb: str, *more: str
 ) -> list[TextLine]:
     """Describe an operation, and end with the `ops` command that does the same as the dialog."""
-    order = f"{order_text(record)} {fold(node.node for node in record.nodes)}"
-    return labelled(
+    order = f"{operation_title(record)} {fold(node.node for node in record.nodes)}"
+    return labelled_lines(
         {
             "Command": [[(order, ""), (f", started by {record.by}", "role-muted")]],
             "Held": [[(record.held, "role-warning")]] if record.held else [],

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.boot import SourceState
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.text import ELLIPSIS
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.checklist import ChecklistDialog
@@ -18,12 +18,12 @@ NAME = 30
 _STATUS = {"running": ("ok", "ok"), "waiting": ("wait", "warning"), "failed": ("error", "error")}
 
 
-def source_parts(context: Context, source: SourceState) -> list[Part]:
+def source_parts(context: Context, source: SourceState) -> list[TextPart]:
     """Describe the state of a source in one line."""
     sign, role = _STATUS.get(source.status, ("unknown", "unknown"))
     late = source.lag >= LATE
     last = f", last {units.age(context.clock() - source.last)} ago" if source.last else ""
-    parts: list[Part] = [
+    parts: list[TextPart] = [
         (f"{context.glyphs[sign]} {source.status:<8} ", f"role-{role}"),
         (f"{source.kind:<5} ", "role-muted"),
         (f"{_end_of(source.name):<{NAME}} ", "bold"),
@@ -57,7 +57,7 @@ class SourcesDialog(ChecklistDialog):
     def on_mount(self) -> None:
         self._chosen = self._chosen or set(self.context.store.sources)
 
-    def entries(self) -> dict[str, list[Part]]:
+    def entries(self) -> dict[str, list[TextPart]]:
         sources = sorted(self.context.store.sources.items())
         return {name: source_parts(self.context, source) for name, source in sources}
 

@@ -9,17 +9,17 @@ from plasmatui.model.order import traits_of
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import without_node
 from plasmatui.report import plan_details
-from plasmatui.report.conditions import URGENT
+from plasmatui.report.conditions import URGENT_CONDITIONS
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.node_summary import standing
-from plasmatui.report.plan_summary import brief_lines
+from plasmatui.report.node_summary import node_status
+from plasmatui.report.plan_summary import plan_summary_lines
 from plasmatui.ui.context import Context
 
 
 def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLine]:
     plan = replace(plan, nodes=tuple(_without_shown_warning(node, context.shown_off_reasons) for node in plan.nodes))
     has_many_notes = traits_of(plan.order).has_many_notes
-    lines = brief_lines(context.glyphs, plan, node_notes=not has_many_notes)
+    lines = plan_summary_lines(context.glyphs, plan, node_notes=not has_many_notes)
     taking = [node for node in plan.nodes if not node.skipped]
     if isinstance(plan.order, RecoverOrder) and taking:
         method = "Nothing will be rebooted."
@@ -29,7 +29,9 @@ def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLin
         lines[1:1] = [*why, text_line((method, ""), hang=2)]
     if has_many_notes:
         hazards = [(node.node, text) for node in taking for text in node.hazards]
-        lines += (text_line(*row, hang=2) for row in plan_details.by_kind(hazards, "role-warning", len(taking)))
+        lines += (
+            text_line(*row, hang=2) for row in plan_details.rows_by_similar_text(hazards, "role-warning", len(taking))
+        )
     notes = {without_node(note, node.node) for node in taking for note in node.notes if note not in node.hazards}
     if has_many_notes and notes:
         count = "1 note" if len(notes) == 1 else f"{len(notes)} notes"
@@ -48,11 +50,12 @@ def _without_shown_warning(node: NodePlan, shown: frozenset[OffReason]) -> NodeP
 def _why_recover(context: Context, plan: Plan) -> list[TextLine]:
     faults = []
     for node in plan.nodes:
-        told = standing(context.store.state(node.node), context.glyphs, context.clock())
-        if told.condition in URGENT and not node.skipped:
+        told = node_status(context.store.state(node.node), context.glyphs, context.clock())
+        if told.condition in URGENT_CONDITIONS and not node.skipped:
             faults.append((node.node, f"{told.word} {told.time}".rstrip()))
     return [
-        text_line(("Why: ", ""), *row, hang=2) for row in plan_details.by_kind(faults, "role-error", len(plan.nodes))
+        text_line(("Why: ", ""), *row, hang=2)
+        for row in plan_details.rows_by_similar_text(faults, "role-error", len(plan.nodes))
     ]
 
 

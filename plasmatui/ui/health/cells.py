@@ -10,10 +10,18 @@ from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health
-from plasmatui.report.conditions import OF_VERDICT, colour_of, sign_of
+from plasmatui.report.conditions import CONDITION_BY_VERDICT, colour_of, sign_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.health import SIGNS, certificate, clock, look, service_label, short_word, system
-from plasmatui.report.node_summary import name_cell, role
+from plasmatui.report.health import (
+    GLYPH_BY_ROLE,
+    certificate_expiry_and_role,
+    clock_skew_and_role,
+    glyph_and_role_of,
+    service_label,
+    short_finding_word,
+    system_state_and_role,
+)
+from plasmatui.report.node_summary import name_cell, role_style
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.columns import NARROWEST_NAME, WIDEST_NAME, natural
 from plasmatui.ui.widgets.gridlayout import GAP, GUTTER, Cell, Column
@@ -55,9 +63,9 @@ def telling(context: Context, nodes: Iterable[NodeServices]) -> frozenset[str]:
     store, found = context.store, set()
     for node in nodes:
         told = {
-            "certificate": certificate(node, store.now()),
-            "clock": clock(node),
-            "system": system(store.systems.get(node.node)),
+            "certificate": certificate_expiry_and_role(node, store.now()),
+            "clock": clock_skew_and_role(node),
+            "system": system_state_and_role(store.systems.get(node.node)),
         }
         found |= {name for name, (_, colour) in told.items() if colour != "muted"}
         if len(found) == len(told):
@@ -79,7 +87,7 @@ def urgency(state: NodeState) -> int:
     if state.health is Health.DEGRADED:
         return 2
     if state.health is Health.OK:
-        return 4 if any(map(short_word, found)) else 5
+        return 4 if any(map(short_finding_word, found)) else 5
     if found & _WRONG:
         return 1
     return 6 if state_word(state) in ON_PURPOSE else 3
@@ -114,7 +122,7 @@ def row_cells(context: Context, node: str, names: Sequence[str], *, words: bool,
     store, glyph, now = context.store, context.glyphs, context.store.now()
     services, state = store.services[node], store.state(node)
     word = state_word(state)
-    name, colour = look(state.health, word)
+    name, colour = glyph_and_role_of(state.health, word)
     cells = {
         "node": name_cell(state),
         "health": _health(state, f"{glyph[name]} {word}", colour, glyph),
@@ -124,36 +132,36 @@ def row_cells(context: Context, node: str, names: Sequence[str], *, words: bool,
     latency = max((each.latency_ms for each in services.services), default=0.0)
     since = max((each.since for each in services.services if each.askable), default=0.0)
     cells["slowest"] = Cell(f"{latency:.0f}ms" if latency else glyph["none"], "role-muted")
-    cells["certificate"] = _signed(glyph, certificate(services, now))
-    cells["clock"] = _signed(glyph, clock(services))
-    cells["system"] = _signed(glyph, system(store.systems.get(node)))
+    cells["certificate"] = _signed(glyph, certificate_expiry_and_role(services, now))
+    cells["clock"] = _signed(glyph, clock_skew_and_role(services))
+    cells["system"] = _signed(glyph, system_state_and_role(store.systems.get(node)))
     cells["changed"] = Cell(units.age(now - since) if since else glyph["none"], "role-muted")
     return cells
 
 
 def _health(state: NodeState, text: str, colour: str, glyph: Glyphs) -> Cell:
     """Return the health. After an "ok", add any other problem of the node."""
-    beside = list(dict.fromkeys(filter(None, (short_word(finding.id) for finding in state.findings))))
+    beside = list(dict.fromkeys(filter(None, (short_finding_word(finding.id) for finding in state.findings))))
     worst = judge(state).worst
     if worst is not None and worst.verdict in (Verdict.DOWN, Verdict.NEEDS_PART):
-        condition = OF_VERDICT[worst.verdict]
-        word = "down" if worst.verdict is Verdict.DOWN else short_word(worst.finding.id)
+        condition = CONDITION_BY_VERDICT[worst.verdict]
+        word = "down" if worst.verdict is Verdict.DOWN else short_finding_word(worst.finding.id)
         services = f"{text} " if state.health is Health.OK else ""
         return Cell(f"{services}{sign_of(condition, glyph)} {word}", colour_of(condition))
     if state.health is not Health.OK or not beside:
-        return Cell(text, role(colour))
-    return Cell(f"{text} {glyph['warning']} {beside[0]}", role("warning"))
+        return Cell(text, role_style(colour))
+    return Cell(f"{text} {glyph['warning']} {beside[0]}", role_style("warning"))
 
 
 def _signed(glyph: Glyphs, told: tuple[str, str]) -> Cell:
     text, colour = told
-    sign = f"{glyph[SIGNS[colour]]} " if colour in ("warning", "error") else ""
-    return Cell(f"{sign}{text}", role(colour))
+    sign = f"{glyph[GLYPH_BY_ROLE[colour]]} " if colour in ("warning", "error") else ""
+    return Cell(f"{sign}{text}", role_style(colour))
 
 
 def _cell(service: ServiceState | None, state: NodeState, glyph: Glyphs, words: bool, chosen: bool) -> Cell:
     word = service_of(service, state)
-    name, colour = look(service.status if service is not None else Health.UNKNOWN, word)
+    name, colour = glyph_and_role_of(service.status if service is not None else Health.UNKNOWN, word)
     if word == "silent" and any(finding.id == "service-silent" for finding in state.findings):
         colour = "error"
     if word == "ok":
@@ -164,4 +172,4 @@ def _cell(service: ServiceState | None, state: NodeState, glyph: Glyphs, words: 
         text = glyph[name] if word in ("-", "ok") or not words else f"{glyph[name]} {service_label(word)}"
     if service is not None and service.verified is False:
         text += " !tls" if words else "!"
-    return Cell(f"[{text}]" if chosen else text, role(colour))
+    return Cell(f"[{text}]" if chosen else text, role_style(colour))

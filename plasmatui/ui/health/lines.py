@@ -9,7 +9,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.health import MemberState, NodeServices, Trend, service_of, state_word
 from plasmatui.model.words import Health, Power
 from plasmatui.report import health as report
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context
 from plasmatui.ui.health.spark import spark
 
@@ -54,8 +54,8 @@ def _service_lines(context: Context, services: NodeServices, name: str, trend: T
     state = context.store.state(services.node)
     service = services.service(name)
     word = service_of(service, state)
-    glyph, colour = report.look(service.status if service is not None else Health.UNKNOWN, word)
-    parts: list[Part] = [
+    glyph, colour = report.glyph_and_role_of(service.status if service is not None else Health.UNKNOWN, word)
+    parts: list[TextPart] = [
         (f" {services.node} {name} ", "bold"),
         (f" {context.glyphs[glyph]} {report.service_label(word) if word != '-' else 'not asked'}", f"role-{colour}"),
     ]
@@ -71,10 +71,10 @@ def _service_lines(context: Context, services: NodeServices, name: str, trend: T
         parts.append(("  TLS not verified", "role-warning"))
     if trend is not None and len(trend.latencies) > 1:
         parts += [("  ", ""), *spark(trend, SPARK, context.glyphs)]
-    lines = [text_line(*parts, cut=True), text_line((f" {context.glyphs.text(service.message)}", ""))]
+    lines = [text_line(*parts, cut=True), text_line((f" {context.glyphs.to_displayable(service.message)}", ""))]
     if service.remedy:
         arrow = context.glyphs["arrow"]
-        lines.append(text_line((f" {arrow} {context.glyphs.text(service.remedy)}", "role-busy")))
+        lines.append(text_line((f" {arrow} {context.glyphs.to_displayable(service.remedy)}", "role-busy")))
     return lines
 
 
@@ -85,7 +85,7 @@ def service_rows(context: Context, services: NodeServices, trends: Mapping[str, 
     lines = [text_line((f" Services of {services.node}", "bold"))]
     for each in services.services:
         word, trend = service_of(each, state), trends.get(each.service)
-        sign, colour = report.look(each.status, word)
+        sign, colour = report.glyph_and_role_of(each.status, word)
         bars = spark(trend, SPARK, glyph) if trend is not None and any(trend.latencies) else []
         lines.append(
             text_line(
@@ -95,7 +95,7 @@ def service_rows(context: Context, services: NodeServices, trends: Mapping[str, 
                 (f"{each.latency_ms:>4.0f} ms  " if each.latency_ms else " " * 9, "role-muted"),
                 *bars,
                 (" " * (SPARK + 2 - sum(len(text) for text, _ in bars)), ""),
-                (glyph.text(each.message) if word != "-" else "", "role-muted"),
+                (glyph.to_displayable(each.message) if word != "-" else "", "role-muted"),
                 cut=True,
             )
         )
@@ -117,26 +117,26 @@ def member_rows(context: Context) -> list[TextLine]:
         lines += [text_line(), text_line((f" Members of {group.name}", "bold"))] if alike else []
         for (healthy, role, condition), names in alike.items():
             sign, style = ("ok", "role-ok") if healthy else ("warning", "role-warning")
-            head: list[Part] = [(f"   {context.glyphs[sign]} ", style), (f"{role:<10} ", "role-muted")]
+            head: list[TextPart] = [(f"   {context.glyphs[sign]} ", style), (f"{role:<10} ", "role-muted")]
             lines.append(text_line(*head, (fold(names), ""), ("" if healthy else f"  {condition}", style)))
     return lines
 
 
-def fact_rows(context: Context, node: str) -> list[tuple[str, list[Part]]]:
+def fact_rows(context: Context, node: str) -> list[tuple[str, list[TextPart]]]:
     """Return a node's services, system and raft memberships as rows of its details."""
     services = context.store.services.get(node)
     if services is None or not services.services:
         return []
     state = context.store.state(node)
-    told: list[Part] = []
+    told: list[TextPart] = []
     for each in services.services:
         word = service_of(each, state)
-        glyph, colour = report.look(each.status, word)
+        glyph, colour = report.glyph_and_role_of(each.status, word)
         said = "" if word in ("ok", "-") else f" {report.service_label(word)}"
         told.append((f"{context.glyphs[glyph]} {each.service}{said}  ", f"role-{colour}"))
     is_on = state.power.value is Power.ON
     away = "drained" if state.is_drained else ""
-    groups: list[Part] = [
+    groups: list[TextPart] = [
         (
             f"{group.name} {_role(member)}{'' if member.healthy else f', {away or member.condition}'}  ",
             "" if member.healthy or away else "role-warning",
@@ -156,14 +156,19 @@ def fact_rows(context: Context, node: str) -> list[tuple[str, list[Part]]]:
 def node_line(context: Context, services: NodeServices) -> TextLine:
     """Summarise the node in a line: certificates, clock, system, first boot, failed units."""
     hint = f" system not checked yet ({context.keymap.first('health.systems')}: check)"
-    unchecked: Part = ("" if services.node in context.store.systems else hint, "role-muted")
+    unchecked: TextPart = ("" if services.node in context.store.systems else hint, "role-muted")
     return text_line(*_checked(context, services), unchecked, hang=1)
 
 
-def _checked(context: Context, services: NodeServices) -> list[Part]:
+def _checked(context: Context, services: NodeServices) -> list[TextPart]:
     """Return what is known of certificates, clock and system."""
-    known = {"certificates": report.certificate(services, context.store.now()), "clock": report.clock(services)}
-    parts: list[Part] = [(f" {name} {text} ", f"role-{role}") for name, (text, role) in known.items() if text != "-"]
+    known = {
+        "certificates": report.certificate_expiry_and_role(services, context.store.now()),
+        "clock": report.clock_skew_and_role(services),
+    }
+    parts: list[TextPart] = [
+        (f" {name} {text} ", f"role-{role}") for name, (text, role) in known.items() if text != "-"
+    ]
     if (system := context.store.systems.get(services.node)) is not None:
-        parts += [*report.system_parts(context.glyphs, system), (f" at {units.clock(system.at)}", "role-muted")]
+        parts += [*report.system_status_parts(context.glyphs, system), (f" at {units.clock(system.at)}", "role-muted")]
     return parts

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from plasmatui.model.health import Trend
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 
 _STEPS = "▁▂▃▄▅▆▇█"
 _ASCII_STEPS = "_.-=+*%@"
@@ -15,13 +15,13 @@ FLAT = 50.0
 """Smallest value in milliseconds for the highest step, so that small latencies look small."""
 
 
-def spark(trend: Trend, width: int, glyph: Glyphs) -> list[Part]:
+def spark(trend: Trend, width: int, glyph: Glyphs) -> list[TextPart]:
     """Return a sparkline of the newest latencies, the newest at the right. `?` means no answer. Unhealthy results
     have the warning colour."""
-    steps = _ASCII_STEPS if glyph.ascii else _STEPS
+    steps = _ASCII_STEPS if glyph.is_ascii_only else _STEPS
     points = list(zip(trend.latencies, trend.unwell, strict=False))[-max(0, width) :]
     top = max((latency for latency, _ in points), default=0.0)
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     for latency, unwell in points:
         character = _step(latency, max(top, FLAT), steps) if latency else glyph["unknown"]
         role = "role-unknown" if not latency else "role-warning" if unwell else "role-muted"
@@ -34,7 +34,7 @@ def spark(trend: Trend, width: int, glyph: Glyphs) -> list[Part]:
 
 def percent_spark(percents: Sequence[int], glyph: Glyphs) -> str:
     """Return a sparkline from 0 to 100, so that those of different nodes can be compared."""
-    steps = _ASCII_STEPS if glyph.ascii else _STEPS
+    steps = _ASCII_STEPS if glyph.is_ascii_only else _STEPS
     return "".join(_step(percent, 100, steps) for percent in percents)
 
 

@@ -17,8 +17,8 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.health import NodeServices, Replication, Trend
 from plasmatui.model.words import Health
-from plasmatui.report.health import URGENCY, group_lines
-from plasmatui.report.lines import Part, text_line
+from plasmatui.report.health import SORT_KEY_BY_HEALTH, raft_group_lines
+from plasmatui.report.lines import TextPart, text_line
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.health import cells, folding
 from plasmatui.ui.health.lines import cell_lines, member_rows, replication_acts, service_rows
@@ -159,7 +159,7 @@ class HealthView(FilteringView):
             return
         asked = [each for each in node.services if each.askable]
         if asked:
-            self.column = min(asked, key=lambda each: URGENCY[each.status]).service
+            self.column = min(asked, key=lambda each: SORT_KEY_BY_HEALTH[each.status]).service
             self.grid.update_cells(node.node, self._cells(node.node))
 
     def _arrange(self) -> None:
@@ -216,7 +216,7 @@ class HealthView(FilteringView):
 
     def _show_groups(self) -> None:
         width = self.inner_width
-        lines = group_lines(
+        lines = raft_group_lines(
             self.context.glyphs,
             self.context.store.groups,
             self._replications,
@@ -253,8 +253,8 @@ class HealthView(FilteringView):
         trends = {each.service: each for each in self._trends[1] if known}
         lines = cell_lines(self.context, services if self.column else None, self.column, trends.get(self.column))
         if len(names := self._selected()) > 1:
-            key: Part = (f" {self.context.keymap.first('health.open')}", "bold role-busy")
-            alike: Part = (f" lists {len(names)} similar nodes: ", "")
+            key: TextPart = (f" {self.context.keymap.first('health.open')}", "bold role-busy")
+            alike: TextPart = (f" lists {len(names)} similar nodes: ", "")
             lines.insert(0, text_line(key, alike, (fold(names), "bold"), cut=True))
         least = 5 if self.app.size.height >= TALL else 3
         spare = self.size.height - len(self.groups.lines) - len(self._nodes_of) - AROUND - 3 * BOX_EDGES
@@ -312,10 +312,10 @@ class HealthView(FilteringView):
 
     # What it says
 
-    def crumbs(self) -> list[Part]:
+    def crumbs(self) -> list[TextPart]:
         store, running = self.context.store, self._serving()
         shown = sum(map(len, self._nodes_of.values()))
-        parts: list[Part] = [(f" {shown} of {len(running)} nodes", "bold")] if shown != len(running) else []
+        parts: list[TextPart] = [(f" {shown} of {len(running)} nodes", "bold")] if shown != len(running) else []
         if self.filter:
             parts.append((f"  /{self.filter.text}", "role-busy"))
         if self.only_problems:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from plasmatui import units
 from plasmatui.model.boot import LogLine
 from plasmatui.report import glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.log_fields import field_parts
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.log_fields import colour_log_fields
 from plasmatui.ui.context import Context
 
 LONGEST = 600
@@ -15,14 +15,14 @@ LONGEST = 600
 
 def about_line(context: Context, line: LogLine) -> list[TextLine]:
     """See the module."""
-    title: list[Part] = [
+    title: list[TextPart] = [
         (f" {line.node or line.kind}", "bold"),
         (f"  {units.dated(line.wall, millis=True)}  {line.source}", "role-muted"),
     ]
-    lines = [text_line(*title), text_line((" ", ""), *field_parts(line.text[:LONGEST]))]
+    lines = [text_line(*title), text_line((" ", ""), *colour_log_fields(line.text[:LONGEST]))]
     for finding in context.store.state(line.node).findings if line.node else ():
         if any(proof.endswith(line.text) for proof in finding.evidence):
-            sign, role = glyphs.SEVERITY[finding.severity]
+            sign, role = glyphs.SEVERITY_SIGNS[finding.severity]
             lines.append(
                 text_line((f" {context.glyphs[sign]} {finding.id}: ", f"bold role-{role}"), (finding.cause, ""))
             )

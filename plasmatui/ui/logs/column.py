@@ -12,7 +12,7 @@ from textual.containers import Vertical
 
 from plasmatui.model.boot import LogFilter, LogLine
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import Line
 from plasmatui.ui.logs.events import EventReader
@@ -49,7 +49,7 @@ class LogColumn(Vertical):
     LogColumn.titled { border-right: solid $panel; }
     """
 
-    def __init__(self, lane: Lane, feed: LogFeed, shown_as: Callable[[LogLine, LogColumn], list[Part]]) -> None:
+    def __init__(self, lane: Lane, feed: LogFeed, shown_as: Callable[[LogLine, LogColumn], list[TextPart]]) -> None:
         super().__init__()
         self.lane = lane
         self._fetching = False
@@ -205,7 +205,7 @@ class LogColumn(Vertical):
         def row(wall: float) -> int:
             return min(height - 1, bisect_right(ruler, wall) * height // (len(ruler) + 1))
 
-        edge: dict[int, Part] = {}
+        edge: dict[int, TextPart] = {}
         if (sight := self.pane.sight) is not None:
             edge |= dict.fromkeys(range(row(sight[0]), row(sight[1]) + 1), (glyph["thumb"], "role-muted"))
         edge |= {row(wall): (glyph["tick"], "bold role-error") for wall in self.errors.values() if wall >= ruler[0]}

@@ -10,7 +10,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.model.boot import LogFilter, LogLine, Signal, SignalKind, SourceState
-from plasmatui.report.lines import Part, clean_parts
+from plasmatui.report.lines import TextPart, sanitise_parts
 from plasmatui.watch.parser import LogParser
 from plasmatui.watch.parsers import FORMATS, make_parser
 
@@ -47,8 +47,8 @@ _ALL: Final = LogFilter()
 class EventLine(LogLine, frozen=True):
     """A line that a parser understands. `brief` is for narrow columns."""
 
-    full: tuple[Part, ...] = ()
-    brief: tuple[Part, ...] = ()
+    full: tuple[TextPart, ...] = ()
+    brief: tuple[TextPart, ...] = ()
     signal: SignalKind | None = None
 
     @property
@@ -114,7 +114,7 @@ class EventReader:
             self._transactions[xid] = refused or self._transactions.get(xid, False)
             if len(self._transactions) > _TRANSACTIONS_KEPT:
                 del self._transactions[next(iter(self._transactions))]
-        full, brief = (clean_parts(_parts(signal, bool(line.node), short)) for short in (False, True))
+        full, brief = (sanitise_parts(_parts(signal, bool(line.node), short)) for short in (False, True))
         return EventLine(**msgspec.structs.asdict(line), full=full, brief=brief, signal=signal.kind)
 
     def _belongs_to_event(self, line: LogLine) -> bool:
@@ -132,7 +132,7 @@ def _log(source: SourceState) -> str:
     return source.name.removesuffix(f" ({source.format})")
 
 
-def _parts(signal: Signal, of_node: bool, brief: bool) -> list[Part]:
+def _parts(signal: Signal, of_node: bool, brief: bool) -> list[TextPart]:
     """Describe an event. `of_node`: the line is shown with its node, so the client needs no other name."""
     word, style = _WORDS[signal.kind]
     reason = signal.code
@@ -145,7 +145,7 @@ def _parts(signal: Signal, of_node: bool, brief: bool) -> list[Part]:
         reason = signal.text
     address = f".{signal.ip.rpartition('.')[2]}" if brief and "." in signal.ip and of_node else signal.ip
     size = signal.bytes if signal.bytes is not None and (signal.status or 0) < 300 else None
-    fields: list[Part] = [
+    fields: list[TextPart] = [
         (address if dhcp else "", "role-address"),
         (_file(signal.file, 1 if brief else 2), "role-error" if "error" in style else "role-path"),
         ("iPXE" if signal.ipxe and dhcp and not signal.file else "", "role-muted"),

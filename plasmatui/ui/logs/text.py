@@ -9,8 +9,8 @@ from rich.cells import cell_len
 
 from plasmatui import units
 from plasmatui.model.boot import LogFilter, LogLine
-from plasmatui.report.lines import Part
-from plasmatui.report.log_fields import field_parts
+from plasmatui.report.lines import TextPart
+from plasmatui.report.log_fields import colour_log_fields
 from plasmatui.ui.logs.events import EventLine
 from plasmatui.ui.widgets.drawing import fit
 from plasmatui.units import first_few
@@ -72,9 +72,9 @@ class Look:
     name: int = 0
 
 
-def line_parts(line: LogLine, look: Look, sign: str) -> list[Part]:
+def line_parts(line: LogLine, look: Look, sign: str) -> list[TextPart]:
     """Return time, kind, node and text, with roles. `sign` marks the marked line."""
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     text = line.text
     if look.elapsed and look.mark is not None:
         delta = line.wall - look.mark.wall
@@ -106,12 +106,12 @@ def line_parts(line: LogLine, look: Look, sign: str) -> list[Part]:
         gap = " " * max(2, _EVENT - sum(cell_len(text) for text, _ in event.full))
         return [*parts, (f"{gap}{text}", "role-muted")] if look.width >= BOTH else parts
     role = _ROLES.get(line.severity)
-    return [*parts, (text, role)] if role else [*parts, *field_parts(text)]
+    return [*parts, (text, role)] if role else [*parts, *colour_log_fields(text)]
 
 
-def filter_parts(wanted: LogFilter) -> list[Part]:
+def filter_parts(wanted: LogFilter) -> list[TextPart]:
     """Describe a filter in words."""
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     if wanted.kinds:
         parts.append((f"  only {', '.join(wanted.kinds)}", "role-busy"))
     if wanted.sources:

@@ -18,7 +18,7 @@ from plasmatui import units
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model.boot import LogFilter, LogLine
 from plasmatui.paths import UnsafeDirectoryError
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.logs.about import about_line
 from plasmatui.ui.logs.column import Lane, LogColumn
@@ -270,8 +270,8 @@ class LogsView(View):
 
     # What it says
 
-    def crumbs(self) -> list[Part]:
-        parts: list[Part] = []
+    def crumbs(self) -> list[TextPart]:
+        parts: list[TextPart] = []
         bad = [source for source in self.context.store.sources.values() if source.status != "running"]
         if bad:
             parts.append((f"  {self.context.glyphs['warning']} {len(bad)} not running: a", "role-warning"))
@@ -292,7 +292,7 @@ class LogsView(View):
             parts.append((f" +{self.new} " if self.new else "", "reverse role-warning"))
         return parts
 
-    def _parts(self, line: LogLine, column: LogColumn) -> list[Part]:
+    def _parts(self, line: LogLine, column: LogColumn) -> list[TextPart]:
         lane, narrow = column.lane, bool(column.lane.title)
         millis, width = self.look.millis and not narrow, column.pane.size.width
         look = changed(self.look, kind=lane.kind, node=lane.node, narrow=narrow, millis=millis, width=width)

@@ -11,7 +11,7 @@ from plasmatui.model.activity import Gauge
 from plasmatui.model.evidence import unless_future
 from plasmatui.model.words import Power
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.context import Context
 from plasmatui.ui.health.spark import percent_spark
 
@@ -27,7 +27,7 @@ PANE_SPARK: Final = 16
 _MIN_CHART: Final = 3
 _VALUE_WIDTH: Final = len("100%")
 
-Line = tuple[Part, ...]
+Line = tuple[TextPart, ...]
 
 
 @dataclass(frozen=True)
@@ -72,13 +72,13 @@ def shown_activity(context: Context, name: str) -> ShownActivity:
     return ShownActivity(
         cpu,
         shown(activity.memory, "%", booted, CURRENT_FOR_SYSTEM),
-        shown(activity.temperature, " C" if context.glyphs.ascii else "°C", powered_on, CURRENT_FOR_SENSORS),
+        shown(activity.temperature, " C" if context.glyphs.is_ascii_only else "°C", powered_on, CURRENT_FOR_SENSORS),
         shown(activity.watts, " W", powered_on, CURRENT_FOR_SENSORS),
         activity.cpu_history if cpu is not None and not cpu.age else (),
     )
 
 
-def pane_parts(shown: ShownActivity, glyph: Glyphs) -> list[Part]:
+def pane_parts(shown: ShownActivity, glyph: Glyphs) -> list[TextPart]:
     """Return all readings in one line, or nothing if there is none."""
     cpu = _labelled("cpu", shown.cpu)
     if len(shown.cpu_history) > 1:

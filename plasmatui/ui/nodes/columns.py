@@ -17,13 +17,21 @@ from plasmatui.model.health import GroupState
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.words import Health, Power
 from plasmatui.report import glyphs
-from plasmatui.report.conditions import MOVING, Work, sign_of
+from plasmatui.report.conditions import BUSY_CONDITIONS, NodeActivity, sign_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.node import boot_words, finding_words, system_words
-from plasmatui.report.node_summary import Standing as Standing
-from plasmatui.report.node_summary import bmc_cell, cell, health_cell, last_event, lifecycle_cell, name_cell, standing
-from plasmatui.report.node_summary import role as role
-from plasmatui.report.systems import load_of, revision_of, role_of
+from plasmatui.report.node import describe_boot_override, joined_finding_ids, system_label
+from plasmatui.report.node_summary import NodeStatus as NodeStatus
+from plasmatui.report.node_summary import (
+    bmc_cell,
+    health_cell,
+    last_event_text,
+    lifecycle_cell,
+    name_cell,
+    node_status,
+    role_cell,
+)
+from plasmatui.report.node_summary import role_style as role_style
+from plasmatui.report.systems import describe_load, raft_role_of, revision_of
 from plasmatui.text import clean_line
 from plasmatui.ui.nodes.activity import Shown, ShownActivity
 from plasmatui.ui.widgets.gridlayout import Cell, Column
@@ -59,52 +67,52 @@ def _node(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
 
 def _power(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     """Return on or off. The next column says why it is unknown."""
-    name, role = glyphs.POWER[state.power.value]
-    return cell(glyph[name] if state.power.value is Power.UNKNOWN else f"{glyph[name]} {state.power.value}", role)
+    name, role = glyphs.POWER_SIGNS[state.power.value]
+    return role_cell(glyph[name] if state.power.value is Power.UNKNOWN else f"{glyph[name]} {state.power.value}", role)
 
 
 def _stage(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     """Return the stage of the last boot, whatever else is known about the node."""
     stage = state.stage
     if stage is None:
-        return cell(glyph["none"], "muted")
+        return role_cell(glyph["none"], "muted")
     if stage.outcome == "running":
-        return cell(f"{glyph['busy']} {stage.stage.words}", "busy")
+        return role_cell(f"{glyph['busy']} {stage.stage.words}", "busy")
     if stage.outcome == "stopped" or stage.state == "failed":
-        return cell(f"{glyph['error']} {stage.stage.words}", "error")
-    return cell(f"{glyph['ok']} {stage.stage.words}", "ok")
+        return role_cell(f"{glyph['error']} {stage.stage.words}", "error")
+    return role_cell(f"{glyph['ok']} {stage.stage.words}", "ok")
 
 
 def _boot(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     if state.boot_verified is False:
-        return cell(f"{glyph['error']} {boot_words(state)}", "error")
-    text = boot_words(state)
-    return cell(text or glyph["none"], "" if text and text != "none" else "muted")
+        return role_cell(f"{glyph['error']} {describe_boot_override(state)}", "error")
+    text = describe_boot_override(state)
+    return role_cell(text or glyph["none"], "" if text and text != "none" else "muted")
 
 
 def _console(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     if state.console.pen is not None:
         activity = "open" if state.console.typist is None else "typing"
-        return cell(f"{glyph['write']} {activity}: {clean_line(state.console.pen.user, 20)}", "write")
-    name, role = glyphs.CONSOLE[state.console.status]
-    return cell(f"{glyph[name]} {state.console.status}", role)
+        return role_cell(f"{glyph['write']} {activity}: {clean_line(state.console.pen.user, 20)}", "write")
+    name, role = glyphs.CONSOLE_SIGNS[state.console.status]
+    return role_cell(f"{glyph[name]} {state.console.status}", role)
 
 
 def _findings(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    worst = glyphs.worst(state)
+    worst = glyphs.worst_severity(state)
     if worst is None:
-        return cell(glyph["none"], "muted")
-    name, role = glyphs.SEVERITY[worst]
-    return cell(f"{glyph[name]} " + clean_line(finding_words(state), 240), role)
+        return role_cell(glyph["none"], "muted")
+    name, role = glyphs.SEVERITY_SIGNS[worst]
+    return role_cell(f"{glyph[name]} " + clean_line(joined_finding_ids(state), 240), role)
 
 
 def _place(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     unit = "" if node.unit is None else f"/{node.unit}"
-    return cell(clean_line(node.rack, 16) + unit or glyph["none"], "" if node.rack else "muted")
+    return role_cell(clean_line(node.rack, 16) + unit or glyph["none"], "" if node.rack else "muted")
 
 
 def _event(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    return cell(glyph.text(last_event(state)) or glyph["none"], "muted")
+    return role_cell(glyph.to_displayable(last_event_text(state)) or glyph["none"], "muted")
 
 
 def _number(state: NodeState) -> int:
@@ -112,11 +120,11 @@ def _number(state: NodeState) -> int:
 
 
 def _generation(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    return cell(str(_number(state) or ""), "muted")
+    return role_cell(str(_number(state) or ""), "muted")
 
 
 def _plain(text: str, limit: int = 40) -> Cell:
-    return cell(clean_line(text, limit) or "-", "" if text else "muted")
+    return role_cell(clean_line(text, limit) or "-", "" if text else "muted")
 
 
 LEAST_REST = 12
@@ -141,20 +149,21 @@ COLUMNS: tuple[Field, ...] = (
     Field("memory", "MEM", 12, 110, None, lambda node, state: 0),
     Field("temperature", "TEMP", 13, 140, None, lambda node, state: 0),
     Field("watts", "WATTS", 14, 140, None, lambda node, state: 0),
-    Field("load", "LOAD", 18, 120, lambda node, state, glyph: Cell(load_of(state)),
-           lambda node, state: natural(load_of(state))),
+    Field("load", "LOAD", 18, 120, lambda node, state, glyph: Cell(describe_load(state)),
+           lambda node, state: natural(describe_load(state))),
     Field("serial", "SERIAL", 16, 150, lambda node, state, glyph: _plain(state.facts.serial),
            lambda node, state: state.facts.serial),
     Field("bmc", "BMC", 19, ASKED, lambda node, state, glyph: bmc_cell(state, glyph),
            lambda node, state: str(state.bmc.status)),
     Field("stage", "STAGE", 20, ASKED, _stage, lambda node, state: str(state.stage.stage) if state.stage else ""),
     Field("console", "CONSOLE", 14, ASKED, _console, lambda node, state: str(state.console.status)),
-    Field("boot", "BOOT", 16, ASKED, _boot, lambda node, state: boot_words(state)),
+    Field("boot", "BOOT", 16, ASKED, _boot, lambda node, state: describe_boot_override(state)),
     Field("lifecycle", "LIFECYCLE", 14, ASKED, lambda node, state, glyph: lifecycle_cell(state, glyph),
            lambda node, state: str(state.lifecycle)),
     Field("health", "HEALTH", 10, ASKED, lambda node, state, glyph: health_cell(state, glyph),
            lambda node, state: -HEALTH_RANK[state.health]),
-    Field("findings", "FINDINGS", 24, ASKED, _findings, lambda node, state: -glyphs.rank(glyphs.worst(state))),
+    Field("findings", "FINDINGS", 24, ASKED, _findings,
+           lambda node, state: -glyphs.severity_rank(glyphs.worst_severity(state))),
     Field("place", "RACK", 8, 100, _place, lambda node, state: (natural(node.rack), node.unit or 0)),
     Field("profile", "PROFILE", 14, 150, lambda node, state, glyph: _plain(node.profile),
            lambda node, state: node.profile),
@@ -177,7 +186,7 @@ def activity_order(column: str, activity: ShownActivity) -> int:
 
 
 def _activity_cell(reading: Shown | None) -> Cell:
-    return Cell("") if reading is None else cell(str(reading), "muted" if reading.age else "")
+    return Cell("") if reading is None else role_cell(str(reading), "muted" if reading.age else "")
 
 
 ALIKE: dict[str, Callable[[Node], object]] = {"place": lambda node: node.rack, "profile": lambda node: node.profile}
@@ -245,22 +254,22 @@ def row_cells(
     state: NodeState,
     glyph: Glyphs,
     now: float = 0.0,
-    work: Work | None = None,
+    work: NodeActivity | None = None,
     cluster: Cluster = Cluster(),  # noqa: B008 - frozen
     activity: ShownActivity = ShownActivity(),  # noqa: B008 - frozen
 ) -> dict[str, Cell]:
     """Return the cells of one row, by column. `now`: Unix seconds, for durations. `work`: the operation on the node."""
-    told, revision = standing(state, glyph, now, work), revision_of(state)
+    told, revision = node_status(state, glyph, now, work), revision_of(state)
     calm = told.word in ("healthy", "on", "off")
     word = "" if told.word == "off" else told.word if calm else f"{sign_of(told.condition, glyph)} {told.word}"
     bar = "" if told.progress is None else bar_text(glyph, told.progress)
-    system = system_words(state)
+    system = system_label(state)
     cells = {
         "state": Cell(word, told.style),
         "detail": Cell(f"{bar}{told.detail.text}", told.detail.style),
-        "time": Cell(told.time, told.style if told.condition in MOVING else "role-muted"),
-        "system": cell(system, "muted" if system == revision == cluster.revision else "warning"),
-        "role": cell(role_of(node, cluster.groups), "" if node.voter else "muted"),
+        "time": Cell(told.time, told.style if told.condition in BUSY_CONDITIONS else "role-muted"),
+        "system": role_cell(system, "muted" if system == revision == cluster.revision else "warning"),
+        "role": role_cell(raft_role_of(node, cluster.groups), "" if node.voter else "muted"),
         **{column: _activity_cell(reading_of(activity)) for column, reading_of in OF_ACTIVITY.items()},
     }
     return {field.id: cells[field.id] if field.cell is None else field.cell(node, state, glyph) for field in fields}

@@ -10,17 +10,24 @@ from textual.geometry import NULL_SIZE, Size
 from plasmatui import units
 from plasmatui.model.judgement import judge
 from plasmatui.model.words import Health
-from plasmatui.report.conditions import IMPAIRED, MOVING, URGENT, Condition, sign_of, style_of
-from plasmatui.report.faults import fault_words, faults_to_show, serials_of
-from plasmatui.report.lines import Part
-from plasmatui.report.node_summary import silenced_words, standing
-from plasmatui.report.systems import load_of, role_of
+from plasmatui.report.conditions import (
+    BUSY_CONDITIONS,
+    IMPAIRED_CONDITIONS,
+    URGENT_CONDITIONS,
+    Condition,
+    sign_of,
+    style_of,
+)
+from plasmatui.report.faults import fault_label, faults_to_show, serials_of
+from plasmatui.report.lines import TextPart
+from plasmatui.report.node_summary import node_status, silenced_parts_label
+from plasmatui.report.systems import describe_load, raft_role_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.activity import shown_activity, tile_lines
 from plasmatui.ui.nodes.fault_lines import duty_of
 from plasmatui.ui.widgets.cell_grid import Face
 
-_LOUD = URGENT | MOVING
+_LOUD = URGENT_CONDITIONS | BUSY_CONDITIONS
 
 
 def face_of(context: Context, name: str, condition: Condition, *, card: bool, room: Size = NULL_SIZE) -> Face:
@@ -32,10 +39,10 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool, ro
     if not card or name not in store.nodes:
         return Face(sign, f"dim {style}" if condition is Condition.HEALTHY else style, loud)
     state = store.state(name)
-    told = standing(state, context.glyphs, context.clock(), context.work.get(name))
+    told = node_status(state, context.glyphs, context.clock(), context.work.get(name))
     word = (told.word, told.style)
     faults = judge(state).faults
-    if condition in IMPAIRED:
+    if condition in IMPAIRED_CONDITIONS:
         serials = serials_of(faults[:1])
         wrapped = () if serials else _wrapped(word, room)
         return Face(sign, style, loud, duty_of(context, name), word, serials, lines=wrapped)
@@ -45,14 +52,14 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool, ro
     if loud or condition in (Condition.QUEUED, Condition.LOCKED):
         return Face(sign, style, loud, told.spent, word, told.detail.text, told.progress)
     node = store.nodes[name]
-    role = role_of(node, store.groups)
+    role = raft_role_of(node, store.groups)
     if role == "learner" and not node.voter:  # every worker is one
         role = ""
-    if silenced := silenced_words(state):
+    if silenced := silenced_parts_label(state):
         return Face(sign, style, loud, told.word, (silenced, ""))
     if condition is Condition.ON and state.health is Health.OK:  # its sign says the rest, and a card is narrow
         word = ("health unknown", told.style)
-    runs = "" if condition in (Condition.OFF, Condition.READY) else load_of(state)
+    runs = "" if condition in (Condition.OFF, Condition.READY) else describe_load(state)
     # The sign of a healthy node says enough. Any other state keeps its line.
     lines = room.height if condition is Condition.HEALTHY else room.height - 1
     readings = tile_lines(shown_activity(context, name), context.glyphs, room.width, lines, runs) if lines > 0 else ()
@@ -61,7 +68,7 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool, ro
     return Face(sign, style, loud, role, lines=readings if condition is Condition.HEALTHY else ((word,), *readings))
 
 
-def _wrapped(words: Part, room: Size) -> tuple[tuple[Part, ...], ...]:
+def _wrapped(words: TextPart, room: Size) -> tuple[tuple[TextPart, ...], ...]:
     """Return words that need several lines of a card and fit into them. Otherwise return nothing."""
     text, style = words
     lines = textwrap.wrap(text, max(1, room.width))
@@ -75,19 +82,19 @@ def shown_words(context: Context, name: str) -> str:
     condition = context.condition(name)
     judgement = judge(state)
     words = [
-        condition.words(),
-        condition.words(2),
+        condition.label(),
+        condition.label(2),
         condition,  # its name in JSON and in `state=`
-        standing(state, context.glyphs, 0.0, context.work.get(name)).word,
-        role_of(node, context.store.groups),
+        node_status(state, context.glyphs, 0.0, context.work.get(name)).word,
+        raft_role_of(node, context.store.groups),
         duty_of(context, name),
-        load_of(state),
+        describe_load(state),
         *node.disks,
         *(identity.model for identity in state.facts.identities),
     ]
     words += ["leader" for group in context.store.groups if group.leader == name]
     for fault in (*faults_to_show(state), *judgement.silenced):
-        words += [fault_words(state, (fault,)), serials_of((fault,))]
+        words += [fault_label(state, (fault,)), serials_of((fault,))]
         if fault.part is not None:
             words += [fault.part.name, fault.part.short_name, fault.part.kind]
     return "\n".join(words)

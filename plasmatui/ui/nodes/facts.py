@@ -8,13 +8,13 @@ from plasmatui.model.node import ConsoleState, Node, NodeState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import sign_of, style_of
-from plasmatui.report.disks import disk_parts
-from plasmatui.report.faults import words_of
-from plasmatui.report.finding import finding_lines, of_node, page_line
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.node import boot_words, lifecycle_words
-from plasmatui.report.node_summary import standing
-from plasmatui.report.switch_ports import port_words
+from plasmatui.report.disks import disk_line_parts
+from plasmatui.report.faults import finding_title
+from plasmatui.report.finding import explain_command_line, finding_lines, with_nodes_in_remedy
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.node import describe_boot_override, lifecycle_with_flags
+from plasmatui.report.node_summary import node_status
+from plasmatui.report.switch_ports import describe_port
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.health import lines as healthlines
@@ -90,13 +90,13 @@ def address_of(node: Node) -> str:
 def overview(context: Context, name: str) -> list[TextLine]:
     """Return a node's state in the first line, then what it is and runs."""
     node, state = context.store.nodes[name], context.store.state(name)
-    told = standing(state, context.glyphs, context.clock(), context.work.get(name))
+    told = node_status(state, context.glyphs, context.clock(), context.work.get(name))
     place = f"{node.rack}/{node.unit}" if node.rack and node.unit is not None else node.rack
     model = next((each.model for each in state.facts.identities if each.model), "")
-    sign: Part = (f"{sign_of(told.condition, context.glyphs)} ", style_of(told.condition))
+    sign: TextPart = (f"{sign_of(told.condition, context.glyphs)} ", style_of(told.condition))
     booting = state.stage is not None and state.stage.outcome != "healthy" and state.health is not Health.OK
     left_out = ("system", "services") if booting else ("system",)
-    rows: list[tuple[str, list[Part]]] = [
+    rows: list[tuple[str, list[TextPart]]] = [
         ("state", [sign, (told.word, told.style), (f"  {told.detail.text}", "role-muted")]),
         *_activity_rows(context, name),
         *_system_rows(context, name),
@@ -109,18 +109,18 @@ def overview(context: Context, name: str) -> list[TextLine]:
     return [text_line((f" {title:<11} ", "role-muted"), *parts, hang=13) for title, parts in rows]
 
 
-def _activity_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
+def _activity_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
     parts = pane_parts(shown_activity(context, name), context.glyphs)
     return [("activity", parts)] if parts else []
 
 
-def _system_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
+def _system_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
     state = context.store.state(name)
-    system, rows = state.facts.system, list[tuple[str, list[Part]]]()
+    system, rows = state.facts.system, list[tuple[str, list[TextPart]]]()
     if system is not None:
         generation = f"  generation {system.generation}" if system.generation else ""
         version = f"  {system.version}" if system.revision else ""
-        pending: Part = ("  needs a reboot" if state.needs_reboot else "", "role-warning")
+        pending: TextPart = ("  needs a reboot" if state.needs_reboot else "", "role-warning")
         is_up = state.power.value is not Power.OFF and (state.stage is None or state.stage.outcome == "healthy")
         title = "runs" if is_up or system.kind is SystemKind.INSTALLER else "has"
         rows.append((title, [(revision_of(state), "bold"), (generation, ""), (version, "role-muted"), pending]))
@@ -139,16 +139,16 @@ def _system_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
     return rows
 
 
-def _disk_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
+def _disk_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
     system = context.store.systems.get(name)
     disks = () if system is None else system.disks
-    return [("" if index else "disk health", disk_parts(disk)) for index, disk in enumerate(disks)]
+    return [("" if index else "disk health", disk_line_parts(disk)) for index, disk in enumerate(disks)]
 
 
-def _switch_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
-    rows: list[tuple[str, list[Part]]] = []
+def _switch_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
+    rows: list[tuple[str, list[TextPart]]] = []
     for port in context.store.state(name).facts.switch_ports:
-        parts: list[Part] = [(f"{port.interface}: {port_words(port)}", "")]
+        parts: list[TextPart] = [(f"{port.interface}: {describe_port(port)}", "")]
         if port.unheard_since:
             parts.append((f"  not seen since {units.moment(port.unheard_since, context.clock())}", "role-muted"))
         rows.append(("" if rows else "switch", parts))
@@ -160,7 +160,7 @@ def details(context: Context, name: str) -> list[TextLine]:
     remedy."""
     node, state, now = context.store.nodes[name], context.store.state(name), context.clock()
     glyph = context.glyphs
-    rows: list[tuple[str, list[Part]]] = [
+    rows: list[tuple[str, list[TextPart]]] = [
         ("profile", [(node.profile or "-", ""), (" voter" if node.voter else "", "role-busy")]),
         ("MAC", [(", ".join(node.macs) or "-", "")]),
         ("addresses", [(f"provisioning {node.provisioning_ip or '-'}  production {node.production_ip or '-'}", "")]),
@@ -170,17 +170,17 @@ def details(context: Context, name: str) -> list[TextLine]:
         ("rack", [(f"{node.rack or '-'} unit {node.unit if node.unit is not None else '-'}", "")]),
         ("tags", [(", ".join(node.tags) or "-", "")]),
     ]
-    power_glyph, power_role = glyphs.POWER[state.power.value]
+    power_glyph, power_role = glyphs.POWER_SIGNS[state.power.value]
     by = f", by {state.power.by}" if state.power.by else ""
     said = f"  since {units.age(now - state.power.since)}, {state.power.source}{by}" if state.power.since else ""
     rows.append(("power", [(f"{glyph[power_glyph]} {state.power.value}", f"role-{power_role}"), (said, "role-muted")]))
     rows += _bmc(context, name)
     verified = {True: "read back", False: "reverted", None: "unverified"}[state.boot_verified]
-    boot = f"{boot_words(state)} ({verified})" if state.boot else "not read yet"
+    boot = f"{describe_boot_override(state)} ({verified})" if state.boot else "not read yet"
     rows.append(("boot device", [(boot, "role-error" if state.boot_verified is False else "")]))
     rows.append(("console", [(console_text(state), ""), (f"  {state.console.message}", "role-muted")]))
     rows.append(("identify", [("light on" if state.identify else "light off", "")]))
-    rows.append(("lifecycle", [(f"{lifecycle_words(state)}  health {state.health}", "")]))
+    rows.append(("lifecycle", [(f"{lifecycle_with_flags(state)}  health {state.health}", "")]))
     if state.lock is not None:
         until = f" until {units.dated(state.lock.until)}" if state.lock.until else ""
         rows.append(("locked", [(f"by {state.lock.by}: {state.lock.reason}", "bold role-warning"),
@@ -189,21 +189,27 @@ def details(context: Context, name: str) -> list[TextLine]:
         rows.append(("note", [(f"{units.dated(note.wall)} {note.by}: ", "role-muted"), (note.text, "")]))
     for each in state.facts.identities:
         known = "  ".join(filter(None, (each.hostname, each.model, each.serial, each.uuid, *each.macs)))
-        rows.append((f"{words_of(each.source)} says", [(known, ""), (f"  {units.moment(each.at, now)}", "role-muted")]))
+        rows.append(
+            (f"{finding_title(each.source)} says", [(known, ""), (f"  {units.moment(each.at, now)}", "role-muted")])
+        )
     rows += _system_rows(context, name)
     rows += healthlines.fact_rows(context, name)
     if state.operation:
         rows.append(("operation", [(f"{glyph['busy']} {state.operation} holds this node", "role-busy")]))
     lines = [text_line((f" {title:<12} ", "role-muted"), *parts, hang=14) for title, parts in rows]
     for finding in state.findings:
-        lines += [text_line(("", "")), *finding_lines(glyph, of_node(finding, name)), page_line(finding.id)]
+        lines += [
+            text_line(("", "")),
+            *finding_lines(glyph, with_nodes_in_remedy(finding, name)),
+            explain_command_line(finding.id),
+        ]
     return lines
 
 
-def _bmc(context: Context, name: str) -> list[tuple[str, list[Part]]]:
+def _bmc(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
     node, bmc, now = context.store.nodes[name], context.store.state(name).bmc, context.clock()
-    glyph, role = glyphs.BMC[bmc.status]
-    parts: list[Part] = [(f"{context.glyphs[glyph]} {bmc.status}", f"role-{role}")]
+    glyph, role = glyphs.BMC_SIGNS[bmc.status]
+    parts: list[TextPart] = [(f"{context.glyphs[glyph]} {bmc.status}", f"role-{role}")]
     if bmc.finding:
         parts.append((f" {bmc.finding}", f"role-{role}"))
     if bmc.latency_ms:

@@ -13,12 +13,19 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Health, Power
-from plasmatui.report.failure_cause import aftermaths
-from plasmatui.report.fault_text import below_fault, fault_text
-from plasmatui.report.faults import by_finding, explained, explanation, faults_to_show, headlines, remarks_of
-from plasmatui.report.finding import TO_FIX, of_node
+from plasmatui.report.failure_cause import aftermaths_of_finding
+from plasmatui.report.fault_text import build_fault_text, without_shown_facts
+from plasmatui.report.faults import (
+    explanation_lines,
+    fault_headlines,
+    faults_to_show,
+    group_by_finding,
+    non_fault_findings,
+    standalone_finding_lines,
+)
+from plasmatui.report.finding import REMEDY_LABEL, with_nodes_in_remedy
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.lost_majority import EFFECTS, QUORUM_LOST, voter_lines
+from plasmatui.report.lost_majority import CONSEQUENT_FINDINGS, QUORUM_LOST, voter_lines
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import advice_lines, evidence_lines, fix_key, step_for, step_lines
 
@@ -77,13 +84,13 @@ def fault_lines(
 
     majority = next((each for each in context.problems[:1] if each.key == QUORUM_LOST and name in each.nodes), None)
     if majority is not None and not whole:
-        without = {*without, *EFFECTS}
-    groups = by_finding([fault for fault in faults_to_show(state) if fault.finding.id not in without])
+        without = {*without, *CONSEQUENT_FINDINGS}
+    groups = group_by_finding([fault for fault in faults_to_show(state) if fault.finding.id not in without])
     of_journal = next((faults for faults in reversed(groups) if _is_of_units(faults[0])), None)
     blocks: list[tuple[list[TextLine], list[TextLine]]] = []
     for faults in groups:
-        finding = of_node(faults[0].finding, name)
-        body = explanation(glyph, finding, now, whole=True) if whole else detail_lines(state, faults, now)
+        finding = with_nodes_in_remedy(faults[0].finding, name)
+        body = explanation_lines(glyph, finding, now, whole=True) if whole else detail_lines(state, faults, now)
         if faults is of_journal:
             body += journal
         body += aftermath_lines(context, name, finding.id)
@@ -93,22 +100,22 @@ def fault_lines(
             step = context.situation.next_step(name, finding.id)
             if finding.id not in OF_QUORUM or not _is_only_for(name, step):  # or the voter's own fault has the step
                 body += step_once(step)
-        blocks.append((headlines(glyph, state, faults, now), body))
+        blocks.append((fault_headlines(glyph, state, faults, now), body))
     if majority is not None and not whole:
         head = text_line((f" {glyph['error']} {majority.state}  ", "bold role-error"), (majority.subject, ""))
         blocks.append(([head, *voter_lines(majority, context.store.states), *step_once(own_step)], []))
     elif groups:
         blocks.append(([], step_once(own_step)))
-    for faults in by_finding(judge(state).silenced):
-        body = explanation(glyph, of_node(faults[0].finding, name), now, whole=True) if whole else []
-        blocks.append((headlines(glyph, state, faults, now), body))
+    for faults in group_by_finding(judge(state).silenced):
+        body = explanation_lines(glyph, with_nodes_in_remedy(faults[0].finding, name), now, whole=True) if whole else []
+        blocks.append((fault_headlines(glyph, state, faults, now), body))
     if is_low:
         lines = [line for head, _ in blocks for line in head] + [line for _, body in blocks for line in body]
     else:
         lines = [line for head, body in blocks for line in (*head, *body)]
-    for finding in remarks_of(state):
+    for finding in non_fault_findings(state):
         if finding.id not in without:
-            lines += explained(glyph, of_node(finding, name), now, whole=whole)
+            lines += standalone_finding_lines(glyph, with_nodes_in_remedy(finding, name), now, whole=whole)
     return lines
 
 
@@ -123,26 +130,28 @@ def _is_of_units(fault: Fault) -> bool:
 def in_pane(context: Context, name: str, step: NextStep) -> NextStep:
     """Return a step without what the node's pane shows anyway."""
     if isinstance(step, Run) and name not in step.nodes:  # that of a missing voter, which has its own line
-        return below_fault(step, (step.basis.finding,))
+        return without_shown_facts(step, (step.basis.finding,))
     if isinstance(step, ByHand) and name not in step.nodes:
         return step
     findings = [finding.id for finding in context.store.state(name).findings]
-    return below_fault(step, findings, [each.number for each in context.store.failed if each.row_of(name)])
+    return without_shown_facts(step, findings, [each.number for each in context.store.failed if each.row_of(name)])
 
 
 def detail_lines(state: NodeState, faults: Sequence[Fault], now: float) -> list[TextLine]:
     """Return what stands between the headline of a finding and its step."""
-    text = fault_text(state, faults, now)
+    text = build_fault_text(state, faults, now)
     lines = [text_line((f"   {text.cause}", ""), hang=3)] if text.cause else []
     lines += evidence_lines(text.evidence, cut=faults[0].part is None)
-    if text.fix:
-        lines.append(text_line((f"   {TO_FIX}: ", "role-busy"), (text.fix.replace("NODE", state.name), ""), hang=3))
+    if text.remedy:
+        lines.append(
+            text_line((f"   {REMEDY_LABEL}: ", "role-busy"), (text.remedy.replace("NODE", state.name), ""), hang=3)
+        )
     return lines
 
 
 def aftermath_lines(context: Context, name: str, finding: str) -> list[TextLine]:
     """Return what became of the operations that a node's finding has made fail."""
-    texts = aftermaths(context.store.state(name), context.store.failed, finding)
+    texts = aftermaths_of_finding(context.store.state(name), context.store.failed, finding)
     return [text_line((f"   {text}", ""), hang=3) for text in texts]
 
 
@@ -157,7 +166,7 @@ def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
     elif step.basis.finding:
         state = context.store.state(step.nodes[0])
         if faults := [each for each in judge(state).faults if each.finding.id == step.basis.finding]:
-            text = fault_text(state, faults, context.clock())
+            text = build_fault_text(state, faults, context.clock())
             fact = f"{fold(step.nodes)}: {text.fact}" if step.basis.is_same_fact else fact
             evidence = evidence if evidence and len(step.nodes) > 1 else text.details
     lines = [text_line((fact, "bold role-error"), hang=2)] if fact else []

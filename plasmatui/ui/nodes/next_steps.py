@@ -10,8 +10,15 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import InstallOrder, ProvisionOrder, ReplaceOrder, ReprovisionOrder
 from plasmatui.model.order import BaseOrder
 from plasmatui.model.words import Health, Power
-from plasmatui.report.conditions import BROKEN, IMPAIRED, URGENT, Condition, Work, condition_of
-from plasmatui.report.operation import asks
+from plasmatui.report.conditions import (
+    BROKEN_CONDITIONS,
+    IMPAIRED_CONDITIONS,
+    URGENT_CONDITIONS,
+    Condition,
+    NodeActivity,
+    condition_of,
+)
+from plasmatui.report.operation import awaits_answer
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import label_of, step_for
 from plasmatui.ui.nodes.unit_log import failed_units
@@ -47,12 +54,12 @@ def next_steps(context: Context, nodes: Sequence[str]) -> list[Step]:
     return list(dict(steps).items())
 
 
-def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
+def _steps(context: Context, name: str, work: NodeActivity | None) -> list[Step]:
     """A wipe is offered only for a machine that holds no system, or that raft has removed."""
     state = context.store.state(name)
     condition = condition_of(state, work)
     is_at_work = work is not None and not work.node.state.ended
-    if condition is Condition.HELD and work is not None and not asks(work.node):
+    if condition is Condition.HELD and work is not None and not awaits_answer(work.node):
         return [("answer", "release"), _CANCEL]
     if is_at_work or condition in (Condition.WORKING, Condition.LOCKED):
         return [*_STEPS.get(condition, (_CANCEL,))]
@@ -61,7 +68,7 @@ def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
         steps.insert(0, ("journal", "log"))
     if state.removed_from_raft:
         steps.insert(0, ("reprovision", "replace"))
-    elif _REBOOT in steps and state.needs_reboot and condition not in IMPAIRED:
+    elif _REBOOT in steps and state.needs_reboot and condition not in IMPAIRED_CONDITIONS:
         steps.insert(0, _REBOOT)
     return steps
 
@@ -69,12 +76,12 @@ def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
 def _at_rest(state: NodeState, condition: Condition, *, has_system: bool) -> tuple[Step, ...]:
     if state.in_rescue:
         return (_SHELL, _BOOT, _POWER)
-    if state.runs_installer and condition not in BROKEN:
+    if state.runs_installer and condition not in BROKEN_CONDITIONS:
         return _STEPS[Condition.READY]
     if not has_system:
         return _STEPS[condition] if condition is Condition.DRAINED else (_POWER, _BOOT, _INSTALL)
     drain = _UNDRAIN if state.is_drained else _DRAIN
-    if condition is Condition.DOWN or (condition in URGENT and state.power.value is Power.OFF):
+    if condition is Condition.DOWN or (condition in URGENT_CONDITIONS and state.power.value is Power.OFF):
         return (_POWER, _BOOT, drain)
     if condition is Condition.FAILED:
         return (_SHELL, _ROLLBACK, _POWER, drain, _BOOT)

@@ -7,7 +7,7 @@ from pathlib import Path
 from textual.app import ComposeResult
 
 from plasmatui.report import glyphs
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.nodes.pane import NodeDetail
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.state.store import Dirt
@@ -53,16 +53,16 @@ class NodeView(View):
     def update_view(self, dirt: Dirt) -> None:
         self.detail.refresh_detail(dirt)
 
-    def crumbs(self) -> list[Part]:
+    def crumbs(self) -> list[TextPart]:
         state = self.context.store.state(self.node_name)
-        power, role = glyphs.POWER[state.power.value]
-        parts: list[Part] = [
+        power, role = glyphs.POWER_SIGNS[state.power.value]
+        parts: list[TextPart] = [
             (" nodes ", "role-muted"),
             (f"{self.context.glyphs['sep']} {self.node_name} ", "bold"),
             (f" {self.context.glyphs[power]} {state.power.value}", f"role-{role}"),
         ]
         for finding in state.findings:
-            glyph, role = glyphs.SEVERITY[finding.severity]
+            glyph, role = glyphs.SEVERITY_SIGNS[finding.severity]
             parts.append((f"  {self.context.glyphs[glyph]} {finding.id}", f"role-{role}"))
         return parts
 

@@ -11,8 +11,8 @@ from plasmatui import units
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.report.audit import audit_lines
-from plasmatui.report.hardware import answer_lines, faults_first
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.hardware import hardware_lines, sort_faulty_sensors_first
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context, context_of
 from plasmatui.ui.lines import Clicked, LinesPane, wrapped
 from plasmatui.ui.nodes import facts
@@ -168,7 +168,7 @@ class NodeDetail(Vertical):
         tabs = [(f" {tab} ", "reverse" if tab == self.tab else "role-muted") for tab in self.offered]
         entitle(self, [(f" {self.name_shown} ", "bold"), *tabs], self._more_parts() if is_cut else [])
 
-    def _more_parts(self) -> list[Part]:
+    def _more_parts(self) -> list[TextPart]:
         """In view 1 the pane has no scrollbar. Name the key that shows the lines that do not fit."""
         if self.has_class("full"):
             return []
@@ -237,7 +237,7 @@ class NodeDetail(Vertical):
         lines: list[TextLine] = []
         try:
             async for answer in self.context.link.stream(wire.Query(what, (name,))):
-                lines += answer_lines(self.context.glyphs, faults_first(answer))
+                lines += hardware_lines(self.context.glyphs, sort_faulty_sensors_first(answer))
         except EngineError as error:
             lines = [text_line((error.problem.message, "role-error"))]
         except EngineUnreachableError as error:

@@ -10,9 +10,9 @@ from rich.cells import cell_len
 
 from plasmatui import units
 from plasmatui.model.next_step import ByHand, Run, Wait
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.lost_majority import QUORUM_LOST
-from plasmatui.report.problems import Problem, Source
+from plasmatui.report.problems import ListedProblem, ProblemSource
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import shorter, wrapped
 from plasmatui.ui.nodes.remedies import label_of, step_for, step_of_problem
@@ -30,7 +30,7 @@ _KEY = "role-busy"
 """Not the style of a button: a click would do the step of the selected node."""
 
 
-def problem_rows(context: Context, problems: Sequence[Problem], width: int, spare: int = 0) -> list[TextLine]:
+def problem_rows(context: Context, problems: Sequence[ListedProblem], width: int, spare: int = 0) -> list[TextLine]:
     """Return the lines of the box, where the key acts on the selected node. A detail that does not fit stands below its
     problem, as far as the `spare` lines go."""
     rows = []
@@ -47,7 +47,7 @@ def problem_rows(context: Context, problems: Sequence[Problem], width: int, spar
     return rows
 
 
-def step_below(context: Context, problem: Problem, width: int) -> list[TextLine]:
+def step_below(context: Context, problem: ListedProblem, width: int) -> list[TextLine]:
     """Return a problem with its step on a line of its own, nothing if they fit into one."""
     head, steps = _head(context, problem), _steps(context, problem, _keys_for(context, problem))
     if not steps or _cells(head) + _cells(steps[-1]) <= width:
@@ -69,24 +69,26 @@ def list_rows(context: Context, key: str, width: int) -> list[TextLine]:
     return rows
 
 
-def _subject(problem: Problem) -> str:
-    is_long = problem.nodes[1:] and len(problem.subject) > _NAMES and problem.source is not Source.FAILED
+def _subject(problem: ListedProblem) -> str:
+    is_long = (
+        problem.nodes[1:] and len(problem.subject) > _NAMES and problem.source is not ProblemSource.FAILED_OPERATION
+    )
     return f"{len(problem.nodes)} nodes" if is_long and problem.key != QUORUM_LOST else problem.subject
 
 
-def _head(context: Context, problem: Problem) -> list[Part]:
-    sign, style = problem.look(context.glyphs)
+def _head(context: Context, problem: ListedProblem) -> list[TextPart]:
+    sign, style = problem.sign_and_style(context.glyphs)
     return [(f" {sign} ", style), (f"{_subject(problem)} ", "bold"), (problem.fact, style)]
 
 
-def _detail(context: Context, problem: Problem) -> str:
+def _detail(context: Context, problem: ListedProblem) -> str:
     if problem.detail:
         return f": {problem.detail}"
     since = problem.finding.since
     return f"  since {units.clock(since, seconds=False, zone=False)}" if since > context.clock() - _DAY else ""
 
 
-def _keys_for(context: Context, problem: Problem) -> str:
+def _keys_for(context: Context, problem: ListedProblem) -> str:
     """A node's key is for its worst problem, and for that node alone. Everything else needs the list."""
     key = context.keymap.first("nodes.retry")
     first = replace(problem, nodes=problem.nodes[:1])
@@ -97,7 +99,7 @@ def _keys_for(context: Context, problem: Problem) -> str:
     return key if is_nodes_own and not skips_nodes else f"{context.keymap.first('global.problems')} then F"
 
 
-def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
+def _steps(context: Context, problem: ListedProblem, keys: str) -> list[list[TextPart]]:
     """Return the ways to word a problem's step, the longest first."""
     sample = problem.nodes[:_SAMPLE]
     step = step_of_problem(context, replace(problem, nodes=sample))
@@ -105,7 +107,7 @@ def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
         return []
     if isinstance(step, Wait):
         return [[("  wait", "role-muted")]]
-    if problem.source is Source.HELD:
+    if problem.source is ProblemSource.HELD_OPERATION:
         return [[(f"  {context.keymap.first('global.answer')}", _KEY), (" answer", "")]]
     short = "help" if isinstance(step, ByHand) else step.name.removeprefix("ops ")
     # The others need something else. A sample of many nodes cannot say which those are.
@@ -116,7 +118,7 @@ def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
     return [[(f"  {keys}", _KEY), (f" {label}", "")] for label in (long, short)]
 
 
-def _row(head: list[Part], detail: str, steps: list[list[Part]], width: int) -> TextLine:
+def _row(head: list[TextPart], detail: str, steps: list[list[TextPart]], width: int) -> TextLine:
     """The step stands at the right end. The detail gives way to it first, and then the end of the fact."""
     step = next((each for each in steps if _cells(head) + _cells(each) <= width), steps[-1] if steps else [])
     if _cells(head[:-1]) + min(_FACT_LEAST, _cells(head[-1:])) + _cells(step) > width:
@@ -127,5 +129,5 @@ def _row(head: list[Part], detail: str, steps: list[list[Part]], width: int) -> 
     return text_line(*left, (" " * (room - _cells(left)), ""), *step, cut=True)
 
 
-def _cells(parts: Sequence[Part]) -> int:
+def _cells(parts: Sequence[TextPart]) -> int:
     return sum(cell_len(text) for text, _ in parts)

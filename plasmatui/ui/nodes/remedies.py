@@ -12,13 +12,13 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.repairs import START_UNITS
 from plasmatui.model.retries import can_start_anew
-from plasmatui.report.fault_text import first_lines
+from plasmatui.report.fault_text import shorten_evidence
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.lost_majority import QUORUM_LOST
+from plasmatui.report.merged_steps import merge_steps
 from plasmatui.report.next_steps import RESCUE as RESCUE  # released under this module
-from plasmatui.report.next_steps import merged
-from plasmatui.report.operation_steps import run
-from plasmatui.report.problems import Problem, Source
+from plasmatui.report.operation_steps import command_step
+from plasmatui.report.problems import ListedProblem, ProblemSource
 from plasmatui.ui.context import Context
 
 RETRY = "ops retry"
@@ -33,7 +33,7 @@ def step_for(context: Context, nodes: Sequence[str]) -> NextStep | None:
     cursor_first = sorted(nodes, key=lambda name: name != context.current)
     steps = list(map(context.situation.next_step, cursor_first))
     has_own_step = context.current in nodes and steps[0] is not None
-    return _narrowed(context, _most_helpful(merged(steps), prefers_first=has_own_step), nodes)
+    return _narrowed(context, _most_helpful(merge_steps(steps), prefers_first=has_own_step), nodes)
 
 
 def _most_helpful(steps: Sequence[NextStep], *, prefers_first: bool = False) -> NextStep | None:
@@ -62,24 +62,26 @@ def _narrowed_command(context: Context, step: Run, selection: Collection[str]) -
     return replace(step, nodes=selected, node_set=fold(selected))
 
 
-def step_of_problem(context: Context, problem: Problem) -> NextStep | None:
+def step_of_problem(context: Context, problem: ListedProblem) -> NextStep | None:
     """Return what `F` does for an entry of the list. A retry leaves out the nodes that have entries of their own."""
     situation = context.situation
     if context.store.past is not None:
         return None
-    if problem.source is Source.FAILED:
-        return _narrowed(context, next(iter(situation.steps(problem.nodes)), None), _with_unstarted(context, problem))
+    if problem.source is ProblemSource.FAILED_OPERATION:
+        return _narrowed(
+            context, next(iter(situation.next_steps(problem.nodes)), None), _with_unstarted(context, problem)
+        )
     if problem.operation:
-        return situation.step_after(problem.operation)
-    if problem.source is not Source.NODE:
+        return situation.step_after_operation(problem.operation)
+    if problem.source is not ProblemSource.NODE:
         return None
     if problem.key == QUORUM_LOST:
-        return _most_helpful(situation.steps(problem.nodes), prefers_first=True)
-    step = _most_helpful(merged(situation.next_step(name, problem.finding.id) for name in problem.nodes))
+        return _most_helpful(situation.next_steps(problem.nodes), prefers_first=True)
+    step = _most_helpful(merge_steps(situation.next_step(name, problem.finding.id) for name in problem.nodes))
     return _narrowed(context, step, problem.nodes)
 
 
-def _with_unstarted(context: Context, problem: Problem) -> tuple[str, ...]:
+def _with_unstarted(context: Context, problem: ListedProblem) -> tuple[str, ...]:
     failures = (each for each in context.store.failed if each.number == problem.operation)
     return (*problem.nodes, *(node for each in failures for node in each.not_begun))
 
@@ -96,7 +98,7 @@ def offered(step: ByHand) -> Run | None:
     then = step.then
     if then is None or then.order is None:
         return then
-    return replace(then, options=run(then.order, "").options)
+    return replace(then, options=command_step(then.order, "").options)
 
 
 def label_of(step: NextStep | None, obvious: Collection[str] = ()) -> str:
@@ -115,7 +117,7 @@ def label_of(step: NextStep | None, obvious: Collection[str] = ()) -> str:
 
 
 def evidence_lines(evidence: Sequence[str], *, cut: bool = False) -> list[TextLine]:
-    return [text_line((f"   {line}", ""), hang=5, cut=cut) for line in first_lines(evidence)]
+    return [text_line((f"   {line}", ""), hang=5, cut=cut) for line in shorten_evidence(evidence)]
 
 
 def step_lines(step: NextStep | None, key: str) -> list[TextLine]:

@@ -16,16 +16,16 @@ from plasmatui.model.words import OperationState, Severity, Stage, StepResult
 from plasmatui.report import boot as boot_report
 from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
-from plasmatui.report.conditions import URGENT, condition_of
-from plasmatui.report.failure_cause import finding_behind_failure
-from plasmatui.report.fault_text import fix_of
-from plasmatui.report.faults import explained
-from plasmatui.report.finding import of_node
+from plasmatui.report.conditions import URGENT_CONDITIONS, condition_of
+from plasmatui.report.failure_cause import finding_behind_failed_operation
+from plasmatui.report.fault_text import remedy_unless_replaced
+from plasmatui.report.faults import standalone_finding_lines
+from plasmatui.report.finding import with_nodes_in_remedy
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.operation import order_text
-from plasmatui.report.overdue import slow
-from plasmatui.report.problems import Problem, Source, finding_of
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.operation import operation_title
+from plasmatui.report.overdue import describe_if_slow
+from plasmatui.report.problems import ListedProblem, ProblemSource, failure_as_finding
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import whole_where_room, wrapped
 from plasmatui.ui.nodes import facts
@@ -67,7 +67,7 @@ def status_lines(
         failures += step_lines(step, key) if failures or not state.operation else []
     found += failures
     listed = {each.operation for each in of_operations}
-    listed |= {each.number for each in context.store.failed if finding_behind_failure(state, each) is not None}
+    listed |= {each.number for each in context.store.failed if finding_behind_failed_operation(state, each) is not None}
     told = last is not None and (last[1].error in of_boot or last[0].number in listed)
     work = part_lines(context, name, short=short, cause=not told) if last is not None else []
     if short and last is not None and isinstance(last[0].order, BootOrder) and boot and not last[1].question:
@@ -80,7 +80,9 @@ def status_lines(
         sections = [found, work, facts.overview(context, name)[1:], boot]
     else:
         overview = facts.overview(context, name)
-        repeats_fault = condition_of(state, None) in URGENT and judge(state).worst is not None and not state.in_rescue
+        repeats_fault = (
+            condition_of(state, None) in URGENT_CONDITIONS and judge(state).worst is not None and not state.in_rescue
+        )
         sections = [found, overview[1:] if repeats_fault else overview, work[:1], boot[:1] if short else boot]
     lines = [line for section in sections if section for line in (_BLANK, *section)][1:]
     if found or of_boot:  # the steps of running work change all the time, and would move what is below them
@@ -92,20 +94,20 @@ def _rows(lines: list[TextLine], width: int) -> int:
     return sum(len(wrapped(line, width)) for line in lines)
 
 
-def _operation_lines(context: Context, problem: Problem, name: str) -> list[TextLine]:
+def _operation_lines(context: Context, problem: ListedProblem, name: str) -> list[TextLine]:
     """Return why an operation has failed on this node, or what it waits for. A question stands with its operation."""
-    if problem.source is Source.HELD:
+    if problem.source is ProblemSource.HELD_OPERATION:
         return []
-    if problem.source is not Source.FAILED:
-        return explained(context.glyphs, problem.finding, context.clock())
+    if problem.source is not ProblemSource.FAILED_OPERATION:
+        return standalone_finding_lines(context.glyphs, problem.finding, context.clock())
     failure = next(each for each in context.store.failed if each.number == problem.operation)
-    own = finding_of(
+    own = failure_as_finding(
         [row for row in failure.nodes if row.node == name], failure.number, failure.end, context.store.states
     )
     has_rolled_back = name in failure.went_back  # the remedy was written before that
-    own = replace(own, remedy="" if has_rolled_back else fix_of(own))
+    own = replace(own, remedy="" if has_rolled_back else remedy_unless_replaced(own))
     head = text_line((f" {problem.subject} {problem.state} ", "bold role-error"), (problem.scope, ""), cut=True)
-    return [head, *explained(context.glyphs, own, context.clock())]
+    return [head, *standalone_finding_lines(context.glyphs, own, context.clock())]
 
 
 def _last_events(context: Context, name: str, room: int) -> list[TextLine]:
@@ -157,25 +159,27 @@ def boot_lines(
     if not boots:
         return [text_line((" No boot seen yet.", "role-muted"))]
     (newest, *older), glyph, first = boots, context.glyphs, context.keymap.first
-    keys: list[Part] = [(f"  {first('node.evidence')}", "bold role-busy"), (" less" if whole else " evidence", "")]
+    keys: list[TextPart] = [(f"  {first('node.evidence')}", "bold role-busy"), (" less" if whole else " evidence", "")]
     if way and newest.findings:
         keys = [(f"  {first('nodes.retry')}", "bold role-busy"), (f" {way}", ""), *keys]
-    head = boot_report.head(newest, why=not newest.findings, words=True)
+    head = boot_report.boot_headline(newest, why=not newest.findings, words=True)
     lines = [text_line(*((head[0], head[2]) if short else head[:3]), *keys)]  # the stages say how far it came
-    named = (of_node(finding, newest.node) for finding in newest.findings)
-    found = [line for finding in named for line in explained(glyph, finding, context.clock(), whole=whole)]
+    named = (with_nodes_in_remedy(finding, newest.node) for finding in newest.findings)
+    found = [
+        line for finding in named for line in standalone_finding_lines(glyph, finding, context.clock(), whole=whole)
+    ]
     if found:
         found += advice
     if short:
         return [*lines, *found[:2], stage_strip(glyph, context.clock(), newest), *found[2:]]
     lines += found
     if whole:
-        lines += boot_report.stages(glyph, context.clock(), newest, evidence=True)
+        lines += boot_report.stage_lines(glyph, context.clock(), newest, evidence=True)
     else:
         lines += stage_chart(glyph, context.clock(), newest, min(LONGEST_AXIS, max(SHORTEST_AXIS, width - BESIDE)))
     if older:
         lines += [text_line(("", "")), text_line((" Earlier boots", "bold"))]
-    return lines + [text_line(*boot_report.head(each, words=True)) for each in older]
+    return lines + [text_line(*boot_report.boot_headline(each, words=True)) for each in older]
 
 
 def stage_strip(glyph: Glyphs, now: float, boot: BootTimeline) -> TextLine:
@@ -183,7 +187,7 @@ def stage_strip(glyph: Glyphs, now: float, boot: BootTimeline) -> TextLine:
     phases: dict[str, list[StageSpan]] = {}
     for span in boot.stages:
         phases.setdefault(_PHASES.get(span.stage, str(span.stage)), []).append(span)
-    parts: list[Part] = [(" ", "")]
+    parts: list[TextPart] = [(" ", "")]
     for name, spans in phases.items():
         state = next((span.state for span in spans if span.state != "done"), "done")
         sign, role = _SIGNS.get(state, ("unknown", "unknown"))
@@ -197,7 +201,7 @@ def stage_chart(glyph: Glyphs, now: float, boot: BootTimeline, cells: int) -> li
     """Return a line for each stage, with a bar for the time that it took."""
     spans = [span for span in boot.stages if span.begin is not None]
     if not spans:
-        return boot_report.stages(glyph, now, boot, evidence=False)
+        return boot_report.stage_lines(glyph, now, boot, evidence=False)
     begin = min(span.begin or 0.0 for span in spans)
     end = max(_end(span, now) for span in spans)
     scale = cells / max(1.0, end - begin)
@@ -208,12 +212,12 @@ def _end(span: StageSpan, now: float) -> float:
     return span.end if span.end is not None else now if span.state == "running" else span.begin or 0.0
 
 
-def _stage(glyph: Glyphs, now: float, span: StageSpan, begin: float, scale: float, cells: int) -> list[Part]:
+def _stage(glyph: Glyphs, now: float, span: StageSpan, begin: float, scale: float, cells: int) -> list[TextPart]:
     sign, role = _SIGNS.get(span.state, ("unknown", "unknown"))
     seconds = _end(span, now) - span.begin if span.begin is not None else None
     time = span.state if span.state == "failed" else "" if seconds is None else units.duration(seconds)
-    late = slow(seconds, span.usual)
-    parts: list[Part] = [
+    late = describe_if_slow(seconds, span.usual)
+    parts: list[TextPart] = [
         (f" {glyph[sign]} ", f"role-{role}"),
         (f"{span.stage.words:<18} ", "bold" if span.state != "done" else ""),
         (f"{time:>7}  ", "role-error" if span.state == "failed" else ""),
@@ -226,7 +230,7 @@ def _stage(glyph: Glyphs, now: float, span: StageSpan, begin: float, scale: floa
         (bar, f"role-{'warning' if late else 'muted' if span.state == 'done' else role}"),
         (" " * (cells - start - length), ""),
     ]
-    return [*parts, *boot_report.notes(span, late)]
+    return [*parts, *boot_report.stage_note_parts(span, late)]
 
 
 BEFORE = 5
@@ -245,21 +249,21 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
     if record.held and not record.state.ended:
         lines.append(text_line((f"   held: {record.held}", "bold role-warning")))
     if node.question:
-        lines.append(text_line((f"   question: {report.question(node)}", "bold role-warning")))
+        lines.append(text_line((f"   question: {report.question_text(node)}", "bold role-warning")))
         key = context.keymap.first("global.answer")
         lines.append(text_line((f"   {key}", "bold role-busy"), (f" answer: {', '.join(node.answers)}", "bold")))
     if node.state is OperationState.FAILED and node.error:
-        remedy = report.remedy(record, node)
-        failure = Finding(node.error, Severity.ERROR, report.reason(node), remedy, record.end, node.evidence)
-        lines += explained(context.glyphs, failure, context.clock()) if cause else []
-    elif told := report.outcome(context.glyphs, node):
+        remedy = report.node_remedy(record, node)
+        failure = Finding(node.error, Severity.ERROR, report.failure_reason(node), remedy, record.end, node.evidence)
+        lines += standalone_finding_lines(context.glyphs, failure, context.clock()) if cause else []
+    elif told := report.outcome_parts(context.glyphs, node):
         lines.append(text_line(("   ", ""), *told))
     once = tuple(replace(step, message="") if _repeats_failure(step, node) else step for step in node.steps)
     if node.phases[1:]:
-        lines.append(text_line(("   ", ""), *pipeline.strip(context.glyphs, node, context.clock()), hang=3))
+        lines.append(text_line(("   ", ""), *pipeline.phase_strip_parts(context.glyphs, node, context.clock()), hang=3))
     if short:
         return lines + [line for step in once[-1:] for line in _step_lines(context, step)]
-    lines += report.steps(context.glyphs, context.clock(), replace(node, steps=once), 3, short=True)
+    lines += report.step_record_lines(context.glyphs, context.clock(), replace(node, steps=once), 3, short=True)
     earlier = [part for part in parts_of(context.store, name) if part[0].number != record.number]
     if earlier:
         lines += [text_line(("", "")), text_line((" Earlier operations", "bold"))]
@@ -275,20 +279,20 @@ def _repeats_failure(step: StepRecord, node: NodeRecord) -> bool:
 
 def _step_lines(context: Context, step: StepRecord) -> list[TextLine]:
     """Return a step in one line, and below it what it does or waits for."""
-    sign, role = glyphs.STEP[step.result] if step.result else ("busy", "busy")
+    sign, role = glyphs.STEP_SIGNS[step.result] if step.result else ("busy", "busy")
     head = text_line((f"   {context.glyphs[sign]} ", f"role-{role}"), (step.text, ""), cut=True)
-    doing = step.message if step.result else report.activity(step)
+    doing = step.message if step.result else report.step_activity(step)
     return [head, text_line((f"     {doing}", "bold"), hang=5)] if doing and doing != step.value else [head]
 
 
-def _head(context: Context, record: OperationRecord, node: NodeRecord) -> list[Part]:
-    state = report.shown_state(node)
-    sign, role = glyphs.OPERATION[state]
+def _head(context: Context, record: OperationRecord, node: NodeRecord) -> list[TextPart]:
+    state = report.displayed_state(node)
+    sign, role = glyphs.OPERATION_SIGNS[state]
     length = units.duration((record.end or context.clock()) - record.begin)
     whole = str(record.state) if record.state.ended else "running"
     return [
         (f" operation {record.number} ", "bold"),
-        (f"{order_text(record)}  ", ""),
+        (f"{operation_title(record)}  ", ""),
         (f"{whole}; this node: " * (node.state.ended and node.state is not record.state), ""),
         (f"{context.glyphs[sign]} {state}", f"bold role-{role}"),
         (f"  {length}, by {record.by} at {units.moment(record.begin, context.clock())}", "role-muted"),

@@ -11,12 +11,12 @@ from plasmatui.model.facts import WorkloadFacts, total_load
 from plasmatui.model.health import GroupState
 from plasmatui.model.words import Health
 from plasmatui.report import glyphs
-from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
+from plasmatui.report.conditions import URGENT_CONDITIONS, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.lost_majority import QUORUM_LOST, voter_lines
-from plasmatui.report.node_summary import silenced_words
-from plasmatui.report.problems import Problem
+from plasmatui.report.node_summary import silenced_parts_label
+from plasmatui.report.problems import ListedProblem
 from plasmatui.report.systems import most_common
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.problem_rows import problem_rows, step_below
@@ -29,15 +29,15 @@ _PROBLEMS_LEAST = 4
 """Lines that problems get before any other row."""
 
 
-def count_parts(glyph: Glyphs, counts: Counter[Condition], room: int) -> list[Part]:
+def count_parts(glyph: Glyphs, counts: Counter[Condition], room: int) -> list[TextPart]:
     """Return the number of nodes in each condition. If they do not fit, the calm ones lose their words first."""
     present = [each for each in Condition if counts[each]]
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     for worded in range(len(present), -1, -1):
         parts = []
         for index, each in enumerate(present):
-            word = f" {each.words(counts[each])}" if index < worded else ""
-            style = style_of(each) if each in URGENT else ""
+            word = f" {each.label(counts[each])}" if index < worded else ""
+            style = style_of(each) if each in URGENT_CONDITIONS else ""
             parts += [(f"  {sign_of(each, glyph)} ", style_of(each)), (f"{counts[each]}{word}", style)]
         if sum(cell_len(text) for text, _ in parts) <= room:
             break
@@ -74,7 +74,7 @@ def problem_lines(context: Context, width: int, height: int, *, wraps: bool = Tr
         return [*lines, *problem_rows(context, problems, width, spare), *silenced][:height]
     shown = problems[: room - 1]
     rest = f" {len(problems) - len(shown)}{' more' if lines or shown else ''} problems"
-    key: Part = (f" {context.keymap.first('global.problems')}", "bold role-busy")
+    key: TextPart = (f" {context.keymap.first('global.problems')}", "bold role-busy")
     return [*lines, *problem_rows(context, shown, width), text_line(key, (rest, ""))]
 
 
@@ -95,13 +95,13 @@ def unread_words(context: Context) -> str:
     return f"{context.glyphs['busy']} checking {nodes}"
 
 
-def _majority_lines(context: Context, majority: Problem) -> list[TextLine]:
+def _majority_lines(context: Context, majority: ListedProblem) -> list[TextLine]:
     step = step_of_problem(context, majority)
     keys = context.keymap.first("nodes.retry")
     if step != step_for(context, (context.first_target(),)):  # the list of problems has it for any selection
         keys = f"{context.keymap.first('global.problems')} F"
     advice = [replace(line, cut=True) for line in step_lines(step, keys)[-1:]]
-    sign, style = majority.look(context.glyphs)
+    sign, style = majority.sign_and_style(context.glyphs)
     headline = text_line((f" {sign} {majority.state}  ", f"bold {style}"), (majority.subject, ""), cut=True)
     return [headline, *voter_lines(majority, context.store.states), *advice]
 
@@ -121,7 +121,11 @@ def _silenced(context: Context) -> list[TextLine]:
     states = [context.store.state(name) for name in context.tally.silenced]
     if not states:
         return []
-    text = f"{states[0].name} {silenced_words(states[0])}" if len(states) == 1 else f"silenced on {len(states)} nodes"
+    text = (
+        f"{states[0].name} {silenced_parts_label(states[0])}"
+        if len(states) == 1
+        else f"silenced on {len(states)} nodes"
+    )
     return [text_line((f" {context.glyphs['none']} {text}", "role-muted"), cut=True)]
 
 
@@ -138,7 +142,7 @@ def _systems(context: Context, room: int) -> list[TextLine]:
         *found[:_REVISIONS],
         *((word, count) for word, count in (("others", others), ("unknown", unknown)) if count),
     ]
-    sign: Part = (glyph["busy"], "role-warning")
+    sign: TextPart = (glyph["busy"], "role-warning")
     if not found[1:] and not others:
         sign = (glyph["unknown"], "role-unknown") if unknown else (glyph["ok"], "role-ok")
     if len(rows) > max(1, room):
@@ -147,21 +151,21 @@ def _systems(context: Context, room: int) -> list[TextLine]:
     lines = []
     for index, (revision, count) in enumerate(rows):
         style = "" if not index else "role-warning" if index < len(found) else "role-muted"
-        parts: list[Part] = [(revision, style), (f" on {count}", "role-muted")]
+        parts: list[TextPart] = [(revision, style), (f" on {count}", "role-muted")]
         lines.append(_row((" ", ""), "", *parts) if index else _row(sign, "system", *parts))
     return lines
 
 
-def _row(sign: Part, name: str, *parts: Part) -> TextLine:
+def _row(sign: TextPart, name: str, *parts: TextPart) -> TextLine:
     return text_line((f" {sign[0]} ", sign[1]), (f"{name:<{_NAME - 1}} ", ""), *parts, cut=True)
 
 
 def _group(glyph: Glyphs, group: GroupState, width: int) -> TextLine:
-    name, role = glyphs.HEALTH[group.health]
-    sign: Part = (glyph[name], f"role-{role}")
+    name, role = glyphs.HEALTH_SIGNS[group.health]
+    sign: TextPart = (glyph[name], f"role-{role}")
     if not group.readable:
         return _row(sign, group.name, ("no answer", sign[1]))
-    counts: Part = (f"{group.healthy}/{group.voters} ", "" if group.health is Health.OK else f"bold role-{role}")
+    counts: TextPart = (f"{group.healthy}/{group.voters} ", "" if group.health is Health.OK else f"bold role-{role}")
     if not group.leader:
         return _row(sign, group.name, counts, ("no leader", "role-warning"))
     leads = " leads" if width >= _NAME + 13 + cell_len(group.leader) else ""
@@ -175,7 +179,7 @@ def _services(context: Context) -> list[TextLine]:
     well, total = counts[Health.OK], counts.total()
     if well == total:
         return [_row((context.glyphs["ok"], "role-ok"), "services", (f"{well} ok", "role-muted"))]
-    name, role = glyphs.HEALTH[Health.FAILED if counts[Health.FAILED] else Health.DEGRADED]
+    name, role = glyphs.HEALTH_SIGNS[Health.FAILED if counts[Health.FAILED] else Health.DEGRADED]
     return [_row((context.glyphs[name], f"role-{role}"), "services", (f"{well} of {total} ok", f"role-{role}"))]
 
 
@@ -190,7 +194,7 @@ def workload_lines(context: Context, width: int) -> list[TextLine]:
         ready = sum(bool(each.ready) and not each.cordoned for each in nodes)
         sign, role = ("ok", "role-ok") if ready == len(nodes) else ("warning", "role-warning")
         load = total_load(nodes)
-        counts: Part = (f"{ready}/{len(nodes)} ", "" if ready == len(nodes) else role)
+        counts: TextPart = (f"{ready}/{len(nodes)} ", "" if ready == len(nodes) else role)
         load = load if load and _NAME + 3 + len(counts[0] + load) <= width else "ready"
         lines.append(_row((context.glyphs[sign], role), name, counts, (load, "role-muted")))
     return lines

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from rich.cells import cell_len
 
-from plasmatui.report.systems import load_of, revisions
+from plasmatui.report.systems import count_revisions, describe_load
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.activity import shown_activity
@@ -40,13 +40,13 @@ class Table:
         """Choose the columns that fit, without those of which nothing is known."""
         store = self._context.store
         states = store.states.values()
-        common = revisions(states)
+        common = count_revisions(states)
         cluster = columns.Cluster(store.groups, common[0][0] if common else "")
         known = {
             "system": any(state.facts.system for state in states),
             "generation": bool(common),
             "role": bool(store.groups),
-            "load": any(map(load_of, states)),
+            "load": any(map(describe_load, states)),
             "serial": any(state.facts.serial for state in states),
         }
         activities = store.activity.values() if store.past is None else ()

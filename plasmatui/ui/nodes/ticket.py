@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from plasmatui import units
-from plasmatui.report.problems import Problem
+from plasmatui.report.problems import ListedProblem
 from plasmatui.ui.context import Context
 
 
@@ -15,7 +15,7 @@ def ticket_text(context: Context, nodes: Collection[str]) -> str:
     return "\n\n".join(problem_text(context, problem) for problem in own)
 
 
-def problem_text(context: Context, problem: Problem) -> str:
+def problem_text(context: Context, problem: ListedProblem) -> str:
     finding, welcome = problem.finding, context.store.welcome
     rows = [
         ("Cluster", welcome.cluster if welcome is not None else ""),

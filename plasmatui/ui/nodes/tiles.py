@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from textual.containers import Container
 
 from plasmatui.model.node import NodeState
-from plasmatui.report.conditions import BROKEN, MOVING, Work, condition_of
-from plasmatui.report.lines import Part
-from plasmatui.report.operation import watches_boot
+from plasmatui.report.conditions import BROKEN_CONDITIONS, BUSY_CONDITIONS, NodeActivity, condition_of
+from plasmatui.report.lines import TextPart
+from plasmatui.report.operation import is_visible_on_console
 from plasmatui.ui.context import context_of
 from plasmatui.ui.state.tally import shows_stopped_boot as shows_stopped_boot  # released under this module
 from plasmatui.ui.widgets.boxes import entitle
@@ -64,7 +64,7 @@ class ConsoleBox(Container):
         work = context.work.get(name)
         prints = work is not None and _prints(work, context.store.state(name))
         self.tile.console.set_class(prints, "gone")
-        self.tile.console.set_class(context.condition(name) not in MOVING | BROKEN, "idle")
+        self.tile.console.set_class(context.condition(name) not in BUSY_CONDITIONS | BROKEN_CONDITIONS, "idle")
         self._output.set_class(not prints, "gone")
         if work is not None and prints:
             self._output.show(work.number, name)
@@ -72,7 +72,7 @@ class ConsoleBox(Container):
         else:
             self._output.close()
             title = " Console "
-        more: list[Part] = []
+        more: list[TextPart] = []
         lively = context.tally.lively
         console = self.tile.console
         if not prints and console.vt.full_screen and self.size.width < console.vt.cols:
@@ -85,8 +85,8 @@ class ConsoleBox(Container):
         entitle(self, [(title, "bold"), (self.tile.other_typist(), "role-warning")], more)
 
 
-def _prints(work: Work, state: NodeState) -> bool:
+def _prints(work: NodeActivity, state: NodeState) -> bool:
     """Return whether an operation's output tells more of a node than its console: now, or when it failed."""
-    if not work.node.steps or watches_boot(work.node.steps[-1]):
+    if not work.node.steps or is_visible_on_console(work.node.steps[-1]):
         return False
-    return not work.node.state.ended or condition_of(state, work) in BROKEN
+    return not work.node.state.ended or condition_of(state, work) in BROKEN_CONDITIONS

@@ -13,8 +13,8 @@ from textual.timer import Timer
 from textual.widget import Widget
 
 from plasmatui.model.activity import Activity
-from plasmatui.report.conditions import URGENT, Condition, Work
-from plasmatui.report.lines import Part, text_line
+from plasmatui.report.conditions import URGENT_CONDITIONS, Condition, NodeActivity
+from plasmatui.report.lines import TextPart, text_line
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes import columns
@@ -81,7 +81,7 @@ class NodesView(FilteringView):
         self._range_to = ""
         self._marks_before_range: frozenset[str] = frozenset()
         self.conditions: dict[str, Condition] = {}
-        self._work: Mapping[str, Work] = {}
+        self._work: Mapping[str, NodeActivity] = {}
         self._activity: Mapping[str, Activity] = {}
         self._order: list[str] = []
         self._groups: list[Group] = []
@@ -338,13 +338,13 @@ class NodesView(FilteringView):
 
     def _entitle(self) -> None:
         first = self.context.keymap.first
-        hints: list[Part] = []
+        hints: list[TextPart] = []
         if not self.as_table and self.app.size.width >= WIDE:
             hints += [(f" {first('nodes.group')}", "bold role-busy"), (f" by {self.grouping} ", "role-muted")]
         other_form = " grid " if self.as_table else " table "
         hints += [(f" {first('nodes.table')}", "bold role-busy"), (other_form, "role-muted")]
         self.frames.entitle(self.grid if self.as_table else self.cells, [(" Nodes ", "bold")], hints)
-        whole_list: list[Part] = []
+        whole_list: list[TextPart] = []
         if self.context.problems:
             whole_list = [(f" {first('nodes.attention')}", "bold role-busy"), (" select ", "role-muted")]
             whole_list += [(f" {first('global.problems')}", "bold role-busy"), (" list ", "role-muted")]
@@ -400,14 +400,14 @@ class NodesView(FilteringView):
                 label = store.nodes[name].rack if grouping == "rack" else store.nodes[name].profile
             groups.setdefault(label, []).append(name)
         if grouping == "state":
-            return [(each.words(), groups[each]) for each in Condition if each in groups]
+            return [(each.label(), groups[each]) for each in Condition if each in groups]
         labels = sorted(groups, key=lambda label: (not label, columns.natural(label)))
         return [(label or "-" * (len(labels) > 1), groups[label]) for label in labels]
 
     def _passes(self, name: str) -> bool:
         store, condition = self.context.store, self.conditions.get(name)
         state = store.state(name)
-        if self.only_problems and not state.findings and condition not in URGENT:
+        if self.only_problems and not state.findings and condition not in URGENT_CONDITIONS:
             return False
         if self.only_condition not in (None, condition) or (self.only_marked and name not in self.context.marks):
             return False
@@ -423,9 +423,9 @@ class NodesView(FilteringView):
             context.current = self.grid.cursor_key or ""
         self.cells.point(self.grid.cursor_key or "", context.marks)
 
-    def crumbs(self) -> list[Part]:
+    def crumbs(self) -> list[TextPart]:
         context = self.context
-        parts: list[Part] = []
+        parts: list[TextPart] = []
         if len(self._order) != len(context.store.nodes):
             parts.append((f" {len(self._order)} of {len(context.store.nodes)} nodes", "bold"))
         if self.filter:
@@ -433,7 +433,7 @@ class NodesView(FilteringView):
         if self._lingering:
             parts.append((f"  +{len(self._lingering)} selected", "role-muted"))
         if self.only_condition is not None:
-            parts.append((f"  {self.only_condition.words()} only", "role-warning"))
+            parts.append((f"  {self.only_condition.label()} only", "role-warning"))
         if self._shows_evidence:
             parts += [("  evidence", "bold"), ("  esc", "bold role-busy"), (" less", "")]
         if self.only_problems:
@@ -609,7 +609,9 @@ class NodesView(FilteringView):
         of_operations, listed = self._of_operations(), set(self._order)
         names = dict.fromkeys((*(name for each in self.context.problems for name in each.nodes), *self._order))
         return [
-            name for name in names if name in listed and (self.conditions.get(name) in URGENT or name in of_operations)
+            name
+            for name in names
+            if name in listed and (self.conditions.get(name) in URGENT_CONDITIONS or name in of_operations)
         ]
 
     def _of_operations(self) -> set[str]:
@@ -691,7 +693,9 @@ class NodesView(FilteringView):
 
     def idle(self) -> frozenset[str]:
         return frozenset(
-            () if URGENT.intersection(+self.context.tally.counts) or self._of_operations() else ("nodes.attention",)
+            ()
+            if URGENT_CONDITIONS.intersection(+self.context.tally.counts) or self._of_operations()
+            else ("nodes.attention",)
         )
 
     def action_pane(self) -> None:

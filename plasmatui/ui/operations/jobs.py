@@ -12,20 +12,20 @@ from plasmatui.model.progress import Estimate, estimate
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.report import pending_plan
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.report.operation import (
-    asks,
-    by_urgency,
-    counts,
-    foremost,
-    gives_up,
+    awaits_answer,
+    count_nodes_by_state,
     is_held,
-    order_text,
+    is_visible_on_console,
+    operation_title,
+    representative_node,
     running_step,
-    watches_boot,
+    sort_by_urgency,
+    timeout_warning,
 )
-from plasmatui.report.overdue import slow
-from plasmatui.report.pipeline import outlook
+from plasmatui.report.overdue import describe_if_slow
+from plasmatui.report.pipeline import describe_time_left
 from plasmatui.ui.context import Context
 
 JOBS_SHOWN = 2
@@ -38,7 +38,7 @@ STEP_LEAST = 14
 """Fewest cells for a step."""
 
 
-def bar_parts(context: Context, part: float | None) -> list[Part]:
+def bar_parts(context: Context, part: float | None) -> list[TextPart]:
     """Return a progress bar, empty if the progress is unknown."""
     if part is None:
         return []
@@ -78,19 +78,22 @@ def _is_large(record: OperationRecord) -> bool:
     return len(record.nodes) > FEW
 
 
-def job_lines(context: Context, width: int, estimates: Estimates) -> list[tuple[list[Part], list[Part]]]:
+def job_lines(context: Context, width: int, estimates: Estimates) -> list[tuple[list[TextPart], list[TextPart]]]:
     """Return left and right parts of each line, the most urgent operations first."""
-    running = by_urgency(context.store.running)
+    running = sort_by_urgency(context.store.running)
     lines = []
     for place, record in enumerate(running[:JOBS_SHOWN]):
         more = len(running) - JOBS_SHOWN if place == JOBS_SHOWN - 1 else 0
         found = estimates.of(record, context.clock())
-        left, time = [*job_parts(context, record), *bar_parts(context, found.fraction)], outlook(record, found)
+        left, time = (
+            [*job_parts(context, record), *bar_parts(context, found.fraction)],
+            describe_time_left(record, found),
+        )
         if _has_only_stopped_boots(context, record):
             time = ""
         if time and found.overdue is not None:
             step = next((running_step(node) for node in record.nodes if node.node == found.overdue.node), None)
-            end = gives_up(step, context.clock()) if step is not None else ""
+            end = timeout_warning(step, context.clock()) if step is not None else ""
             left.append((f"{time}  {end}".rstrip() if width >= WIDE else time, "role-warning"))
             lines.append((left, _right(context, record, "", more) if more > 0 or width >= WIDE else []))
             continue
@@ -103,7 +106,7 @@ def job_lines(context: Context, width: int, estimates: Estimates) -> list[tuple[
 def _has_stopped_boot(context: Context, node: NodeRecord) -> bool:
     """Whether a node's step waits for a boot that has stopped. The operation gives it a moment to go on."""
     step, stage = running_step(node), context.store.state(node.node).stage
-    if step is None or stage is None or not watches_boot(step):
+    if step is None or stage is None or not is_visible_on_console(step):
         return False
     return stage.outcome == "stopped" and stage.since >= step.begin
 
@@ -112,16 +115,16 @@ def _has_only_stopped_boots(context: Context, record: OperationRecord) -> bool:
     return all(_has_stopped_boot(context, node) for node in record.nodes if not node.state.ended)
 
 
-def pending_lines(context: Context) -> list[tuple[list[Part], list[Part]]]:
+def pending_lines(context: Context) -> list[tuple[list[TextPart], list[TextPart]]]:
     """Return the line of the oldest plan that is ready, else of the oldest one."""
     plans, glyph, first = context.store.pending, context.glyphs, context.keymap.first
     if not plans:
         return []
     plan = min(plans, key=lambda each: not each.end)
-    title, state = pending_plan.title(plan), pending_plan.state(plan, context.clock())
+    title, state = pending_plan.pending_plan_title(plan), pending_plan.pending_plan_status(plan, context.clock())
     if plan.end:
         sign, style = ("error", "bold role-error") if plan.problem else ("warning", "bold role-warning")
-        left: list[Part] = [(f" {glyph[sign]} {title} ", style), (state, "")]
+        left: list[TextPart] = [(f" {glyph[sign]} {title} ", style), (state, "")]
         keys = _keys((first("global.answer"), "look" if plan.problem else "review and confirm"))
     else:
         left = [(f" {title} ", "bold role-busy"), (state, "")]
@@ -129,14 +132,14 @@ def pending_lines(context: Context) -> list[tuple[list[Part], list[Part]]]:
     return [(left, [(f"  and {len(plans) - 1} more" if plans[1:] else "", "role-muted"), *keys])]
 
 
-def _keys(*named: tuple[str, str]) -> list[Part]:
+def _keys(*named: tuple[str, str]) -> list[TextPart]:
     return [part for key, word in named if key for part in ((f"  {key}", "bold role-busy"), (f" {word} ", ""))]
 
 
-def job_parts(context: Context, record: OperationRecord) -> list[Part]:
+def job_parts(context: Context, record: OperationRecord) -> list[TextPart]:
     """Describe a running operation: number, order, nodes that wait for the user, failures."""
-    glyph, found = context.glyphs, counts(record)
-    parts: list[Part] = [(f" operation {record.number} ", "bold role-busy"), (f"{order_text(record)} ", "")]
+    glyph, found = context.glyphs, count_nodes_by_state(record)
+    parts: list[TextPart] = [(f" operation {record.number} ", "bold role-busy"), (f"{operation_title(record)} ", "")]
     if is_held(record):
         parts += [(f" {glyph['warning']} {_held(record)} ", "reverse role-warning"), (" ", "")]
     if found.failed:
@@ -144,9 +147,9 @@ def job_parts(context: Context, record: OperationRecord) -> list[Part]:
     return [*parts, (f"{found.done}/{found.total} done ", "")]
 
 
-def _foremost_parts(context: Context, record: OperationRecord, room: int) -> list[Part]:
+def _foremost_parts(context: Context, record: OperationRecord, room: int) -> list[TextPart]:
     """Return the step of the first node, or what its drain waits for. Nothing if only a stump would fit."""
-    first = foremost(record)
+    first = representative_node(record)
     if first is None or room < len(first.node) + STEP_LEAST:
         return []
     step = running_step(first)
@@ -155,7 +158,7 @@ def _foremost_parts(context: Context, record: OperationRecord, room: int) -> lis
 
 
 def _held(record: OperationRecord) -> str:
-    asking = [node.node for node in record.nodes if asks(node)]
+    asking = [node.node for node in record.nodes if awaits_answer(node)]
     if asking:
         return f"{asking[0]} asks" if len(asking) == 1 else f"{len(asking)} nodes ask"
     return "held"
@@ -169,7 +172,7 @@ def _waiting(context: Context, node: NodeRecord) -> str:
     return "waiting"
 
 
-def step_parts(context: Context, node: NodeRecord) -> list[Part]:
+def step_parts(context: Context, node: NodeRecord) -> list[TextPart]:
     """Return a node's current step, with its duration and the usual one."""
     step = running_step(node)
     if step is None:
@@ -181,29 +184,29 @@ def step_parts(context: Context, node: NodeRecord) -> list[Part]:
         return [("its boot has stopped", "role-error")]
     doing, begin, usual = step.text, step.begin, step.usual
     stage = context.store.state(node.node).stage
-    if stage is not None and stage.outcome == "running" and watches_boot(step):
+    if stage is not None and stage.outcome == "running" and is_visible_on_console(step):
         doing, begin, usual = stage.stage.words, stage.since, stage.usual or 0.0  # the step is the whole boot
     spent = max(0.0, context.clock() - begin)
-    parts: list[Part] = [(doing, ""), (f" {units.duration(spent)}", "role-muted")]
-    if usual and (late := slow(spent, usual)):
+    parts: list[TextPart] = [(doing, ""), (f" {units.duration(spent)}", "role-muted")]
+    if usual and (late := describe_if_slow(spent, usual)):
         parts.append((f" {late}", "role-warning"))
     elif usual:
         parts.append((f" of {units.duration(usual)}", "role-muted"))
-    if end := gives_up(step, context.clock()):
+    if end := timeout_warning(step, context.clock()):
         parts.append((f"  {end}", "role-warning"))
     return parts
 
 
-def _right(context: Context, record: OperationRecord, time: str, more: int) -> list[Part]:
+def _right(context: Context, record: OperationRecord, time: str, more: int) -> list[TextPart]:
     key = context.keymap.first("global.operations")
     also = f"  and {more} more: {key}" if more > 0 else ""
     return [(f"  {time or units.duration(context.clock() - record.begin)}{also} ", "role-muted")]
 
 
-def held_chip(context: Context, *, wide: bool = True) -> list[Part]:
+def held_chip(context: Context, *, wide: bool = True) -> list[TextPart]:
     """Return who waits for the user and the key that answers, for the top line."""
     held = [record for record in context.store.running if is_held(record)]
-    asking = [node.node for record in held for node in record.nodes if asks(node)]
+    asking = [node.node for record in held for node in record.nodes if awaits_answer(node)]
     if not held:
         return []
     if len(asking) == 1:

@@ -14,11 +14,11 @@ from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, Severity
 from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
-from plasmatui.report.fault_text import below_fault
-from plasmatui.report.faults import explained
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.operation import counts, is_held, order_text
-from plasmatui.report.pipeline import Row
+from plasmatui.report.fault_text import without_shown_facts
+from plasmatui.report.faults import standalone_finding_lines
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.operation import count_nodes_by_state, is_held, operation_title
+from plasmatui.report.pipeline import PipelineRow
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import RETRY, step_for, step_lines
 from plasmatui.ui.operations.jobs import bar_parts
@@ -47,7 +47,7 @@ class Opened:
         self.operations[record.number] = on
         self.groups.pop(record.number, None)
 
-    def unfold(self, number: int, row: Row) -> None:
+    def unfold(self, number: int, row: PipelineRow) -> None:
         """Give each node of a row its own."""
         self.groups.setdefault(number, set()).add(row.group)
 
@@ -55,17 +55,18 @@ class Opened:
         """Return whether the nodes of an operation are listed."""
         return self.operations.get(record.number, not record.state.ended or record.number == self.newest)
 
-    def rows(self, operations: Mapping[int, OperationRecord], room: int) -> dict[int, list[Row]]:
+    def rows(self, operations: Mapping[int, OperationRecord], room: int) -> dict[int, list[PipelineRow]]:
         """Return the rows of the open operations, which share `room` lines."""
         self.newest = max(operations, default=0)
         shown = [record for record in operations.values() if self.shows(record)]
         each = max(FEWEST_ROWS, room // max(1, len(shown)) - 2)
         return {
-            record.number: pipeline.rows(record.nodes, each, self.groups.get(record.number, ())) for record in shown
+            record.number: pipeline.group_into_rows(record.nodes, each, self.groups.get(record.number, ()))
+            for record in shown
         }
 
 
-def key_of(record: OperationRecord, row: Row | None = None) -> str:
+def key_of(record: OperationRecord, row: PipelineRow | None = None) -> str:
     """Return the line key of an operation, or of one of its rows."""
     return f"{record.number}/{'' if row is None else '@' * (len(row.nodes) > 1) + row.nodes[0].node}"
 
@@ -78,18 +79,21 @@ def parse_key(key: str) -> tuple[int, str]:
 
 
 def operation_lines(
-    context: Context, rows: Mapping[int, Sequence[Row]], chosen: tuple[Row, Phase | None] | None, width: int
+    context: Context,
+    rows: Mapping[int, Sequence[PipelineRow]],
+    chosen: tuple[PipelineRow, Phase | None] | None,
+    width: int,
 ) -> list[TextLine]:
     """Return all operations: running ones, then the others, newest first. `chosen`: the cell to mark."""
     records = sorted(context.store.operations.values(), key=lambda each: (each.state.ended, -each.number))
-    names = {each.number: report.node_set(each) for each in records}
+    names = {each.number: report.node_set_of(each) for each in records}
     widths = (
-        min(width // 5, max((len(order_text(record)) for record in records), default=0)),
+        min(width // 5, max((len(operation_title(record)) for record in records), default=0)),
         min(width // 5, max(map(len, names.values()), default=0)),
     )
     lines: list[TextLine] = []
     for record in records:
-        order, nodes = order_text(record), fit(names[record.number], widths[1])
+        order, nodes = operation_title(record), fit(names[record.number], widths[1])
         what = (f"{order:<{widths[0]}} ", "bold"), (f"{nodes} ", "")
         if width < NARROW and not record.state.ended:  # the time left needs the room
             what = (f"{order} ", "bold"), (f"{nodes.rstrip()}  ", "")
@@ -105,7 +109,11 @@ def operation_lines(
 
 
 def _pipeline(
-    context: Context, record: OperationRecord, rows: Sequence[Row], chosen: tuple[Row, Phase | None] | None, width: int
+    context: Context,
+    record: OperationRecord,
+    rows: Sequence[PipelineRow],
+    chosen: tuple[PipelineRow, Phase | None] | None,
+    width: int,
 ) -> list[TextLine]:
     return pipeline.pipeline_lines(
         context.glyphs,
@@ -133,11 +141,11 @@ def _first_orders(context: Context) -> list[TextLine]:
     return [text_line((f" Select nodes in view {where}, then press", "role-muted")), *lines]
 
 
-def _head(context: Context, record: OperationRecord, what: Sequence[Part], is_open: bool, width: int) -> TextLine:
+def _head(context: Context, record: OperationRecord, what: Sequence[TextPart], is_open: bool, width: int) -> TextLine:
     state = OperationState.HELD if is_held(record) else record.state
-    sign, role = glyphs.OPERATION[state]
-    found, now, wide = counts(record), context.clock(), width >= NARROW
-    parts: list[Part] = [
+    sign, role = glyphs.OPERATION_SIGNS[state]
+    found, now, wide = count_nodes_by_state(record), context.clock(), width >= NARROW
+    parts: list[TextPart] = [
         (f" {context.glyphs['down' if is_open else 'closed']} {record.number:>{3 if wide else 2}} ", "bold"),
         (f"{context.glyphs[sign]} {f'{state:<9} ' if wide else ''}", f"bold role-{role}"),
         *what,
@@ -153,7 +161,7 @@ def _head(context: Context, record: OperationRecord, what: Sequence[Part], is_op
         if count:
             parts.append((f" {count} {word}", f"role-{name}"))
     if not record.state.ended:
-        part, left = pipeline.time_left(record, now)
+        part, left = pipeline.progress_and_time_left(record, now)
         parts += [(" ", ""), *(bar_parts(context, part) if wide else ()), (left, "")]
     elif NARROW <= width < NARROW * 3 // 2:
         parts.append((f"  by {record.by} at {units.moment(record.begin, now)}", "role-muted"))
@@ -165,19 +173,19 @@ def _head(context: Context, record: OperationRecord, what: Sequence[Part], is_op
 def about_lines(context: Context, record: OperationRecord, node: NodeRecord) -> list[TextLine]:
     """Explain a node that needs the user: why it failed, what to do and the lines that show it, or what it asks."""
     if node.state is OperationState.FAILED:
-        remedy = report.remedy(record, node)
+        remedy = report.node_remedy(record, node)
         evidence = tuple(line for line in node.evidence if line not in node.message)
-        found = Finding(node.error or "failed", Severity.ERROR, report.reason(node), remedy, record.begin)
+        found = Finding(node.error or "failed", Severity.ERROR, report.failure_reason(node), remedy, record.begin)
         log = [text_line((f"   {context.glyphs['sep']} ", "role-muted"), (line, ""), cut=True) for line in evidence]
-        cause, *advice = explained(context.glyphs, found, context.clock())
+        cause, *advice = standalone_finding_lines(context.glyphs, found, context.clock())
         return [cause, *_next_step(context, record, node), *log[-LOG_LINES:], *advice]
     if node.question:
         key = context.keymap.first("operations.answer")
         return [
-            text_line((f" {context.glyphs['warning']} {report.question(node)}", "bold role-warning"), hang=3),
+            text_line((f" {context.glyphs['warning']} {report.question_text(node)}", "bold role-warning"), hang=3),
             text_line((f"   {key}", "bold role-write"), (f" answer: {', '.join(node.answers)}", "")),
         ]
-    outcome = report.outcome(context.glyphs, node)
+    outcome = report.outcome_parts(context.glyphs, node)
     return [text_line((" ", ""), *outcome, hang=3)] if outcome else []
 
 
@@ -188,4 +196,4 @@ def _next_step(context: Context, record: OperationRecord, node: NodeRecord) -> l
     step = step_for(context, (node.node,))
     if step is None or (isinstance(step, Run) and step.name == RETRY):
         return []
-    return step_lines(below_fault(step, (node.error,), (record.number,)), key="")
+    return step_lines(without_shown_facts(step, (node.error,), (record.number,)), key="")

@@ -14,7 +14,7 @@ from plasmatui.model.words import StepResult
 from plasmatui.report import glyphs
 from plasmatui.report import operation as report
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import LinesPane, shorter, wrapped
 from plasmatui.ui.screens.work import spawn
@@ -130,7 +130,9 @@ def output_lines(
     shown: dict[int, list[LogLine]] = {}
     for index in sorted(chosen, key=lambda index: (index not in open_, -index)):
         over = (
-            index not in open_ and node.steps[index].effect is Effect.LOOKS and report.watches_boot(node.steps[index])
+            index not in open_
+            and node.steps[index].effect is Effect.LOOKS
+            and report.is_visible_on_console(node.steps[index])
         )
         shown[index] = printed[index][-room:] if room > 0 and not over else []  # refused tries of a wait that is over
         room -= len(shown[index])
@@ -143,7 +145,7 @@ def output_lines(
 
 def _doing(step: StepRecord, width: int) -> list[TextLine]:
     """Return what a running step does or waits for. It stands last, where new lines do not push it away."""
-    text = report.doing(step) if step.result is None else ""
+    text = report.step_progress_text(step) if step.result is None else ""
     return wrapped(text_line((f"   {text}", "role-busy"), hang=3), width) if text else []
 
 
@@ -160,18 +162,18 @@ def _why_no_step(node: NodeRecord, phase: Phase | None) -> str:
     return f"Not started yet{f'; it usually takes {units.duration(found.usual)}' if found and found.usual else ''}."
 
 
-def _time(wall: float, width: int) -> Part:
+def _time(wall: float, width: int) -> TextPart:
     return (f" {units.clock(wall)} " if width >= TIMED else " ", "role-muted")
 
 
 def _step(glyph: Glyphs, now: float, node: NodeRecord, step: StepRecord, width: int) -> TextLine:
-    sign, role = glyphs.STEP[step.result] if step.result else glyphs.PHASE[PhaseState.RUNNING]
+    sign, role = glyphs.STEP_SIGNS[step.result] if step.result else glyphs.PHASE_SIGNS[PhaseState.RUNNING]
     result = step.message if step.message not in (step.value, node.message) else ""
     return text_line(
         _time(step.begin, width),
         (f"{glyph[sign]} ", f"role-{role}"),
         (f"{step.text}  ", "" if step.result in (StepResult.DONE, StepResult.SKIPPED) else "bold"),
-        *report.step_times(now, step),
+        *report.step_time_parts(now, step),
         (f"  {report.without_store_paths(result)}", "role-muted"),
     )
 

@@ -27,7 +27,7 @@ class PlanOutput(LinesPane, can_focus=False):
         self.display = plan is not None
         if plan is not None and not self._asking:
             self._asking = True
-            self.border_title = f" Output of the plan: {report.title(plan)} ".replace("[", "\\[")
+            self.border_title = f" Output of the plan: {report.pending_plan_title(plan)} ".replace("[", "\\[")
             spawn(self, self._fetch(plan.number), "plan output")
 
     async def _fetch(self, number: int) -> None:

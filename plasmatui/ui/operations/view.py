@@ -14,9 +14,17 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, UpdateOrder
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState
 from plasmatui.report import pipeline
-from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.operation import asks, by_urgency, counts, foremost, is_held, steps, watches_boot
-from plasmatui.report.pipeline import Row
+from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.operation import (
+    awaits_answer,
+    count_nodes_by_state,
+    is_held,
+    is_visible_on_console,
+    representative_node,
+    sort_by_urgency,
+    step_record_lines,
+)
+from plasmatui.report.pipeline import PipelineRow
 from plasmatui.ui.console.tile import Tile
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.nodes.room import BARS
@@ -66,7 +74,7 @@ class OperationsView(View):
         self.log_panel = OperationLogPanel(self)
         self.opened = Opened()
         self.in_log = self.in_commands = False
-        self._rows: dict[int, list[Row]] = {}
+        self._rows: dict[int, list[PipelineRow]] = {}
         self._picked = False
         self._followed = ""
         """The node of the selected row. The cursor stays with it when rows are folded and unfolded."""
@@ -160,7 +168,7 @@ class OperationsView(View):
         self._rows = self.opened.rows(operations, most - min(2, len(operations) - 1))
         cursor = self._keep(cursor or self.pane.cursor)
         row = self._row(cursor)
-        chosen = (row, self._phase or pipeline.current(row.nodes[0])) if row is not None else None
+        chosen = (row, self._phase or pipeline.current_phase(row.nodes[0])) if row is not None else None
         self.pane.set_lines(operation_lines(self.context, self._rows, chosen, self.inner_width))
         if cursor != self.pane.cursor:
             self.pane.choose(cursor)
@@ -182,7 +190,9 @@ class OperationsView(View):
         number, name = parse_key(cursor)
         record = store.operations.get(number)
         if record is None or not self._picked:
-            first = by_urgency(store.running)[:1] or [store.operations[each] for each in sorted(store.operations)[-1:]]
+            first = sort_by_urgency(store.running)[:1] or [
+                store.operations[each] for each in sorted(store.operations)[-1:]
+            ]
             return key_of(first[0]) if first else ""
         rows = self._rows.get(number, ()) if name else ()
         same = next((row for row in rows if key_of(record, row) == cursor), None)
@@ -209,7 +219,7 @@ class OperationsView(View):
             self.about.display = False
             self._close_cell()
             return
-        phase, rows = self._phase or pipeline.current(node), self._lines
+        phase, rows = self._phase or pipeline.current_phase(node), self._lines
         below = rows - min(self._height, int(rows * LIST_SHARE))
         self.title.say(self._title(node, phase))
         self.about.set_lines(self._commands(record, node, phase) if self.in_commands else self._about(record, node))
@@ -228,7 +238,7 @@ class OperationsView(View):
         later operation has had the node."""
         work, last = self.context.work.get(node.node), node.steps[-1] if node.steps else None
         present = work is not None and work.number == record.number
-        boots = present and last is not None and last.phase is phase and watches_boot(last)
+        boots = present and last is not None and last.phase is phase and is_visible_on_console(last)
         self.output.styles.height = min(BOOT_STEPS, sum(each.phase is phase for each in node.steps)) if boots else "1fr"
         self.output.show(record.number, node.node, phase if boots else self._phase)
         self.tile.console.display = boots
@@ -244,7 +254,7 @@ class OperationsView(View):
         """Return the steps with their planned commands, and then what the audit has as sent in them."""
         shown = tuple(step for step in node.steps if phase in (None, step.phase))
         now = self.context.clock()
-        lines = steps(self.context.glyphs, now, replace(node, steps=shown), 1)
+        lines = step_record_lines(self.context.glyphs, now, replace(node, steps=shown), 1)
         sent = [
             text_line((f" {units.clock(line.wall)} ", "role-muted"), (line.text, ""), hang=11)
             for line in self.context.store.audit
@@ -269,7 +279,7 @@ class OperationsView(View):
 
     def _times(self, nodes: tuple[NodeRecord, ...]) -> list[TextLine]:
         done = [node for node in nodes if node.state is OperationState.DONE]
-        chart = pipeline.time_chart(self.context.glyphs, done, self.inner_width)
+        chart = pipeline.time_chart_lines(self.context.glyphs, done, self.inner_width)
         whose = f"  median of {len(done)} nodes" if done[1:] else ""
         return (
             [text_line((" Where the time went", "bold"), (whose, "role-muted")), *chart, text_line()]
@@ -277,18 +287,18 @@ class OperationsView(View):
             else []
         )
 
-    def _title(self, node: NodeRecord, phase: Phase | None) -> list[Part]:
+    def _title(self, node: NodeRecord, phase: Phase | None) -> list[TextPart]:
         """Return the top border of the cell. It is a line of its own, so that its keys can be clicked."""
-        words: list[Part] = [(f" {node.node} ", "bold"), (f"{phase.label} " if phase else "", "")]
+        words: list[TextPart] = [(f" {node.node} ", "bold"), (f"{phase.label} " if phase else "", "")]
         return [("╭", BORDER), *title_parts(words, self._keys(), self.inner_width), ("╮", BORDER)]
 
-    def _keys(self) -> list[Part]:
+    def _keys(self) -> list[TextPart]:
         named = (
             ("operations.next_phase", "next phase"),
             ("operations.commands", "pipeline" if self.in_commands else "commands"),
             ("operations.log", "whole log"),
         )
-        parts: list[Part] = []
+        parts: list[TextPart] = []
         for action, word in named:
             key = self.context.keymap.first(action)
             shown = self.context.glyphs["arrow"] if key == "right" else key
@@ -303,7 +313,7 @@ class OperationsView(View):
         number = parse_key(self.pane.cursor)[0] or max(operations, default=0)
         return operations.get(number)
 
-    def _row(self, cursor: str) -> Row | None:
+    def _row(self, cursor: str) -> PipelineRow | None:
         """Return the row of a line. For an operation's own line, return that of its most important node."""
         number, name = parse_key(cursor)
         record, rows = self.context.store.operations.get(number), self._rows.get(number, ())
@@ -343,18 +353,18 @@ class OperationsView(View):
         record = self.record()
         if record is None:
             return frozenset(("operations.answer", "operations.hold", "operations.cancel", "operations.retry"))
-        found = counts(record)
+        found = count_nodes_by_state(record)
         useful = {
-            "operations.answer": any(asks(node) for node in record.nodes),
+            "operations.answer": any(awaits_answer(node) for node in record.nodes),
             "operations.hold": not record.state.ended,
             "operations.cancel": not record.state.ended,
             "operations.retry": bool(found.failed or found.cancelled),
         }
         return frozenset(action for action, use in useful.items() if not use)
 
-    def crumbs(self) -> list[Part]:
+    def crumbs(self) -> list[TextPart]:
         store = self.context.store
-        parts: list[Part] = [
+        parts: list[TextPart] = [
             (f" {len(store.operations)} operation{'s' * (len(store.operations) != 1)}", "bold"),
             (f"  {len(store.running)} running" if store.running else "", "role-busy"),
         ]
@@ -395,7 +405,7 @@ class OperationsView(View):
         """Select the next phase. Past the last one, the selection follows the node again."""
         if (node := self.node()) is not None and not self.in_log:
             phases = [None, *(each.phase for each in node.phases)]
-            here = self._phase or pipeline.current(node)
+            here = self._phase or pipeline.current_phase(node)
             self._phase = phases[((phases.index(here) if here in phases else 0) + step) % len(phases)]
             self._picked = True
             self._redraw()
@@ -583,4 +593,4 @@ def _most_important(record: OperationRecord) -> NodeRecord | None:
     urgent = (
         node for state in (OperationState.HELD, OperationState.FAILED) for node in record.nodes if node.state is state
     )
-    return next(urgent, None) or foremost(record) or next(iter(record.nodes), None)
+    return next(urgent, None) or representative_node(record) or next(iter(record.nodes), None)

@@ -9,10 +9,10 @@ from rich.cells import cell_len
 from plasmatui import units
 from plasmatui.model.health import GroupState
 from plasmatui.model.words import Role
-from plasmatui.report.conditions import BROKEN, Condition, sign_of
+from plasmatui.report.conditions import BROKEN_CONDITIONS, Condition, sign_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part
-from plasmatui.report.problems import Source
+from plasmatui.report.lines import TextPart
+from plasmatui.report.problems import ProblemSource
 from plasmatui.text import clean_line
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, PREFIX, TYPING
@@ -25,16 +25,16 @@ WIDE = 100
 """Columns from which on optional words are shown."""
 ROOM_FOR_ALL = 55
 """Cells from which on a failed operation is named beside the counts of an outage."""
-NAME: Part = (" plasmatui ", "bold role-busy")
-CONNECTED: Part = (" connected ", "role-muted")
+NAME: TextPart = (" plasmatui ", "bold role-busy")
+CONNECTED: TextPart = (" connected ", "role-muted")
 
 
-def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], list[Part]]:
+def status_parts(context: Context, fresh: int, width: int) -> tuple[list[TextPart], list[TextPart]]:
     """Return the top line: cluster, environment, quorum, counts; connection and clock at the right. Only what is
     unusual has a colour."""
     store = context.store
     welcome = store.welcome
-    left: list[Part] = [NAME] if width >= WIDE else [(" ", "")]
+    left: list[TextPart] = [NAME] if width >= WIDE else [(" ", "")]
     if welcome is not None:
         left.append((f"{clean_line(welcome.cluster, 32)} ", "bold"))
         if welcome.environment:
@@ -47,7 +47,7 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
     if width >= WIDE:
         left.append((f" {len(store.nodes)} node{'s' * (len(store.nodes) != 1)} ", ""))
     left += quorum_parts(context.glyphs, store.groups)
-    right: list[Part] = held_chip(context, wide=width >= WIDE)
+    right: list[TextPart] = held_chip(context, wide=width >= WIDE)
     if others := len(store.others):
         right.append((f" {others + 1} users ", "role-busy"))
     if context.frozen:
@@ -67,18 +67,18 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
     return [*left, *counts], right
 
 
-def _length(*parts: Part) -> int:
+def _length(*parts: TextPart) -> int:
     return sum(cell_len(text) for text, _ in parts)
 
 
-def problem_parts(context: Context, room: int) -> list[Part]:
+def problem_parts(context: Context, room: int) -> list[TextPart]:
     """Count the nodes by their condition, the worst first. No other place of the screen does. Before that, name the
     newest failed operation, and count the engine's notices. Quorum and holds have their own places."""
     glyph = context.glyphs
     conditions = +context.tally.counts
-    others: list[Part] = []
-    failed = next((each for each in context.problems if each.source is Source.FAILED), None)
-    has_outage = not BROKEN.isdisjoint(conditions)
+    others: list[TextPart] = []
+    failed = next((each for each in context.problems if each.source is ProblemSource.FAILED_OPERATION), None)
+    has_outage = not BROKEN_CONDITIONS.isdisjoint(conditions)
     if failed is not None and (room >= ROOM_FOR_ALL or not has_outage):
         others.append((f"  {glyph['error']} {failed.subject} {failed.state}", "bold role-error"))
     if notices := len(context.store.notices):
@@ -90,12 +90,12 @@ def problem_parts(context: Context, room: int) -> list[Part]:
 def counted_condition(context: Context, text: str) -> Condition | None:
     """Return the condition whose sign or count in the top line is this text."""
     for each, count in (+context.tally.counts).items():
-        if text in (sign_of(each, context.glyphs), f"{count} {each.words(count)}"):
+        if text in (sign_of(each, context.glyphs), f"{count} {each.label(count)}"):
             return each
     return None
 
 
-def selection_parts(context: Context, *, shows_cursor: bool) -> list[Part]:
+def selection_parts(context: Context, *, shows_cursor: bool) -> list[TextPart]:
     """Return which nodes the keys act on, unless the view shows that."""
     if context.marks:
         hidden = f" ({len(context.hidden)} hidden)" if context.hidden else ""
@@ -105,7 +105,7 @@ def selection_parts(context: Context, *, shows_cursor: bool) -> list[Part]:
     return [(f"  {context.glyphs['closed']} {context.current}", "bold")]
 
 
-def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[Part]:
+def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[TextPart]:
     """Return the margin of the raft group that has the least, whatever the reason is that voters are missing."""
     if not groups:
         return []
@@ -122,7 +122,7 @@ def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[Part]:
     return [(f" quorum {counts}{spare}", "" if worst.healthy == worst.voters else "role-warning")]
 
 
-def banner_parts(context: Context, width: int) -> tuple[list[Part], list[Part]]:
+def banner_parts(context: Context, width: int) -> tuple[list[TextPart], list[TextPart]]:
     """Return why the engine is unreachable and the keys that help. If it is reachable, return the past moment that
     is shown, if any. A long reason is cut; one of the keys shows all of it."""
     link = context.store.link
@@ -143,7 +143,7 @@ def banner_parts(context: Context, width: int) -> tuple[list[Part], list[Part]]:
     )
 
 
-def _keys(context: Context, *named: tuple[str, str]) -> list[Part]:
+def _keys(context: Context, *named: tuple[str, str]) -> list[TextPart]:
     """Return the keys of actions, each with a word. They are buttons for the mouse."""
     return [
         part
@@ -152,13 +152,13 @@ def _keys(context: Context, *named: tuple[str, str]) -> list[Part]:
     ]
 
 
-def past_parts(context: Context, width: int) -> tuple[list[Part], list[Part]]:
+def past_parts(context: Context, width: int) -> tuple[list[TextPart], list[TextPart]]:
     """Return the past moment shown, its age, and the keys to leave it. Empty in the present."""
     past = context.store.past
     if past is None:
         return [], []
     ago = context.store.clock() - past.at
-    left: list[Part] = [
+    left: list[TextPart] = [
         (f" AT {units.moment(past.at, context.store.clock())} ", "reverse role-warning"),
         (f" {units.age(ago)} ago ", "bold role-warning"),
     ]
@@ -175,7 +175,7 @@ VIEWS = {"nodes": "Nodes", "consoles": "Consoles", "logs": "Logs", "operations":
 """Views with a digit key, and their names in the second line."""
 
 
-def view_parts(context: Context, shown: str, room: int) -> list[Part]:
+def view_parts(context: Context, shown: str, room: int) -> list[TextPart]:
     """Return the views with their keys, and mark the current one. If space is limited, name only that one."""
     parts = _views(context, shown, VIEWS)
     if sum(len(text) for text, _ in parts) > room:
@@ -183,8 +183,8 @@ def view_parts(context: Context, shown: str, room: int) -> list[Part]:
     return parts
 
 
-def _views(context: Context, shown: str, words: dict[str, str]) -> list[Part]:
-    parts: list[Part] = []
+def _views(context: Context, shown: str, words: dict[str, str]) -> list[TextPart]:
+    parts: list[TextPart] = []
     for name, word in words.items():
         key = context.keymap.first(f"global.{name}")
         if name == shown:
@@ -206,11 +206,11 @@ def key_parts(
     width: int,
     idle: frozenset[str] = frozenset(),
     nodes: Sequence[str] = (),
-) -> list[Part]:
+) -> list[TextPart]:
     """Return the footer: what fits these `nodes` now, the keys of the scope as far as there is room, then the global
     ones. Unavailable ones are dim, `idle` actions are left out. While the user types on a console: the keys after the
     prefix, and the key that lists them all."""
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     last = _keys_of(context, "global")
     steps = _steps(context, scope, nodes)
     entries = [*steps, *(entry for entry in _keys_of(context, scope, idle) if entry not in steps)]
@@ -232,7 +232,7 @@ def key_parts(
     return [*parts, *(part for entry in last for part in entry)]
 
 
-def _steps(context: Context, scope: str, nodes: Sequence[str]) -> list[list[Part]]:
+def _steps(context: Context, scope: str, nodes: Sequence[str]) -> list[list[TextPart]]:
     """Return the keys for what can be done with these nodes. The view of operations has its own."""
     if not nodes or scope == "operations" or f"{scope}.all" not in BY_ID:
         return []
@@ -242,14 +242,14 @@ def _steps(context: Context, scope: str, nodes: Sequence[str]) -> list[list[Part
     return [_entry(context, action, word) for action, word in steps if action and context.keymap.first(action.id)]
 
 
-def _keys_of(context: Context, scope: str, idle: frozenset[str] = frozenset()) -> list[list[Part]]:
+def _keys_of(context: Context, scope: str, idle: frozenset[str] = frozenset()) -> list[list[TextPart]]:
     shown = (each for each in ACTIONS if each.footer and each.scope == scope and not each.call.startswith("act("))
     return [
         _entry(context, each, each.footer) for each in shown if context.keymap.first(each.id) and each.id not in idle
     ]
 
 
-def _entry(context: Context, action: Action, word: str) -> list[Part]:
+def _entry(context: Context, action: Action, word: str) -> list[TextPart]:
     off = "dim role-muted" if context.disabled(action) else ""
     style = off or ("bold role-write" if action.acts else "bold role-busy")
     return [(f" {context.keymap.first(action.id)}", style), (f" {word} ", off)]

@@ -11,7 +11,7 @@ from textual.message import Message
 from textual.timer import Timer
 from textual.worker import Worker
 
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.context import Context, context_of
 from plasmatui.ui.screens import work
 from plasmatui.ui.screens.messages import BarsChanged
@@ -121,7 +121,7 @@ class View(Vertical):
         """Return the ids of actions that would do nothing now. The footer leaves them out."""
         return frozenset()
 
-    def crumbs(self) -> list[Part]:
+    def crumbs(self) -> list[TextPart]:
         """Return the view's part of the second line."""
         return []
 

@@ -6,7 +6,7 @@ import re
 from itertools import cycle, zip_longest
 
 from plasmatui.base.pages import LINK
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.lines import TextLine, TextPart, text_line
 
 _STANDS_ALONE = re.compile(r"#|```|    |[-*] |\d+\. |$")
 _PICTURE = re.compile(r"!\[([^\]]*)\]\([^)]*\)")
@@ -66,7 +66,7 @@ def _prose(text: str, number: int) -> TextLine:
     """Return text with its links. The first link to one of our pages can be followed."""
     text = _PICTURE.sub(r"(picture: \1)", text)
     targets = [found[2] for found in LINK.finditer(text) if re.match(r"([\w./-]*\.md)?(#|$)", found[2])]
-    parts: list[Part] = []
+    parts: list[TextPart] = []
     end = 0
     for found in LINK.finditer(text):
         parts += [*_marked(text[end : found.start()]), (found[1].replace("`", ""), "underline role-busy")]
@@ -75,7 +75,7 @@ def _prose(text: str, number: int) -> TextLine:
     return text_line(*parts, key=f"{number} {targets[0]}" if targets else "")
 
 
-def _marked(text: str) -> list[Part]:
+def _marked(text: str) -> list[TextPart]:
     """Return text with styles in the place of backticks and asterisks."""
     styles = cycle(("", "role-ok", "role-ok", "bold"))
     return [(piece, style) for piece, style in zip(_MARKED.split(text), styles, strict=False) if piece]
@@ -97,7 +97,7 @@ def _table(rows: list[str], number: int, room: int) -> list[TextLine]:
         widths = [2] * len(widths)
     lines: list[TextLine] = []
     for row in cells:
-        parts: list[Part] = []
+        parts: list[TextPart] = []
         for cell, width in zip(row, widths, strict=False):
             parts += [(text, style if lines else "role-muted") for text, style in cell.parts]
             parts.append((" " * max(2, width + 2 - len(cell.plain)), ""))

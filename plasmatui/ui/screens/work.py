@@ -17,7 +17,7 @@ Work = Coroutine[object, object, None]
 
 def tell(owner: Widget, text: str, severity: str = "information") -> None:
     """Show a toast. Its text is never markup."""
-    shown = context_of(owner).glyphs.text(text)
+    shown = context_of(owner).glyphs.to_displayable(text)
     if severity in ("warning", "error"):
         owner.app.notify(shown, severity="error" if severity == "error" else "warning", timeout=READING, markup=False)
     else:

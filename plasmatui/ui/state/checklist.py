@@ -7,7 +7,7 @@ from collections.abc import Iterable
 import msgspec
 
 from plasmatui.model.checks import CHECKS, Check, CheckAnswer
-from plasmatui.report.checks import WORST_FIRST
+from plasmatui.report.checks import STATES_WORST_FIRST
 
 
 class Seen(msgspec.Struct, frozen=True):
@@ -54,7 +54,7 @@ class Checklist(msgspec.Struct):
     def worst(self, ids: Iterable[str]) -> Seen | None:
         """Return the worst of these answers, None if there is none."""
         found = [self.seen[each] for each in ids if each in self.seen]
-        return min(found, key=lambda each: WORST_FIRST.index(each.answer.state), default=None)
+        return min(found, key=lambda each: STATES_WORST_FIRST.index(each.answer.state), default=None)
 
 
 def rank(checklist: Checklist, check: Check) -> int:
@@ -64,5 +64,5 @@ def rank(checklist: Checklist, check: Check) -> int:
     seen = checklist.seen.get(check.id)
     if seen is None:
         return 4
-    place = WORST_FIRST.index(seen.answer.state)
+    place = STATES_WORST_FIRST.index(seen.answer.state)
     return place if place < 3 else place + 2

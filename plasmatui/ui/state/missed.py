@@ -11,7 +11,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.past import FaultHistory, PastFault
 from plasmatui.model.words import OperationState, Severity
-from plasmatui.report.operation import node_set, order_text
+from plasmatui.report.operation import node_set_of, operation_title
 
 SHOWN = 6
 """Lines that are shown. Further ones are counted."""
@@ -31,8 +31,8 @@ def missed(
     bad, good = list[str](), list[str]()
     for record in sorted((each for each in operations if each.end > since), key=lambda each: each.number):
         failed = [node.node for node in record.nodes if node.state is OperationState.FAILED]
-        head = f"operation {record.number} {order_text(record)}"
-        nodes = node_set(record)
+        head = f"operation {record.number} {operation_title(record)}"
+        nodes = node_set_of(record)
         (bad if failed else good).append(
             f"{head} failed on {fold(failed)}" if failed else f"{head} {nodes}: {record.state}"
         )

@@ -60,7 +60,7 @@ class Notifier:
         help_ = f"\n{self._context.keymap.first('global.problems')}: what to do"
         told = [(severity, text + (help_ if severity == "error" else "")) for severity, text in told]
         if len(self._failing) == 1:
-            self._toasts[self._failing.pop()] = self._context.glyphs.text(dict(told)["error"])
+            self._toasts[self._failing.pop()] = self._context.glyphs.to_displayable(dict(told)["error"])
         self._failing.clear()
         return [(text, severity) for severity, text in told]
 

@@ -13,7 +13,7 @@ from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Lifecycle, Power
-from plasmatui.report.conditions import BROKEN, MOVING, Condition, Work, condition_of
+from plasmatui.report.conditions import BROKEN_CONDITIONS, BUSY_CONDITIONS, Condition, NodeActivity, condition_of
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.state.store import Store
 
@@ -47,10 +47,10 @@ class Tally:
         self.lively: set[str] = set()
         self.silenced: set[str] = set()
         self.workloads: dict[str, list[WorkloadFacts]] = {}
-        self._seen: dict[str, tuple[NodeState | None, Work | None, NodeServices | None]] = {}
+        self._seen: dict[str, tuple[NodeState | None, NodeActivity | None, NodeServices | None]] = {}
         self._shares: dict[str, _Share] = {}
 
-    def update(self, store: Store, works: Mapping[str, Work]) -> None:
+    def update(self, store: Store, works: Mapping[str, NodeActivity]) -> None:
         """The store's values are immutable, so one that is still the same object has not changed."""
         for name in self._seen.keys() - store.nodes.keys():
             self._remove(name)
@@ -64,7 +64,7 @@ class Tally:
             self._seen[name] = (state, work, services)
             self._add(store.state(name), work, services)
 
-    def _add(self, state: NodeState, work: Work | None, services: NodeServices | None) -> None:
+    def _add(self, state: NodeState, work: NodeActivity | None, services: NodeServices | None) -> None:
         name, system, revision = state.name, state.facts.system, revision_of(state)
         is_nixos = system is not None and system.kind is SystemKind.NIXOS
         condition = self.conditions[name] = condition_of(state, work)
@@ -77,7 +77,7 @@ class Tally:
             self.unread.add(name)
         if system is not None and system.kind not in _OURS:
             self.foreign.add(name)
-        if condition in MOVING or (condition in BROKEN and shows_stopped_boot(state)):
+        if condition in BUSY_CONDITIONS or (condition in BROKEN_CONDITIONS and shows_stopped_boot(state)):
             self.lively.add(name)
         if state.findings and state.finding(PART_SILENCED):
             self.silenced.add(name)
@@ -99,7 +99,7 @@ class Tally:
             self.revisions[revision] += sign
 
 
-def _is_same_row(before: Work | None, work: Work | None) -> bool:
+def _is_same_row(before: NodeActivity | None, work: NodeActivity | None) -> bool:
     """The times of an operation's other nodes change often, and no sum depends on them."""
     if before is None or work is None:
         return False
@@ -117,7 +117,7 @@ def _may_run_a_system(state: NodeState) -> bool:
     return state.holds_system or (state.power.value is Power.ON and state.stage is None)
 
 
-def _expected_services(state: NodeState, work: Work | None, node: NodeServices | None) -> tuple[Health, ...]:
+def _expected_services(state: NodeState, work: NodeActivity | None, node: NodeServices | None) -> tuple[Health, ...]:
     """Return the status of each service that should answer. Those of a machine that is off, drained or being installed
     need not."""
     missed = {finding.id for finding in state.findings}

@@ -8,14 +8,14 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.progress import times_of
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState
-from plasmatui.report.conditions import Work, work_of
+from plasmatui.report.conditions import NodeActivity, activity_of
 
 
 class WorkIndex:
     """After `update`, `work` equals `works(operations)`. It is replaced when it changes, and never changed in place."""
 
     def __init__(self) -> None:
-        self.work: Mapping[str, Work] = {}
+        self.work: Mapping[str, NodeActivity] = {}
         self._records: dict[int, OperationRecord] = {}
         self._rows: dict[str, dict[int, NodeRecord]] = {}
         self._times: dict[int, Mapping[Phase, float]] = {}
@@ -32,7 +32,7 @@ class WorkIndex:
             if record is not self._records.get(number):
                 changed |= self._take(record)
         if changed:
-            renewed = {name: work_of(self.parts_of(name), self._times) for name in changed}
+            renewed = {name: activity_of(self.parts_of(name), self._times) for name in changed}
             self.work = {name: work for name, work in {**self.work, **renewed}.items() if work is not None}
 
     def _forget(self, record: OperationRecord) -> set[str]:

@@ -14,7 +14,7 @@ from textual.geometry import Region
 from textual.strip import Strip
 from textual.widget import Widget
 
-from plasmatui.report.lines import Part, TextLine, clean_parts
+from plasmatui.report.lines import TextLine, TextPart, sanitise_parts
 from plasmatui.ui.lines import Clicked, shorter
 from plasmatui.ui.widgets.drawing import Styles
 
@@ -38,11 +38,11 @@ _JOINTS: Final = {
     _UP | _LEFT | _RIGHT: "┴",
     _UP | _DOWN | _LEFT | _RIGHT: "┼",
 }
-Title = tuple[tuple[Part, ...], tuple[Part, ...]]
+Title = tuple[tuple[TextPart, ...], tuple[TextPart, ...]]
 """The words at the left and at the right end of a top border."""
 
 
-def title_parts(left: Sequence[Part], right: Sequence[Part], width: int) -> list[Part]:
+def title_parts(left: Sequence[TextPart], right: Sequence[TextPart], width: int) -> list[TextPart]:
     """Return a top border without its corners. The right words are left out if both do not fit."""
     title = shorter(TextLine(tuple(left)), width - 2).parts
     rest = width - 2 - sum(cell_len(text) for text, _ in title)
@@ -88,15 +88,15 @@ class Frames(Widget):
         child.styles.offset = inner.offset
         child.styles.width, child.styles.height = inner.size
 
-    def entitle(self, child: Widget, left: Sequence[Part], right: Sequence[Part] = ()) -> None:
-        title = (clean_parts(left), clean_parts(right))
+    def entitle(self, child: Widget, left: Sequence[TextPart], right: Sequence[TextPart] = ()) -> None:
+        title = (sanitise_parts(left), sanitise_parts(right))
         if title != self._titles.get(child):
             self._titles[child] = title
             if box := self.boxes.get(child):
                 self._move(child)
                 self.refresh(Region(box.x, box.y, box.width, 1))
 
-    def _title_of(self, child: Widget) -> list[Part]:
+    def _title_of(self, child: Widget) -> list[TextPart]:
         return title_parts(*self._titles.get(child, ((), ())), self.boxes[child].width - 2)
 
     def on_click(self, event: events.Click) -> None:
@@ -114,7 +114,7 @@ class Frames(Widget):
         if y not in self._borders:
             self._borders[y] = _border_line(tuple(self.boxes.values()), y)
         borders = self._borders[y]
-        parts: list[Part] = []
+        parts: list[TextPart] = []
         end = 0
         for child, box in sorted(self.boxes.items(), key=lambda each: each[1].x):
             if box.y == y:
@@ -143,7 +143,7 @@ def _border_line(boxes: Sequence[Region], y: int) -> str:
     return "".join(_JOINTS[each] for each in arms)
 
 
-def entitle(content: Widget, left: Sequence[Part], right: Sequence[Part] = ()) -> None:
+def entitle(content: Widget, left: Sequence[TextPart], right: Sequence[TextPart] = ()) -> None:
     """Set the title of the box in which a widget stands, if that is one of `Frames`."""
     if isinstance(content.parent, Frames):
         content.parent.entitle(content, left, right)

@@ -18,7 +18,7 @@ from textual.scroll_view import ScrollView
 from textual.strip import Strip
 
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.lines import Part
+from plasmatui.report.lines import TextPart
 from plasmatui.ui.widgets.cell_layout import CellLayout, Shape
 from plasmatui.ui.widgets.drawing import Styles, fit
 
@@ -36,10 +36,10 @@ class Face(msgspec.Struct, frozen=True):
     style: str
     loud: bool = False
     corner: str = ""
-    state: Part = ("", "")
+    state: TextPart = ("", "")
     detail: str = ""
     progress: float | None = None
-    lines: tuple[tuple[Part, ...], ...] = ()
+    lines: tuple[tuple[TextPart, ...], ...] = ()
 
 
 class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
@@ -180,9 +180,9 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         """Return a style on the background of a component class."""
         return self._styles.over(f"cellgrid--{ground}", style) if ground else self._styles[style]
 
-    def _card_line(self, name: str, face: Face, line: int, *, here: bool, marked: bool) -> list[Part]:
+    def _card_line(self, name: str, face: Face, line: int, *, here: bool, marked: bool) -> list[TextPart]:
         glyph, room = self._glyphs, self.cells.room.width
-        edge: Part = (
+        edge: TextPart = (
             glyph["cursor" if here else "edge"],
             face.style if face.loud else "bold" if here else "role-muted",
         )
@@ -191,7 +191,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             title = fit(name, min(cell_len(name), room - 2 - len(mark)))
             rest = room - 2 - cell_len(title) - len(mark)
             corner = fit(face.corner if cell_len(face.corner) < rest else "", rest, "right")
-            named: Part = (title, f"bold {face.style}" if face.loud else "bold")
+            named: TextPart = (title, f"bold {face.style}" if face.loud else "bold")
             return [edge, (f"{face.sign} ", face.style), named, (mark, "bold role-mark"), (f"{corner} ", "role-muted")]
         if face.lines or line > 2:
             parts = face.lines[line - 1] if line <= len(face.lines) else ()

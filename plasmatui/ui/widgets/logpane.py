@@ -20,7 +20,7 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from plasmatui.model.boot import LogLine
-from plasmatui.report.lines import Part, TextLine
+from plasmatui.report.lines import TextLine, TextPart
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.widgets.cells import restyle
 from plasmatui.ui.widgets.drawing import Flush, Styles, shortened
@@ -55,7 +55,7 @@ class LogPane(Widget, can_focus=True):
     class Moved(Message):
         """The cursor moved, or the widget follows again."""
 
-    def __init__(self, shown_as: Callable[[LogLine], list[Part]], *, hz: float = 5.0) -> None:
+    def __init__(self, shown_as: Callable[[LogLine], list[TextPart]], *, hz: float = 5.0) -> None:
         super().__init__()
         self._shown_as = shown_as
         self.lines: list[LogLine] = []
@@ -64,7 +64,7 @@ class LogPane(Widget, can_focus=True):
         self.pattern: re.Pattern[str] | None = None
         self._top = 0
         self._cursor = 0
-        self._edge: dict[int, Part] = {}
+        self._edge: dict[int, TextPart] = {}
         self._rows: list[Row] = []
         self._styles = Styles(self)
         self._flush = Flush(self, self._draw, hz)
@@ -114,7 +114,7 @@ class LogPane(Widget, can_focus=True):
             self._empty = text
             self.redraw()
 
-    def set_edge(self, edge: dict[int, Part]) -> None:
+    def set_edge(self, edge: dict[int, TextPart]) -> None:
         """Set the marks at the right edge, by row: a character and its role."""
         if edge != self._edge:
             self._edge = edge

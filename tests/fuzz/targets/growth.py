@@ -16,11 +16,11 @@ from typing import Final
 from plasmatui.inventory.nodesets import NodeSetError, resolve
 from plasmatui.inventory.text.tree import parse
 from plasmatui.model.node import Node
-from plasmatui.nix.failures import explain
+from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.grub import parse_menu
 from plasmatui.nix.json_log import BuildLog
-from plasmatui.nix.progress import AnywhereProgress
-from plasmatui.report.log_fields import field_parts
+from plasmatui.nix.progress import NixosAnywhereParser
+from plasmatui.report.log_fields import colour_log_fields
 from plasmatui.text import clean_text, decode
 from plasmatui.ui.console.vt import Vt
 from plasmatui.watch.console.reader import ConsoleReader
@@ -94,7 +94,7 @@ def _console(raw: bytes) -> None:
 
 
 def _anywhere(raw: bytes) -> None:
-    progress = AnywhereProgress()
+    progress = NixosAnywhereParser()
     progress.feed(raw)
     progress.finish()
 
@@ -147,11 +147,11 @@ TARGETS: Final = (
     _target("console", data.consoles, _console, 500),
     _target("screen", data.consoles, _screen),
     _target("text", data.consoles, lambda raw: clean_text(decode(raw), 200, 50)),
-    _target("log-fields", partial(logs.corpus, "nginx-access"), lambda raw: field_parts(decode(raw))),
+    _target("log-fields", partial(logs.corpus, "nginx-access"), lambda raw: colour_log_fields(decode(raw))),
     _target("nixos-anywhere", _tools, _anywhere),
     _target("nix-log", _tools, _build),
     _target("grub-menu", _menus, lambda raw: parse_menu(decode(raw), {})),
-    _target("failures", _tools, lambda raw: explain(1, raw)),
+    _target("failures", _tools, lambda raw: explain_failure(1, raw)),
     _target("yaml", _yaml, lambda raw: parse(decode(raw))),
     _target("node-set", lambda: [b"node[01-03],@worker!node04"], _nodes),
 )

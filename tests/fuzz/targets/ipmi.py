@@ -16,10 +16,10 @@ from unittest import mock
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import decoders as helper_module
 from plasmatui.bmc.ipmi.decoders import Helpers
-from plasmatui.bmc.ipmi.handshake import Logon
+from plasmatui.bmc.ipmi.handshake import LoginHandshake
 from plasmatui.bmc.ipmi.rmcp import LogonError, Reply, SessionLostError
 from plasmatui.bmc.ipmi.session import Session as OurSession
-from plasmatui.bmc.ipmi.sockets import Sockaddr, channels
+from plasmatui.bmc.ipmi.sockets import Sockaddr, current_socket_pool
 from plasmatui.bmc.ipmi.sol import SolLink, Timer
 from plasmatui.inventory.secrets import Secret
 from plasmatui.sim.bmc import rmcp
@@ -75,7 +75,7 @@ class _Peer:
 
 
 class _Wire:
-    """In place of a `Channel`: what is sent waits to be delivered."""
+    """In place of a `SharedSocket`: what is sent waits to be delivered."""
 
     port = 0
 
@@ -95,12 +95,12 @@ class _Conversation:
         self.meddle = meddle
         self.wire = _Wire()
         self.peer = _Peer()
-        join = channels().join
+        join = current_socket_pool().attach
         try:
-            channels().join = lambda *_: self.wire  # type: ignore[method-assign, assignment, return-value]
-            self.session = OurSession(socket.AF_INET, PEER, Logon(USER, PASSWORD))
+            current_socket_pool().attach = lambda *_: self.wire  # type: ignore[method-assign, assignment, return-value]
+            self.session = OurSession(socket.AF_INET, PEER, LoginHandshake(USER, PASSWORD))
         finally:
-            channels().join = join  # type: ignore[method-assign]
+            current_socket_pool().attach = join  # type: ignore[method-assign]
         self.seen: list[bytes] = []
 
     def go(self) -> None:
@@ -116,7 +116,7 @@ class _Conversation:
         raise AssertionError(f"more than {STEPS} packets for one logon")
 
     def deliver(self, packet: bytes) -> None:
-        """As `Channel` does: what cannot be read is dropped."""
+        """As `SharedSocket` does: what cannot be read is dropped."""
         if 16 <= len(packet) <= 4096:
             try:
                 self.session.packet_received(packet)
@@ -157,17 +157,17 @@ async def _logon(random: Random) -> None:
     talk = _Conversation(random, meddle)
     try:
         talk.go()
-        if talk.session._opened.done():
-            error = talk.session._opened.exception()
+        if talk.session._login_result.done():
+            error = talk.session._login_result.exception()
             if error is None:
-                assert talk.session.up
+                assert talk.session.is_open
                 assert talk.session.privilege == 2
             else:
                 assert isinstance(error, LogonError)
                 assert is_clean(str(error)), error
     finally:
         talk.session.drop("end")
-    assert not talk.session.up
+    assert not talk.session.is_open
 
 
 def forged(data: bytes) -> None:
@@ -180,10 +180,10 @@ async def _forged(random: Random) -> None:
     said: list[bytes] = []
     try:
         talk.go()
-        assert talk.session.up, "an honest logon fails"
+        assert talk.session.is_open, "an honest logon fails"
         talk.session.sol_handler = said.append
         for _ in range(6):
-            task = asyncio.ensure_future(talk.session.exchange(0, 1, limit=5.0))
+            task = asyncio.ensure_future(talk.session.exchange(0, 1, timeout=5.0))
             await asyncio.sleep(0)
             for packet in talk.some():
                 talk.deliver(packet)
@@ -208,7 +208,7 @@ async def _lies(random: Random) -> None:
         talk.go()
         talk.session.sol_handler = lambda _: None
         for _ in range(4):
-            task = asyncio.ensure_future(talk.session.exchange(0, 1, limit=5.0))
+            task = asyncio.ensure_future(talk.session.exchange(0, 1, timeout=5.0))
             await asyncio.sleep(0)
             for _ in range(random.randint(1, 6)):
                 kind = random.choice((0, 1, 2, 3, 0x10, 0x11, 0x13, 0x15, 0x3F))
@@ -224,7 +224,7 @@ async def _lies(random: Random) -> None:
                 talk.session.interrupt()
             await asyncio.wait((task,))
             assert isinstance(task.exception(), SessionLostError | None), task.exception()
-            if not talk.session.up:
+            if not talk.session.is_open:
                 break
     finally:
         talk.session.drop("end")
@@ -282,14 +282,14 @@ def console(data: bytes) -> None:
         packet = data[place : place + length]
         place += max(1, length)
         came += max(0, len(packet) - 4)
-        link.received(packet)
+        link.on_payload(packet)
         if random.random() < 0.3:
             link.write(random.randbytes(random.choice((0, 1, 300))))
         if random.random() < 0.1:
             link.send_break()
         if random.random() < 0.4:
             later.fire()
-        assert link.queued >= 0
+        assert link.queued_bytes >= 0
         assert len(later.calls) <= 1
     assert got <= came
     assert ended <= 1
@@ -306,7 +306,7 @@ class _Liar:
         self.asked = 0
 
     async def command(
-        self, netfn: int, command: int, data: bytes = b"", *, limit: float = 0, lun: int = 0, bridge: Any = None
+        self, netfn: int, command: int, data: bytes = b"", *, timeout: float = 0, lun: int = 0, bridge: Any = None
     ) -> Reply:
         self.asked += 1
         random = self._random
@@ -359,7 +359,7 @@ class _Liar:
 
 def records(data: bytes) -> None:
     """SDR, SEL and FRU of a BMC that draws them by lot: what is clean, or one error; and an end."""
-    with mock.patch.object(helper_module, "COMMANDS", 400):
+    with mock.patch.object(helper_module, "MAX_COMMANDS_PER_READING", 400):
         hostile.world().run(_records(Random(data)))
 
 

@@ -13,14 +13,14 @@ import msgspec
 from plasmatui.model.command import Commands
 from plasmatui.nix.configuration import parse_configuration
 from plasmatui.nix.disks.disks import parse_disks
-from plasmatui.nix.failures import explain
-from plasmatui.nix.flake import parse_built, parse_metadata, parse_names, parse_outputs
-from plasmatui.nix.generations import parse_links, parse_list
+from plasmatui.nix.failures import explain_failure
+from plasmatui.nix.flake import parse_build_result, parse_metadata, parse_names, parse_output_paths
+from plasmatui.nix.generations import parse_generation_list, parse_profile_links
 from plasmatui.nix.grub import parse_environment, parse_menu
 from plasmatui.nix.json_log import BuildLog
-from plasmatui.nix.nixos_anywhere import parse_help, parse_installer, parse_mounted
-from plasmatui.nix.progress import AnywhereProgress
-from plasmatui.nix.switching import read_outcome
+from plasmatui.nix.nixos_anywhere import is_nixos_installer, parse_help, parse_root_mount
+from plasmatui.nix.progress import NixosAnywhereParser
+from plasmatui.nix.switching import parse_switch_outcome
 from plasmatui.nix.tools import OutputError
 from plasmatui.text import is_clean
 from plasmatui.watch.sources.base import Batch, Start
@@ -154,7 +154,7 @@ def tools(raw: bytes) -> None:
     """What nix, disko, nixos-anywhere and a node print: progress, facts, or "this is no such output"."""
     said: list[str] = []
     random = Random(raw)
-    build, progress = BuildLog(said.append), AnywhereProgress()
+    build, progress = BuildLog(said.append), NixosAnywhereParser()
     place = 0
     last = -1.0
     while place < len(raw):
@@ -170,7 +170,7 @@ def tools(raw: bytes) -> None:
     progress.finish()
     shown = build.progress
     texts = (*said, *build.tail, shown.text, *shown.errors, progress.state.text, progress.state.disk)
-    failure = explain(random.choice((None, 1, 255)), raw)
+    failure = explain_failure(random.choice((None, 1, 255)), raw)
     assert failure.id
     for text in (*texts, failure.message, *failure.evidence):
         assert all(is_clean(line) for line in text.split("\n")), text[:200]
@@ -178,21 +178,21 @@ def tools(raw: bytes) -> None:
     text = raw.decode(errors="replace")
     for parse in (
         parse_disks,
-        parse_list,
+        parse_generation_list,
         parse_names,
-        parse_outputs,
-        parse_built,
+        parse_output_paths,
+        parse_build_result,
         parse_configuration,
         parse_metadata,
     ):
         with contextlib.suppress(OutputError):
             parse(raw)
-    for read in (parse_help, parse_links):
+    for read in (parse_help, parse_profile_links):
         with contextlib.suppress(OutputError):
             read(text)
-    parse_installer(text)
-    parse_mounted(text)
-    read_outcome(4, text)
+    is_nixos_installer(text)
+    parse_root_mount(text)
+    parse_switch_outcome(4, text)
     parse_menu(text, parse_environment(text))
 
 

@@ -28,7 +28,7 @@ from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Event, EventLine, PowerSeen
 from plasmatui.model.words import Power
-from plasmatui.nix.job import CARD, RESULT, Job
+from plasmatui.nix.job import JOB_INFO_FILE, RESULT_FILE, Job
 from plasmatui.pxe.images.store import Activation, BuildRecord, Manifest, StoreError, read_record
 from plasmatui.pxe.service.answers import Terms
 from plasmatui.pxe.service.bootcfg import BootcfgSource
@@ -294,10 +294,10 @@ def records(raw: bytes) -> None:
     """What our own programs leave behind for each other."""
     folder = scratch() / "job"
     folder.mkdir(exist_ok=True)
-    for name in (CARD, RESULT):
+    for name in (JOB_INFO_FILE, RESULT_FILE):
         (folder / name).write_bytes(raw)
     with contextlib.suppress(CommandError):
-        Job.attach(folder).ending()
+        Job.attach(folder).read_result()
     (folder / "manifest.json").write_bytes(raw)
     for kind in (Manifest, BuildRecord, Activation):
         try:

@@ -14,7 +14,7 @@ import asyncssh
 import msgspec
 
 from plasmatui.inventory.inventory import Ssh
-from plasmatui.nix.disks.layout import APPLY, Layout
+from plasmatui.nix.disks.layout import LAYOUT_NIX_FUNCTION, Layout
 from plasmatui.remote.host import Host
 from tests.lab.node.debian import build, cached
 from tests.lab.zfs import debian as zfs_debian
@@ -58,7 +58,8 @@ def evaluate(module: str) -> tuple[Layout, str]:
       lib = import {nixpkgs}/lib;
       option.options.devices = lib.mkOption {{ type = (import {disko}/lib {{ inherit lib; }}).toplevel; }};
       inherit ((lib.evalModules {{ modules = [ option ({module}).disko ]; }}).config) devices;
-    in [ ({APPLY} devices) (b.replaceStrings [ "${{{disko}/disk-deactivate}}" ] [ "" ] devices._disko) ]"""
+    in [ ({LAYOUT_NIX_FUNCTION} devices)
+         (b.replaceStrings [ "${{{disko}/disk-deactivate}}" ] [ "" ] devices._disko) ]"""
     argv = ["nix-instantiate", "--store", "dummy://", "--eval", "--strict", "--json", "--expr", expression]
     layout, script = json.loads(subprocess.run(argv, check=True, stdout=subprocess.PIPE).stdout)
     return msgspec.convert(layout, Layout), script
@@ -74,7 +75,7 @@ class Guest:
     directory: Path
 
     async def shell(self, script: str, limit: float = 900) -> str:
-        ran = await self.host.run(("bash", "-c", script), limit=limit)
+        ran = await self.host.run(("bash", "-c", script), timeout=limit)
         assert ran.status == 0, ran.err.decode()[-3000:]
         return ran.out.decode()
 

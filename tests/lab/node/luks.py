@@ -13,7 +13,7 @@ from pathlib import Path
 import plasmatui
 from plasmatui.inventory import initrd
 from plasmatui.inventory.loader import load
-from plasmatui.nix.extra_files import initrd_host_key
+from plasmatui.nix.extra_files import ensure_initrd_host_key
 from tests.lab.node import debian
 from tests.lab.node.units import provisioning_unit
 
@@ -63,7 +63,7 @@ def write_keys_and_initrd(inventory: Path, built: Path) -> None:
         "/etc/ssh/sshd_config": f"{SSHD_CONFIG}KexAlgorithms curve25519-sha256\n",
         "/etc/ssh/authorized_keys.d/root": Path("key.pub").read_text(),
         "/etc/systemd/network/10-provisioning.network": provisioning_unit(load(inventory), "node01"),
-        initrd.HOST_KEY_PATH: initrd_host_key(secrets).decode(),
+        initrd.HOST_KEY_PATH: ensure_initrd_host_key(secrets).decode(),
         f"/usr{initrd.COMMAND}": f"#!/bin/bash\ndevice={DEVICE} mapping=crypted\n{_SCRIPT.read_text()}",
     }
     for path, text in files.items():

@@ -12,7 +12,7 @@ from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder, Recove
 from plasmatui.model.step import Phase as OperationPhase
 from plasmatui.model.step import PhaseState
 from plasmatui.model.words import PowerAction
-from plasmatui.remote.node_command import UNIT
+from plasmatui.remote.node_command import COMMAND_UNIT
 from plasmatui.sim.host.busy import work_in_progress
 from tests.support.days.truth import faults_of, is_half_upgraded, serves, spare_voters, votes, why_busy, works
 
@@ -94,7 +94,7 @@ class Acts:
 
     def _runs_command(self, node):
         host = self._site.machines[node].host
-        return host is not None and host.units.is_active(UNIT)
+        return host is not None and host.units.is_active(COMMAND_UNIT)
 
     def _check_system(self, node):
         """A boot starts the staged system, and ends the tested one."""

@@ -35,10 +35,10 @@ WORKER_SERVICES = ("prismnet",)
 
 HOUSEKEEPING = (
     (log_files, "QUIET_TICK"),
-    (loop_meter, "INTERVAL"),
-    (suspension, "PACE"),
-    (boot_watch, "KEEP"),
-    (boot_tracker, "LOOK"),
+    (loop_meter, "SAMPLE_INTERVAL"),
+    (suspension, "CHECK_INTERVAL"),
+    (boot_watch, "JOURNAL_WRITE_INTERVAL"),
+    (boot_tracker, "STALL_CHECK_INTERVAL"),
 )
 """Intervals of a fraction of a second, which are half of an idle engine's work. No verdict depends on them."""
 

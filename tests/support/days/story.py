@@ -9,10 +9,10 @@ import time
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.interfaces import ClientId
-from plasmatui.engine.process.previous_engine import ALIVE_PACE
+from plasmatui.engine.process.previous_engine import ALIVE_WRITE_INTERVAL
 from plasmatui.model.bmc import Device
 from plasmatui.model.operation import BootOrder, PowerOrder
-from plasmatui.operations.runner.runner import STALE
+from plasmatui.operations.runner.runner import MAX_DOWNTIME_FOR_RESUME
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.host.mounts import VAULT_SERVICES, is_vault_locked
 from plasmatui.sim.machine.faults import CATALOGUE, FaultError
@@ -150,8 +150,8 @@ class Story:
 
     def _recent_time(self):
         """Return what the wall clock showed when the engine may last have stored it."""
-        jumps = (seconds for at, seconds in self._clock_jumps if self._site.now - at < 2 * ALIVE_PACE)
-        return time.time() - max(0, sum(jumps)) - 2 * ALIVE_PACE
+        jumps = (seconds for at, seconds in self._clock_jumps if self._site.now - at < 2 * ALIVE_WRITE_INTERVAL)
+        return time.time() - max(0, sum(jumps)) - 2 * ALIVE_WRITE_INTERVAL
 
     def end_passing_faults(self):
         self.wait(max([0, *(at - self._site.now for at, _ in self._endings)]) + 1)
@@ -265,7 +265,7 @@ class Story:
 
     def _start_engine(self):
         self._site.note("An engine starts.")
-        self._judge.has_held |= time.time() - self._killed_at > STALE
+        self._judge.has_held |= time.time() - self._killed_at > MAX_DOWNTIME_FOR_RESUME
         self._site.quick.engine()
 
     # People

@@ -44,11 +44,13 @@ class Judge:
         self.found, self.plans, self._lifecycles = {}, {}, {}
         self._confirmed, self._orders, self._met = None, Counter(), defaultdict(set)
         before(patch, cli_order, "confirm", lambda plan, _: setattr(self, "_confirmed", plan))
-        begin = Runner._begin
-        patch.setattr(Runner, "_begin", lambda *arguments, **options: self._begun(begin(*arguments, **options)))
+        begin = Runner._create_operation
+        patch.setattr(
+            Runner, "_create_operation", lambda *arguments, **options: self._begun(begin(*arguments, **options))
+        )
         before(patch, NodeWork, "run", self._work_begins)
-        before(patch, NodeWork, "_perform", lambda work, record, _: self._step_begins(work, record))
-        before(patch, NodeWork, "skip", lambda work, id_, *_: self._met[work.number, work.node].add(id_))
+        before(patch, NodeWork, "_execute_step", lambda work, record, _: self._step_begins(work, record))
+        before(patch, NodeWork, "skip_step", lambda work, id_, *_: self._met[work.operation_number, work.node].add(id_))
         for method in ("order", "set_flags"):
             before(patch, Machine, method, lambda machine, *_: self._orders.update([machine.name]))
         patch.setattr(main, "write_crash_file", lambda error: self._crashed("command", error))
@@ -77,11 +79,15 @@ class Judge:
         return record
 
     def _work_begins(self, work, _):
-        self._lifecycles.setdefault((work.number, work.node), work.site.state(work.node).lifecycle)
+        self._lifecycles.setdefault((work.operation_number, work.node), work.site.state(work.node).lifecycle)
 
     def _step_begins(self, work, step):
         """A node is disturbed only by steps that its confirmed plan listed, with no drain left out."""
-        plan, met, where = self.plans[work.number], self._met[work.number, work.node], f"{work.number} {work.node}"
+        plan, met, where = (
+            self.plans[work.operation_number],
+            self._met[work.operation_number, work.node],
+            f"{work.operation_number} {work.node}",
+        )
         met.add(step.id)
         listed = [each for node in plan.nodes if node.node == work.node for each in node.steps]
         ids = [each.id for each in listed]
@@ -93,7 +99,7 @@ class Judge:
                 self.fail(f"{plan.order.brief()} leaves out its drain", f"{where}: {sorted(drains - met)}")
             # The plan of a retry may wrongly leave the drain out, too.
             needed = {each.id for each in work._steps.values() if each.effect in DRAINS}
-            was_active = self._lifecycles[work.number, work.node] is Lifecycle.ACTIVE
+            was_active = self._lifecycles[work.operation_number, work.node] is Lifecycle.ACTIVE
             if isinstance(plan.order, DecommissionOrder | ReprovisionOrder) and was_active and needed - met:
                 self.fail(f"{plan.order.brief()} cuts the power of an active node", where)
 

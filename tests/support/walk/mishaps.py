@@ -21,7 +21,7 @@ class Mishaps:
         self.countdown, self._skew, self._edited = 0, 0.0, None
         clock = time.time
         time.time = lambda: clock() + self._skew  # the site's loop puts the real clock back at its end
-        for method in ("look", "act"):
+        for method in ("run_read_step", "run_change_step"):
             before(patch, NodeWork, method, self._step_begins)
 
     def _step_begins(self, *_):

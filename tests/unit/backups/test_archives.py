@@ -30,7 +30,7 @@ from plasmatui.backups.manifest import (
 from plasmatui.backups.verify import check_list, verify_part
 from plasmatui.backups.writer import begin
 from plasmatui.base.files import write_atomic
-from plasmatui.operations.backup.node_data import create_argv, extract_argv
+from plasmatui.operations.backup.node_data import tar_create_argv, tar_extract_argv
 
 CODECS = ["gzip", pytest.param("zstd", marks=pytest.mark.needs("zstd"))]
 WHEN = "2026-11-28T04:30:00+00:00"
@@ -74,7 +74,7 @@ def test_what_tar_makes_of_a_directory_comes_back_as_it_was(tmp_path: Path, code
         (data / name).write_bytes(name.encode() if name != "empty" else b"")
     (data / "current").symlink_to("raft/log")
     os.link(data / "raft" / "log", data / "raft" / "deep" / "same")
-    made = subprocess.run(create_argv(str(data), codec), capture_output=True, check=True).stdout
+    made = subprocess.run(tar_create_argv(str(data), codec), capture_output=True, check=True).stdout
     path = tmp_path / f"chainfire.tar.{'zst' if codec == 'zstd' else 'gz'}"
     path.write_bytes(made)
     contents = verify_part(tmp_path, part_of(path, str(data)), quiet)
@@ -82,7 +82,7 @@ def test_what_tar_makes_of_a_directory_comes_back_as_it_was(tmp_path: Path, code
     assert {each.kind for each in contents.members} == {"file", "directory", "symlink", "link"}
     back = tmp_path / "back"
     back.mkdir()
-    subprocess.run(extract_argv(str(back), codec), input=made, check=True)
+    subprocess.run(tar_extract_argv(str(back), codec), input=made, check=True)
     checked = ("sha256sum", "--check", "--quiet", "--strict", "-")
     assert subprocess.run(checked, input=check_list(contents, str(back)), check=False).returncode == 0
     assert (back / "raft" / "log").stat().st_mode & 0o7777 == 0o600
@@ -161,7 +161,7 @@ def test_any_damage_is_found(
     directory = tmp_path_factory.mktemp("damaged")
     (directory / "chainfire").mkdir()
     (directory / "chainfire" / "log").write_bytes(bytes(range(256)) * 8)
-    argv = create_argv(str(directory / "chainfire"), codec)
+    argv = tar_create_argv(str(directory / "chainfire"), codec)
     path = directory / f"chainfire.tar.{'zst' if codec == 'zstd' else 'gz'}"
     path.write_bytes(subprocess.run(argv, capture_output=True, check=True).stdout)
     part = part_of(path)
@@ -181,7 +181,7 @@ def test_any_damage_is_found(
 def test_a_cut_archive_is_found_whatever_the_sum_says(tmp_path: Path, codec: str) -> None:
     (tmp_path / "chainfire").mkdir()
     (tmp_path / "chainfire" / "log").write_bytes(os.urandom(100_000))
-    made = subprocess.run(create_argv(str(tmp_path / "chainfire"), codec), capture_output=True, check=True).stdout
+    made = subprocess.run(tar_create_argv(str(tmp_path / "chainfire"), codec), capture_output=True, check=True).stdout
     path = tmp_path / f"chainfire.tar.{'zst' if codec == 'zstd' else 'gz'}"
     path.write_bytes(made[: len(made) // 2])
     with pytest.raises(BackupError):
@@ -197,7 +197,7 @@ def test_a_cut_archive_is_found_whatever_the_sum_says(tmp_path: Path, codec: str
 def test_damage_behind_the_last_member_is_found_whatever_the_sum_says(tmp_path: Path, codec: str, damaged) -> None:
     (tmp_path / "chainfire").mkdir()
     (tmp_path / "chainfire" / "log").write_bytes(b"entry" * 1000)
-    argv = create_argv(str(tmp_path / "chainfire"), codec)
+    argv = tar_create_argv(str(tmp_path / "chainfire"), codec)
     made = damaged(subprocess.run(argv, capture_output=True, check=True).stdout)
     path = tmp_path / f"chainfire.tar.{'zst' if codec == 'zstd' else 'gz'}"
     path.write_bytes(made)

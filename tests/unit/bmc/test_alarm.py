@@ -6,11 +6,11 @@ import asyncio
 
 import pytest
 
-from plasmatui.bmc.wakeup import Alarm
+from plasmatui.bmc.wakeup import WakeupEvent
 
 
 async def test_an_alarm_ends_the_wait_until_it_is_cleared() -> None:
-    alarm = Alarm()
+    alarm = WakeupEvent()
     alarm.set()
     await alarm.wait()
     alarm.clear()

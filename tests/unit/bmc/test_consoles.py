@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from plasmatui.bmc import consoles
-from plasmatui.bmc.consoles import BmcLine, ConsoleKeeper
+from plasmatui.bmc.consoles import BmcConsoleSource, ConsoleKeeper
 from plasmatui.bmc.controller import Backoff, BmcError
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.fleet_member import FleetOptions
@@ -21,7 +21,7 @@ from plasmatui.model.words import ConsoleStatus, Power, PowerAction
 from plasmatui.sim.rack import RackOptions
 from tests.unit.bmc.conftest import LabRack, until
 
-QUICK = FleetOptions(period=0.5, fast=0.05, backoff=Backoff(first=0.05, longest=0.2))
+QUICK = FleetOptions(poll_interval=0.5, fast_poll_interval=0.05, backoff=Backoff(first_delay=0.05, max_delay=0.2))
 
 
 class Setup:
@@ -31,10 +31,10 @@ class Setup:
         self.heard: dict[str, bytearray] = {name: bytearray() for name in rack.nodes}
         self.fleet = Fleet(rack.targets(), IpmiController, self.events.append, options=QUICK)
         self.keeper = ConsoleKeeper(
-            lambda node: BmcLine(self.fleet, node),
+            lambda node: BmcConsoleSource(self.fleet, node),
             self.events.append,
             self._data,
-            backoff=Backoff(first=0.05, longest=0.2),
+            backoff=Backoff(first_delay=0.05, max_delay=0.2),
         )
 
     def _data(self, node: str, data: bytes) -> None:
@@ -47,7 +47,7 @@ class Setup:
         return [e.payload.state for e in self.events if e.node == node and isinstance(e.payload, ConsoleChanged)]
 
     async def open(self) -> None:
-        self.keeper.want(frozenset(self.rack.nodes))
+        self.keeper.set_wanted(frozenset(self.rack.nodes))
         await until(lambda: all(self.status(name) is ConsoleStatus.OPEN for name in self.rack.nodes))
 
 
@@ -81,7 +81,7 @@ async def test_one_session_carries_polls_orders_and_the_console() -> None:
         await made.open()
         assert [state.status for state in made.states()][-2:] == [ConsoleStatus.CONNECTING, ConsoleStatus.OPEN]
         await made.fleet.controller("node01").order_power(PowerAction.ON)
-        assert await made.fleet.wait_power("node01", Power.ON, 5)
+        assert await made.fleet.wait_for_power("node01", Power.ON, 5)
         await until(lambda: b"login: " in made.heard["node01"], 20)
         assert made.rack.sessions == 1
         assert made.rack.nodes["node01"].ipmi.owner is not None
@@ -115,7 +115,7 @@ async def test_nothing_is_lost_on_a_network_that_loses_packets() -> None:
 
 async def test_a_held_console_is_taken_over_only_when_asked() -> None:
     async with setup(on=1, faults={"node01": "sol-held"}) as made:
-        made.keeper.want(frozenset({"node01"}))
+        made.keeper.set_wanted(frozenset({"node01"}))
         await until(lambda: made.status() is ConsoleStatus.HELD)
         assert made.keeper.state("node01").finding == "sol-in-use"
         assert made.keeper.state("node01").retry_at > 0
@@ -134,10 +134,10 @@ async def test_a_console_comes_when_what_kept_it_closed_is_over(
     monkeypatch: pytest.MonkeyPatch, fault: str, status: ConsoleStatus
 ) -> None:
     """Looking whether it is over tells nothing new meanwhile."""
-    monkeypatch.setattr(consoles, "HELD_PAUSE", 0.05)
-    monkeypatch.setattr(consoles, "UNAVAILABLE_PAUSE", 0.05)
+    monkeypatch.setattr(consoles, "IN_USE_RETRY_INTERVAL", 0.05)
+    monkeypatch.setattr(consoles, "UNAVAILABLE_RETRY_INTERVAL", 0.05)
     async with setup(on=1, faults={"node01": fault}) as made:
-        made.keeper.want(frozenset({"node01"}))
+        made.keeper.set_wanted(frozenset({"node01"}))
         await until(lambda: made.status() is status)
         finding = made.keeper.state("node01").finding
         seen = len(made.states())
@@ -165,7 +165,7 @@ async def test_a_console_taken_by_another_client_is_not_taken_back() -> None:
 
 
 async def test_a_silent_change_of_owner_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sol, "OWNER_CHECK", 0.1)
+    monkeypatch.setattr(sol, "OWNER_CHECK_INTERVAL", 0.1)
     async with setup() as made:
         await made.open()
         made.rack.nodes["node01"].ipmi.deactivate()
@@ -187,7 +187,7 @@ async def test_the_console_comes_back_after_the_bmc_lost_its_sessions() -> None:
 
 async def test_a_console_without_sol_is_unavailable_with_a_remedy() -> None:
     async with setup(faults={"node01": "sol-disabled"}) as made:
-        made.keeper.want(frozenset({"node01"}))
+        made.keeper.set_wanted(frozenset({"node01"}))
         await until(lambda: made.status() is ConsoleStatus.UNAVAILABLE)
         state = made.keeper.state("node01")
         assert state.finding == "console-silent"
@@ -199,7 +199,7 @@ async def test_a_console_without_sol_is_unavailable_with_a_remedy() -> None:
 
 async def test_a_console_waits_for_its_bmc() -> None:
     async with setup(2, on=2, faults={"node01": "bmc-slots"}) as made:
-        made.keeper.want(frozenset(made.rack.nodes))
+        made.keeper.set_wanted(frozenset(made.rack.nodes))
         await until(lambda: made.status("node02") is ConsoleStatus.OPEN)
         await until(lambda: "no free session" in made.keeper.state("node01").message)
         assert made.status("node01") is ConsoleStatus.WAITING
@@ -212,11 +212,11 @@ async def test_a_new_inventory_moves_the_console_with_its_bmc() -> None:
     async with setup(2, on=2) as made:
         await made.open()
         targets = made.rack.targets()
-        await made.fleet.retarget({"node01": targets["node01"]})
+        await made.fleet.apply_inventory({"node01": targets["node01"]})
         await until(lambda: made.status("node02") is ConsoleStatus.UNAVAILABLE)
         assert made.status("node01") is ConsoleStatus.OPEN
         assert "names no BMC" in made.keeper.state("node02").message
-        made.keeper.want(frozenset({"node01"}))
+        made.keeper.set_wanted(frozenset({"node01"}))
         with pytest.raises(BmcError, match="not open"):
             made.keeper.write("node02", b"x")
         assert [state.status for state in made.states("node01")].count(ConsoleStatus.OPEN) == 1
@@ -226,12 +226,12 @@ async def test_too_much_at_once_is_refused_as_a_whole() -> None:
     async with setup(on=1) as made:
         await made.open()
         with pytest.raises(BmcError, match="too slowly"):
-            made.keeper.write("node01", b"x" * (sol.QUEUE_LIMIT + 1))
+            made.keeper.write("node01", b"x" * (sol.MAX_QUEUED_BYTES + 1))
 
 
 async def test_a_console_of_a_controller_alone_keeps_its_session(monkeypatch: pytest.MonkeyPatch) -> None:
     """As a Redfish node has it: nothing but the console uses the session."""
-    monkeypatch.setattr(sol, "OWNER_CHECK", 0.05)
+    monkeypatch.setattr(sol, "OWNER_CHECK_INTERVAL", 0.05)
     async with LabRack(RackOptions(nodes=1, on=1)) as rack:
         bmc = rack.controller()
         ends: list[tuple[str, str]] = []

@@ -123,8 +123,8 @@ async def test_ssdp_names_another_port(monkeypatch: pytest.MonkeyPatch) -> None:
         asked.append(port)
         return RedfishService("") if port == 8443 else None
 
-    monkeypatch.setattr(protocol_detection, "redfish", redfish)
-    monkeypatch.setattr(protocol_detection, "LIMIT", 0.5)
+    monkeypatch.setattr(protocol_detection, "probe_redfish", redfish)
+    monkeypatch.setattr(protocol_detection, "PROBE_TIMEOUT", 0.5)
     made = asyncio.get_running_loop().create_datagram_endpoint(Announces, local_addr=("127.0.0.1", 0))
     transport, _ = await made
     port = transport.get_extra_info("sockname")[1]

@@ -22,11 +22,11 @@ from plasmatui.model.words import BmcStatus, Power, PowerAction
 from tests.unit.bmc.conftest import until
 
 QUICK = FleetOptions(
-    period=0.05,
-    fast=0.01,
-    logon_spacing=0.0,
-    close_limit=0.3,
-    backoff=Backoff(first=0.02, longest=0.16, jitter=0.0, floor={"bmc-session-limit": 60.0}),
+    poll_interval=0.05,
+    fast_poll_interval=0.01,
+    login_spacing=0.0,
+    close_timeout=0.3,
+    backoff=Backoff(first_delay=0.02, max_delay=0.16, jitter=0.0, min_delay_by_error={"bmc-session-limit": 60.0}),
 )
 
 
@@ -162,14 +162,14 @@ async def test_events_come_only_on_change() -> None:
         state = made.fleet.state("a")
         assert state.sessions
         assert state.failures == 0
-        assert made.fleet.obstacle("a") is None
+        assert made.fleet.why_unusable("a") is None
     assert made.controllers["a"].closed
 
 
 @pytest.mark.parametrize("settings", [{"keep_session": False}, {"power": PowerCommands((), (), ())}])
 async def test_a_machine_whose_polls_need_a_login_or_a_program_is_polled_rarely(settings) -> None:
     controller = FakeController(replace(target("a"), **settings))
-    options = FleetOptions(period=1.0, rare=60.0)
+    options = FleetOptions(poll_interval=1.0, costly_poll_interval=60.0)
     fleet = Fleet({"a": controller.target}, lambda _: controller, lambda _: None, options=options)
     fleet.start()
     await asyncio.sleep(180)
@@ -183,9 +183,9 @@ async def test_a_change_is_attributed_to_the_order_that_it_follows() -> None:
         await until(lambda: bool(made.powers("a")))
         await made.fleet.controller("a", "anna").order_power(PowerAction.ON)
         fake.state = Power.ON
-        assert await made.fleet.wait_power("a", Power.ON, 2)
+        assert await made.fleet.wait_for_power("a", Power.ON, 2)
         fake.state = Power.OFF
-        assert await made.fleet.wait_power("a", Power.OFF, 2)
+        assert await made.fleet.wait_for_power("a", Power.OFF, 2)
         assert made.powers("a") == [(Power.OFF, ""), (Power.ON, "anna"), (Power.OFF, "")]
 
 
@@ -196,7 +196,7 @@ async def test_both_halves_of_a_cycle_are_attributed() -> None:
         await made.fleet.controller("a", "anna").order_power(PowerAction.CYCLE)
         for power in (Power.OFF, Power.ON):
             fake.state = power
-            assert await made.fleet.wait_power("a", power, 2)
+            assert await made.fleet.wait_for_power("a", power, 2)
         assert made.powers("a")[1:] == [(Power.OFF, "anna"), (Power.ON, "anna")]
 
 
@@ -209,7 +209,7 @@ async def test_a_refused_order_attributes_nothing() -> None:
             await made.fleet.controller("a", "anna").order_power(PowerAction.ON)
         assert made.fleet.state("a").status is BmcStatus.UP
         fake.state = Power.ON
-        assert await made.fleet.wait_power("a", Power.ON, 2)
+        assert await made.fleet.wait_for_power("a", Power.ON, 2)
         assert made.powers("a")[-1] == (Power.ON, "")
 
 
@@ -234,7 +234,7 @@ async def test_tries_back_off_and_are_counted() -> None:
 @pytest.mark.parametrize(("steady", "grows"), [(60.0, True), (0.0, False)])
 async def test_one_that_comes_and_goes_is_tried_less_and_less_often(steady: float, grows: bool) -> None:
     """Until it has answered for a while."""
-    async with lab("node01", options=replace(QUICK, steady=steady)) as made:
+    async with lab("node01", options=replace(QUICK, min_stable_seconds=steady)) as made:
         await until(lambda: made.fleet.state("node01").status is BmcStatus.UP)
         failures = []
         for _ in range(3):
@@ -249,7 +249,7 @@ async def test_one_that_comes_and_goes_is_tried_less_and_less_often(steady: floa
 
 async def test_a_reading_is_asked_again_when_the_session_was_lost() -> None:
     """That it was lost is told all the same, and the next call is not kept back."""
-    async with lab("a", options=replace(QUICK, period=60)) as made:
+    async with lab("a", options=replace(QUICK, poll_interval=60)) as made:
         await until(lambda: made.fleet.state("a").status is BmcStatus.UP)
         fake = made.controllers["a"]
         fake.lost_sessions = 1
@@ -291,7 +291,7 @@ async def test_a_refusal_is_final_until_a_person_asks(id_: str) -> None:
 
 
 async def test_the_breaker_answers_at_once_until_the_next_try_is_due() -> None:
-    options = FleetOptions(period=0.05, backoff=Backoff(first=60.0, longest=60.0, jitter=0.0))
+    options = FleetOptions(poll_interval=0.05, backoff=Backoff(first_delay=60.0, max_delay=60.0, jitter=0.0))
     async with lab("a", options=options, prepare=failing("bmc-unreachable")) as made:
         fake = made.controllers["a"]
         await until(lambda: made.fleet.state("a").status is BmcStatus.WAITING)
@@ -303,7 +303,7 @@ async def test_the_breaker_answers_at_once_until_the_next_try_is_due() -> None:
 
 
 async def test_a_failure_seen_by_a_borrower_counts_once() -> None:
-    async with lab("a", options=FleetOptions(period=30.0)) as made:
+    async with lab("a", options=FleetOptions(poll_interval=30.0)) as made:
         fake = made.controllers["a"]
         await until(lambda: made.fleet.state("a").status is BmcStatus.UP)
         fake.gate, fake.error = asyncio.Event(), BmcError("bmc-reset", "a: lost")
@@ -332,7 +332,7 @@ async def test_one_that_hangs_costs_the_others_nothing() -> None:
 async def test_polls_are_spread_over_the_period() -> None:
     names = [f"n{i:02d}" for i in range(20)]
     period = 0.4
-    async with lab(*names, options=FleetOptions(period=period, together=0.01)) as made:
+    async with lab(*names, options=FleetOptions(poll_interval=period, poll_batch_window=0.01)) as made:
         await until(lambda: all(len(made.controllers[name].polls) >= 3 for name in names))
         second = [made.controllers[name].polls[-1] for name in names]
         steps = [(b - a) % period for a, b in itertools.pairwise(second)]
@@ -341,23 +341,23 @@ async def test_polls_are_spread_over_the_period() -> None:
 
 
 async def test_in_a_large_fleet_each_is_polled_less_often(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("plasmatui.bmc.fleet.MANY", 1)
-    async with lab("a", "b", "c", options=FleetOptions(period=0.5)) as made:
-        assert {member._options.period for member in made.fleet._members.values()} == {1.5}
+    monkeypatch.setattr("plasmatui.bmc.fleet.MAX_BMCS_AT_FULL_RATE", 1)
+    async with lab("a", "b", "c", options=FleetOptions(poll_interval=0.5)) as made:
+        assert {member._options.poll_interval for member in made.fleet._members.values()} == {1.5}
 
 
 async def test_a_machine_that_was_off_is_polled_when_its_console_shows_something() -> None:
-    async with lab("a", options=FleetOptions(period=60.0, fast=0.05)) as made:
+    async with lab("a", options=FleetOptions(poll_interval=60.0, fast_poll_interval=0.05)) as made:
         await until(lambda: made.powers("a") == [(Power.OFF, "")])
         made.controllers["a"].state = Power.ON
-        made.fleet.heard("a")  # right after a poll: a line on its way
+        made.fleet.on_console_output("a")  # right after a poll: a line on its way
         await asyncio.sleep(0.1)
-        assert made.fleet.power("a") is Power.OFF
-        made.fleet.heard("a")
-        await until(lambda: made.fleet.power("a") is Power.ON)
+        assert made.fleet.last_known_power("a") is Power.OFF
+        made.fleet.on_console_output("a")
+        await until(lambda: made.fleet.last_known_power("a") is Power.ON)
         asked = len(made.controllers["a"].polls)
         await asyncio.sleep(0.1)
-        made.fleet.heard("a")  # it is on: nothing to learn
+        made.fleet.on_console_output("a")  # it is on: nothing to learn
         await asyncio.sleep(0.05)
         assert len(made.controllers["a"].polls) == asked
 
@@ -366,7 +366,7 @@ async def test_silent_bmcs_do_not_hold_back_the_logins_of_others() -> None:
     def prepare(controller: FakeController) -> None:
         controller.connect_takes = 0.0 if controller.target.node == "n3" else 60.0
 
-    options = replace(QUICK, logons=1, slow_logon=0.02)
+    options = replace(QUICK, max_parallel_logins=1, slow_login_seconds=0.02)
     async with lab("n1", "n2", "n3", options=options, prepare=prepare) as made:
         await until(lambda: made.fleet.state("n3").status is BmcStatus.UP)
         assert made.fleet.state("n1").status is BmcStatus.CONNECTING
@@ -384,7 +384,7 @@ async def test_logons_at_once_are_limited() -> None:
         controller.logging_on, controller.connect_takes = count, 0.01
 
     names = [f"n{i:02d}" for i in range(30)]
-    async with lab(*names, options=FleetOptions(logons=4, logon_spacing=0.0), prepare=prepare) as made:
+    async with lab(*names, options=FleetOptions(max_parallel_logins=4, login_spacing=0.0), prepare=prepare) as made:
         await until(lambda: all(made.fleet.state(name).status is BmcStatus.UP for name in names))
         assert most == 4
 
@@ -401,7 +401,7 @@ async def test_when_all_fall_silent_and_come_back_at_once_they_are_logged_on_to_
         controller.logging_on, controller.connect_takes = count, 0.002
 
     names = [f"n{i:03d}" for i in range(300)]
-    options = replace(QUICK, period=1.0, logons=16)
+    options = replace(QUICK, poll_interval=1.0, max_parallel_logins=16)
     async with lab(*names, options=options, prepare=prepare) as made:
 
         def all_are(up: bool) -> bool:
@@ -420,15 +420,15 @@ async def test_when_all_fall_silent_and_come_back_at_once_they_are_logged_on_to_
 
 
 async def test_waiting_for_power_polls_fast_and_does_not_take_an_old_reading() -> None:
-    options = FleetOptions(period=30.0, fast=0.01)
+    options = FleetOptions(poll_interval=30.0, fast_poll_interval=0.01)
     async with lab("a", options=options) as made:
         fake = made.controllers["a"]
         await until(lambda: bool(made.powers("a")))
         fake.state = Power.ON  # what is known still says off
-        assert not await made.fleet.wait_power("a", Power.OFF, 0.2)
+        assert not await made.fleet.wait_for_power("a", Power.OFF, 0.2)
         assert len(fake.polls) > 5
         polls = len(fake.polls)
-        assert await made.fleet.wait_power("a", Power.ON, 1)
+        assert await made.fleet.wait_for_power("a", Power.ON, 1)
         await asyncio.sleep(0.1)
         assert len(fake.polls) < polls + 6  # slow again
 
@@ -438,10 +438,10 @@ async def test_waiting_for_power_tells_why_it_cannot_be_known() -> None:
         await until(lambda: bool(made.powers("a") and made.powers("b")))
         made.controllers["a"].error = BmcError("bmc-unreachable", "a: gone")
         with pytest.raises(BmcError, match="a: gone"):
-            await made.fleet.wait_power("a", Power.ON, 0.2)
+            await made.fleet.wait_for_power("a", Power.ON, 0.2)
         made.controllers["b"].error = BmcError("bmc-auth", "b: refused")
         with pytest.raises(BmcError, match="b: refused"):
-            await asyncio.wait_for(made.fleet.wait_power("b", Power.ON, 20), 2)
+            await asyncio.wait_for(made.fleet.wait_for_power("b", Power.ON, 20), 2)
 
 
 async def test_power_is_told_again_after_the_bmc_was_away() -> None:
@@ -466,7 +466,7 @@ async def test_a_bmc_that_does_not_tell_its_power_is_up() -> None:
 
 
 async def test_a_slow_reading_is_not_an_outage_but_a_slow_poll_is() -> None:
-    async with lab("a", options=FleetOptions(period=0.2)) as made:
+    async with lab("a", options=FleetOptions(poll_interval=0.2)) as made:
         fake = made.controllers["a"]
         await until(lambda: bool(made.powers("a")))
         fake.order_error = BmcError("timeout", "a: slow")
@@ -501,7 +501,7 @@ async def test_a_new_inventory_tries_again_what_had_refused() -> None:
     async with lab("a", "b", prepare=failing("certificate-untrusted")) as made:
         await until(lambda: all(made.fleet.state(name).status is BmcStatus.REFUSED for name in "ab"))
         made.controllers["a"].error = None
-        await made.fleet.retarget({name: target(name) for name in "ab"})
+        await made.fleet.apply_inventory({name: target(name) for name in "ab"})
         await until(lambda: made.fleet.state("a").status is BmcStatus.UP)
         await until(lambda: made.fleet.state("b").status is BmcStatus.REFUSED)
         assert [len(made.controllers[name].connects) for name in "ab"] == [2, 2]
@@ -511,9 +511,11 @@ async def test_a_new_inventory_keeps_what_has_not_changed() -> None:
     async with lab("same", "moved", "gone") as made:
         await until(lambda: all(made.powers(name) for name in ("same", "moved", "gone")))
         old = dict(made.controllers)
-        waiting = asyncio.create_task(made.fleet.wait_power("gone", Power.ON, 20), name="waiting")
+        waiting = asyncio.create_task(made.fleet.wait_for_power("gone", Power.ON, 20), name="waiting")
         await asyncio.sleep(0)
-        await made.fleet.retarget({"same": target("same"), "moved": target("moved", "127.0.0.9"), "new": target("new")})
+        await made.fleet.apply_inventory(
+            {"same": target("same"), "moved": target("moved", "127.0.0.9"), "new": target("new")}
+        )
         assert made.controllers["same"] is old["same"]
         assert not old["same"].closed
         assert old["moved"].closed
@@ -545,4 +547,4 @@ async def test_queries() -> None:
             await made.fleet.query("a", "weather")
         with pytest.raises(BmcError, match="names no BMC"):
             await made.fleet.query("z", "power")
-        assert made.fleet.describe("a", PowerAction.ON) == "fake on"
+        assert made.fleet.describe_call("a", PowerAction.ON) == "fake on"

@@ -16,7 +16,7 @@ from plasmatui.bmc.ipmi import decoders
 from plasmatui.bmc.ipmi.decoders import Helpers
 from plasmatui.bmc.ipmi.rmcp import Reply
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.engine.health.sensors import Sensors
+from plasmatui.engine.health.sensors import SensorSample
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import FruField
 
@@ -79,7 +79,7 @@ class BadBmc:
         command: int,
         data: bytes = b"",
         *,
-        limit: float = 0,
+        timeout: float = 0,
         lun: int = 0,
         bridge: dict[str, int] | None = None,
     ) -> Reply:
@@ -123,14 +123,14 @@ def endless_log() -> Callable[[bytes], Reply]:
 
 
 async def test_a_log_that_never_ends_is_cut(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(decoders, "SEL_RECORDS", 20)
+    monkeypatch.setattr(decoders, "MAX_SEL_RECORDS", 20)
     bmc = BadBmc()
     bmc.table[10, 0x43] = endless_log()
     assert len(await Helpers(bmc).sel()) == 20
 
 
 async def test_a_repository_that_goes_in_a_circle_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(decoders, "COMMANDS", 100)
+    monkeypatch.setattr(decoders, "MAX_COMMANDS_PER_READING", 100)
     bmc = BadBmc()
     asked = 0
 
@@ -201,21 +201,21 @@ async def test_a_bmc_that_goes_away_is_named_as_such() -> None:
 
 
 async def test_a_reading_has_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(decoders, "HELPER_LIMIT", 0.2)
-    monkeypatch.setattr(decoders, "COMMANDS", 10**9)
+    monkeypatch.setattr(decoders, "READING_TIMEOUT", 0.2)
+    monkeypatch.setattr(decoders, "MAX_COMMANDS_PER_READING", 10**9)
     bmc = BadBmc()
     bmc.table[10, 0x43] = endless_log()
-    monkeypatch.setattr(decoders, "SEL_RECORDS", 10**9)
+    monkeypatch.setattr(decoders, "MAX_SEL_RECORDS", 10**9)
     with pytest.raises(BmcError, match="did not finish its event log") as caught:
         await Helpers(bmc).sel()
     assert caught.value.id == "timeout"
 
 
 async def test_the_wait_for_slow_bmcs_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(decoders, "HELPER_LIMIT", 0.5)
+    monkeypatch.setattr(decoders, "READING_TIMEOUT", 0.5)
     others_end = threading.Event()
     with ThreadPoolExecutor(1) as pool:
-        monkeypatch.setattr(decoders, "_pool", pool)
+        monkeypatch.setattr(decoders, "_thread_pool", pool)
         pool.submit(others_end.wait)
         reading = asyncio.create_task(Helpers(BadBmc()).sensors(), name="reading")
         await asyncio.sleep(0.6)
@@ -241,5 +241,5 @@ async def test_discrete_sensors_that_show_a_fault(name, kind, reading_type, bits
     bmc = BadBmc()
     bmc.records = [struct.pack("<HBBB", 1, 0x51, 2, len(body)) + body]  # a compact record, table 43-2
     bmc.table[4, 0x2D] = lambda _: Reply(0, bytes([0, 0xC0, bits, 0]))
-    faults = Sensors(await Helpers(bmc).sensors(), NodeParts()).reading().faults
+    faults = SensorSample(await Helpers(bmc).sensors(), NodeParts()).to_reading().faults
     assert [fault.part.name for fault in faults] == ([name] if is_fault else [])

@@ -9,8 +9,8 @@ import pytest
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi import session
-from plasmatui.bmc.ipmi.packets import Answer
-from plasmatui.bmc.ipmi.sockets import channels
+from plasmatui.bmc.ipmi.packets import ResponseMessage
+from plasmatui.bmc.ipmi.sockets import current_socket_pool
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
@@ -42,7 +42,7 @@ async def test_logon_with_each_cipher_suite(suite: int | None) -> None:
         assert rack.sessions == 1
         await bmc.close()
         assert rack.sessions == 0
-    assert len(channels()) == 0
+    assert len(current_socket_pool()) == 0
 
 
 async def test_power_orders_take_effect() -> None:
@@ -93,7 +93,7 @@ def lacks(rack: LabRack, *controls: int) -> None:
 
 
 async def test_what_stops_a_logon_is_told_apart(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "SILENCE_LIMIT", 0.6)
+    monkeypatch.setattr(session, "NO_ANSWER_TIMEOUT", 0.6)
     async with LabRack(RackOptions(nodes=1)) as rack:
         wrong = await refusal(rack, password=Secret(literal="wrong"))
         assert (wrong.id, "refuses the password" in wrong.message) == ("bmc-auth", True)
@@ -125,7 +125,7 @@ def free_port() -> int:
 
 
 async def test_calls_that_wait_behind_a_dead_bmc_fail_together(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "SILENCE_LIMIT", 0.6)
+    monkeypatch.setattr(session, "NO_ANSWER_TIMEOUT", 0.6)
     async with LabRack(RackOptions(nodes=1, faults={"node01": "bmc-dead"})) as rack:
         bmc = rack.controller()
         began = asyncio.get_running_loop().time()
@@ -164,13 +164,13 @@ async def test_a_cancellation_that_comes_with_the_answer_is_not_lost() -> None:
         bmc = rack.controller()
         await bmc.connect()
         assert bmc.session is not None
-        answered = bmc.session._answered
+        answered = bmc.session._on_response
 
-        def answer_and_cancel(answer: Answer) -> None:
+        def answer_and_cancel(answer: ResponseMessage) -> None:
             answered(answer)
             asking.cancel()
 
-        bmc.session._answered = answer_and_cancel  # type: ignore[method-assign]
+        bmc.session._on_response = answer_and_cancel  # type: ignore[method-assign]
         asking = asyncio.create_task(bmc.power(), name="asking")
         with pytest.raises(asyncio.CancelledError):
             await asking
@@ -293,26 +293,26 @@ async def test_calls_that_wait_when_it_is_closed_open_nothing_new() -> None:
         await bmc.close()
         assert all(isinstance(result, BmcError) for result in await asyncio.gather(*calls, return_exceptions=True))
         await until(lambda: rack.sessions == 0)
-        assert len(channels()) == 0
+        assert len(current_socket_pool()) == 0
 
 
 async def test_a_scale_of_many() -> None:
     async with LabRack(RackOptions(nodes=64, on=64)) as rack:
         bmcs = [rack.controller(name) for name in rack.nodes]
         assert await asyncio.gather(*(bmc.power() for bmc in bmcs)) == [Power.ON] * 64
-        assert len(channels()) == 1
+        assert len(current_socket_pool()) == 1
         assert rack.sessions == 64
 
 
 async def test_a_lost_session_of_ours_gives_its_slot_and_console_back(monkeypatch: pytest.MonkeyPatch) -> None:
     """It would hold both for a minute, as if it were another client."""
-    monkeypatch.setattr(session, "SILENCE_LIMIT", 0.3)
+    monkeypatch.setattr(session, "NO_ANSWER_TIMEOUT", 0.3)
     async with LabRack(RackOptions(nodes=1, on=0)) as rack:
         bmc = rack.controller()
         await bmc.open_console(ignore, ignore, takeover=False)
         await rack.set_fault("node01", "bmc-dead")
         with pytest.raises(BmcError, match="no answer"):
-            await bmc.command(0, 1, limit=0.1)
+            await bmc.command(0, 1, timeout=0.1)
         await rack.clear_faults("node01")
         await bmc.connect()
         assert rack.sessions == 1
@@ -320,7 +320,7 @@ async def test_a_lost_session_of_ours_gives_its_slot_and_console_back(monkeypatc
 
 
 async def test_a_session_whose_end_was_not_heard_is_ended_by_the_next(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "CLOSE_LIMIT", 0.1)
+    monkeypatch.setattr(session, "CLOSE_TIMEOUT", 0.1)
     async with LabRack(RackOptions(nodes=1, on=0)) as rack:
         bmc = rack.controller()
         await bmc.connect()
@@ -349,7 +349,7 @@ async def test_a_session_that_came_from_elsewhere_is_not_ended(monkeypatch: pyte
 
 async def test_a_power_order_is_sent_again_for_a_short_while_only(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its answer may be lost or late: a machine that boots already must not be restarted by a repetition."""
-    monkeypatch.setattr("plasmatui.bmc.ipmi.requests.ORDER_REPEAT", 0.0)
+    monkeypatch.setattr("plasmatui.bmc.ipmi.requests.POWER_RETRANSMIT_SECONDS", 0.0)
     async with LabRack(RackOptions(nodes=1, on=1)) as rack:
         bmc, machine = rack.controller(), rack.machines["node01"]
         await bmc.connect()

@@ -13,13 +13,13 @@ from typing import cast
 
 import pytest
 
-from plasmatui.bmc.consoles import ConsoleKeeper, Line, PoweredLine
+from plasmatui.bmc.consoles import ConsoleKeeper, ConsoleSource, PowerDependentSource
 from plasmatui.bmc.controller import Backoff, BmcError, Console
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.lines import stream
-from plasmatui.bmc.lines.network import NetworkLine
-from plasmatui.bmc.lines.program import ProgramLine
-from plasmatui.bmc.lines.telnet import BREAK, Telnet
+from plasmatui.bmc.lines.network import NetworkConsoleSource
+from plasmatui.bmc.lines.program import ProgramConsoleSource
+from plasmatui.bmc.lines.telnet import BREAK, TelnetDecoder
 from plasmatui.model.words import ConsoleStatus, Power
 from tests.unit.bmc.conftest import until
 
@@ -31,7 +31,7 @@ SER2NET = bytes.fromhex("fffb03 fffd03 fffb01 fffe01 fffd00 fffb00")
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stream, "GRACE", 0.2)
+    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 0.2)
 
 
 class Heard:
@@ -39,7 +39,7 @@ class Heard:
         self.data = bytearray()
         self.ends: list[tuple[str, str]] = []
 
-    async def open(self, line: Line) -> Console:
+    async def open(self, line: ConsoleSource) -> Console:
         return await line.open(self.data.extend, lambda *end: self.ends.append(end), takeover=False)
 
 
@@ -67,9 +67,9 @@ async def test_a_port_of_a_terminal_server(telnet: bool) -> None:
 
     async with server(serve) as port:
         heard = Heard()
-        console = await heard.open(NetworkLine("n1", "127.0.0.1", port, telnet=telnet))
+        console = await heard.open(NetworkConsoleSource("n1", "127.0.0.1", port, telnet=telnet))
         assert bytes(heard.data) == b"login: \xff"
-        assert "without encryption" in console.note
+        assert "without encryption" in console.notice
         sent.clear()
         console.write(b"root\r\xff")
         if telnet:
@@ -84,38 +84,38 @@ async def test_a_port_of_a_terminal_server(telnet: bool) -> None:
 
 
 async def test_a_port_that_somebody_else_has(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stream, "GRACE", 10.0)  # it ends with the refusal
+    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 10.0)  # it ends with the refusal
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(SER2NET + b"Port already in use\r\n")
 
     async with server(serve) as port:
         with pytest.raises(BmcError, match="Port already in use") as caught:
-            await Heard().open(NetworkLine("n1", "127.0.0.1", port, telnet=True))
+            await Heard().open(NetworkConsoleSource("n1", "127.0.0.1", port, telnet=True))
     assert caught.value.id == "sol-in-use"
     with pytest.raises(BmcError, match="cannot be reached: Connection refused") as caught:
-        await Heard().open(NetworkLine("n1", "127.0.0.1", port, telnet=True))
+        await Heard().open(NetworkConsoleSource("n1", "127.0.0.1", port, telnet=True))
     assert caught.value.id == "console-silent"
 
 
 def test_telnet_however_it_is_cut() -> None:
     """Options, an escaped 255, a subnegotiation, and carriage returns before binary data is agreed on."""
     told = bytes.fromhex("fffd18 fffa1801fff0 fffb25") + b"a\r\0b\r\n\xff\xff" + bytes.fromhex("fff1 fffb25") + b"c"
-    whole = Telnet()
+    whole = TelnetDecoder()
     assert whole.feed(told) == b"a\rb\r\n\xffc"
-    assert whole.reply == bytes.fromhex("fffc18 fffe25")  # refused, each once
+    assert whole.pending_reply == bytes.fromhex("fffc18 fffe25")  # refused, each once
     rng = random.Random(1)
     for _ in range(200):
-        telnet, out, at = Telnet(), b"", 0
+        telnet, out, at = TelnetDecoder(), b"", 0
         while at < len(told):
             size = rng.randint(1, 4)
             out += telnet.feed(told[at : at + size])
             at += size
-        assert (out, telnet.reply) == (b"a\rb\r\n\xffc", whole.reply)
+        assert (out, telnet.pending_reply) == (b"a\rb\r\n\xffc", whole.pending_reply)
 
 
-def python(code: str) -> ProgramLine:
-    return ProgramLine("n1", (sys.executable, "-c", code))
+def python(code: str) -> ProgramConsoleSource:
+    return ProgramConsoleSource("n1", (sys.executable, "-c", code))
 
 
 async def test_a_program_has_a_terminal_and_is_ended() -> None:
@@ -139,15 +139,20 @@ async def test_a_program_has_a_terminal_and_is_ended() -> None:
 @pytest.mark.parametrize(
     ("line", "why"),
     [
-        (ProgramLine("n1", ("sh", "-c", "echo no such console; exit 3")), "ended with code 3: no such console"),
         (
-            ProgramLine("n1", ("/no/such/program",)),
+            ProgramConsoleSource("n1", ("sh", "-c", "echo no such console; exit 3")),
+            "ended with code 3: no such console",
+        ),
+        (
+            ProgramConsoleSource("n1", ("/no/such/program",)),
             "n1: console command program ended with code 127: .*/no/such/program",
         ),
     ],
 )
-async def test_a_program_that_gives_no_console(monkeypatch: pytest.MonkeyPatch, line: ProgramLine, why: str) -> None:
-    monkeypatch.setattr(stream, "GRACE", 10.0)
+async def test_a_program_that_gives_no_console(
+    monkeypatch: pytest.MonkeyPatch, line: ProgramConsoleSource, why: str
+) -> None:
+    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 10.0)
     with pytest.raises(BmcError, match=why) as caught:
         await Heard().open(line)
     assert caught.value.id == "console-silent"
@@ -157,7 +162,7 @@ async def test_the_keeper_opens_it_again() -> None:
     heard = bytearray()
     line = python("import time; print('here', flush=True); time.sleep(0.5)")
     keeper = ConsoleKeeper(lambda _: line, lambda _: None, lambda _, data: heard.extend(data), backoff=Backoff(0.01))
-    keeper.want(frozenset({"n1"}))
+    keeper.set_wanted(frozenset({"n1"}))
     await until(lambda: heard.count(b"here") >= 2)
     await until(lambda: keeper.state("n1").status is ConsoleStatus.OPEN)
     await keeper.close()
@@ -171,25 +176,25 @@ class Powers:
         self.now = Power.OFF
         self.news = asyncio.Event()
 
-    def power(self, node: str) -> Power:
+    def last_known_power(self, node: str) -> Power:
         return self.now
 
-    async def changed(self, node: str) -> None:
+    async def wait_for_change(self, node: str) -> None:
         await self.news.wait()
 
 
 async def test_a_console_that_is_there_only_while_the_machine_is_on(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(stream, "GRACE", 10.0)
+    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 10.0)
     file, powers, tries = tmp_path / "on", Powers(), tmp_path / "tries"
     script = f"echo >> {tries}; test -e {file} || {{ echo not running; exit 1; }}; echo BIOS; exec sleep 60"
-    line = PoweredLine(ProgramLine("n1", ("sh", "-c", script)), cast(Fleet, powers), "n1")
+    line = PowerDependentSource(ProgramConsoleSource("n1", ("sh", "-c", script)), cast(Fleet, powers), "n1")
     heard = bytearray()
     keeper = ConsoleKeeper(lambda _: line, lambda _: None, lambda _, data: heard.extend(data), backoff=Backoff(0.01))
-    keeper.want(frozenset({"n1"}))
+    keeper.set_wanted(frozenset({"n1"}))
     await until(lambda: "the machine is off" in keeper.state("n1").message)
-    monkeypatch.setattr(stream, "GRACE", 0.2)
+    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 0.2)
     assert keeper.state("n1").finding == ""
     await asyncio.sleep(0.1)
     assert tries.read_text() == "\n"  # it waits for the power, and does not try again and again

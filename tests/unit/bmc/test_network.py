@@ -152,14 +152,14 @@ async def test_an_answer_behind_a_newer_console_packet_counts() -> None:
         await bmc.open_console(lambda _: None, lambda *_end: None, takeover=False)
         relay.spoil = swap
         for _ in range(5):
-            assert not (await bmc.command(0, 1)).again
+            assert not (await bmc.command(0, 1)).was_retransmitted
         relay.spoil = lambda data: [data]
         await bmc.close()
 
 
 async def test_an_answer_for_another_session_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "_FIRST_WAIT", 0.05)
-    monkeypatch.setattr(session, "_RAKP_WAIT", 0.1)
+    monkeypatch.setattr(session, "_FIRST_RETRANSMIT_DELAY", 0.05)
+    monkeypatch.setattr(session, "_RAKP_RETRANSMIT_DELAY", 0.1)
     async with LabRack(RackOptions(nodes=1, on=1)) as rack, relayed(rack, "127.0.0.1") as (relay, port):
         wrong = {0x11, 0x13, 0x15}  # one answer of each kind
 
@@ -175,7 +175,7 @@ async def test_an_answer_for_another_session_does_not_count(monkeypatch: pytest.
 
 
 async def test_a_host_that_answers_nonsense_only_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "SILENCE_LIMIT", 0.6)
+    monkeypatch.setattr(session, "NO_ANSWER_TIMEOUT", 0.6)
     async with LabRack(RackOptions(nodes=1)) as rack, relayed(rack, "127.0.0.1") as (relay, port):
         relay.spoil = lambda data: [b"HTTP/1.1 400 Bad Request\r\n\r\n", b"\x06\x00\xff\x07" + bytes(2), bytes(64)]
         with pytest.raises(BmcError) as caught:

@@ -3,8 +3,8 @@
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.ipmi.power_report import EventLog, policy_of, report_of
-from plasmatui.bmc.redfish.power_report import event_of
+from plasmatui.bmc.ipmi.power_report import EventLog, build_power_report, parse_restore_policy
+from plasmatui.bmc.redfish.power_report import power_event_of
 from plasmatui.model.power_report import ChassisFlag, PowerEvent, PowerRecord
 from plasmatui.sim.bmc.sel import Event, Sel
 
@@ -38,12 +38,13 @@ SUPPLY = "Power Supply / Converter"
 )
 def test_redfish_entries(sensor_type, code, message_id, message, event):
     assert (
-        event_of({"SensorType": sensor_type, "EntryCode": code, "MessageId": message_id, "Message": message}) is event
+        power_event_of({"SensorType": sensor_type, "EntryCode": code, "MessageId": message_id, "Message": message})
+        is event
     )
 
 
 def test_restore_policy_of_ipmi():
-    policies = [policy_of(bytes([first])) for first in (0x01, 0x21, 0x5F, 0x60)]
+    policies = [parse_restore_policy(bytes([first])) for first in (0x01, 0x21, 0x5F, 0x60)]
     assert policies == ["always-off", "previous", "always-on", None]
 
 
@@ -51,7 +52,7 @@ def test_only_whole_system_events_count():
     lost = Event(100, 0x09, 0, 0x6F, b"\x04\xff\xff").encode(1)
     of_vendor = lost[:2] + b"\xc0" + lost[3:]
     one_supply = Event(100, 0x08, 41, 0x6F, b"\x03\xff\xff").encode(2)
-    report = report_of(b"\x00", [lost, lost[:9], of_vendor, one_supply], 130)
+    report = build_power_report(b"\x00", [lost, lost[:9], of_vendor, one_supply], 130)
     assert report.records == (PowerRecord(PowerEvent.MAINS_LOST, 100, "Power Unit: Power input lost"),)
     assert ChassisFlag.LAST_AC_FAILED not in report.flags
 
@@ -68,16 +69,16 @@ async def test_a_log_is_read_again_only_if_it_has_grown_and_never_in_part():
         return found[0].to_bytes(2, "little") + found[1]
 
     log = EventLog(ask)
-    assert await log.records() == []
+    assert await log.read_records() == []
     for _ in range(3):
         sel.log(0x09, 0, b"\x04\xff\xff")
-    assert len(await log.records()) == 3
+    assert len(await log.read_records()) == 3
     asked.clear()
-    assert (len(await log.records()), len(asked)) == (3, 1)
+    assert (len(await log.read_records()), len(asked)) == (3, 1)
     sel.log(0x07, 0, b"\x01\xff\xff")
     refused.add(4)
     with pytest.raises(BmcError):
-        await log.records()
+        await log.read_records()
 
 
 def failing_log(error):
@@ -90,7 +91,7 @@ def failing_log(error):
 @pytest.mark.parametrize("id_", ["unsupported", "rejected"])
 async def test_a_bmc_without_a_log_has_no_records_and_no_clock(id_):
     log = failing_log(BmcError(id_, "invalid command"))
-    assert (await log.records(), await log.clock()) == ([], None)
+    assert (await log.read_records(), await log.read_clock()) == ([], None)
 
 
 @pytest.mark.parametrize(
@@ -105,7 +106,7 @@ async def test_a_bmc_without_a_log_has_no_records_and_no_clock(id_):
 async def test_a_log_that_cannot_be_read_now_is_not_an_empty_log(error):
     """An empty log would hide the overheating that forbids switching the machine on."""
     with pytest.raises(BmcError, match=error.message):
-        await failing_log(error).records()
+        await failing_log(error).read_records()
 
 
 async def test_a_log_whose_records_form_a_circle_is_refused():
@@ -113,4 +114,4 @@ async def test_a_log_whose_records_form_a_circle_is_refused():
         return b"\x01\x00" + bytes(16)
 
     with pytest.raises(BmcError, match="already read"):
-        await EventLog(ask).records()
+        await EventLog(ask).read_records()

@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.bmc import power_cycle
 from plasmatui.bmc.controller import BmcError, BmcTarget
-from plasmatui.bmc.power_programs import ProgramPower, read_state
+from plasmatui.bmc.power_programs import ProgramPowerController, parse_power_state
 from plasmatui.inventory.inventory import PowerCommands
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
@@ -42,14 +42,18 @@ NO_COMMANDS = PowerCommands((), (), ())
     ],
 )
 def test_what_a_status_means(said: str, code: int, power: Power) -> None:
-    assert read_state(NO_COMMANDS, code, said) is power
+    assert parse_power_state(NO_COMMANDS, code, said) is power
 
 
 def test_words_of_the_inventory_count_first() -> None:
     both = PowerCommands((), (), (), is_on="^state 1$", is_off="^state 0$")
-    assert [read_state(both, 0, f"power off\nstate {n}\n") for n in (0, 1, 2)] == [Power.OFF, Power.ON, Power.UNKNOWN]
+    assert [parse_power_state(both, 0, f"power off\nstate {n}\n") for n in (0, 1, 2)] == [
+        Power.OFF,
+        Power.ON,
+        Power.UNKNOWN,
+    ]
     one = PowerCommands((), (), (), is_on="ready")
-    assert [read_state(one, *each) for each in ((0, "ready"), (0, "no"), (1, "no"))] == [
+    assert [parse_power_state(one, *each) for each in ((0, "ready"), (0, "no"), (1, "no"))] == [
         Power.ON,
         Power.OFF,
         Power.UNKNOWN,
@@ -66,10 +70,10 @@ def test_words_of_the_inventory_count_first() -> None:
     ],
 )
 def test_a_missing_word_counts_only_if_the_program_succeeds(words, said, code, power) -> None:
-    assert read_state(PowerCommands((), (), (), **words), code, said) is power
+    assert parse_power_state(PowerCommands((), (), (), **words), code, said) is power
 
 
-def power(tmp_path: Path, **more: tuple[str, ...]) -> ProgramPower:
+def power(tmp_path: Path, **more: tuple[str, ...]) -> ProgramPowerController:
     """A machine that is on while a file is there; the program complains of what is so already."""
     file = tmp_path / "on"
 
@@ -82,11 +86,11 @@ def power(tmp_path: Path, **more: tuple[str, ...]) -> ProgramPower:
         off=script("rm FILE"),
         **more,
     )
-    return ProgramPower(BmcTarget("n1", "command", "", None, "", Secret(), power=commands), commands)
+    return ProgramPowerController(BmcTarget("n1", "command", "", None, "", Secret(), power=commands), commands)
 
 
 async def test_orders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(power_cycle, "OFF_POLL", 0.01)
+    monkeypatch.setattr(power_cycle, "POWER_OFF_POLL_INTERVAL", 0.01)
     made = power(tmp_path)
     assert await made.power() is Power.OFF
     await made.order_power(PowerAction.ON)
@@ -119,9 +123,9 @@ async def test_what_there_is_no_program_for(tmp_path: Path) -> None:
 
 
 async def test_a_program_that_hangs_is_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("plasmatui.bmc.power_programs.LIMIT", 0.3)
+    monkeypatch.setattr("plasmatui.bmc.power_programs.PROGRAM_TIMEOUT", 0.3)
     commands = PowerCommands(("sh", "-c", f"echo $$ > {tmp_path}/pid; sleep 60 & wait"), ("true",), ("true",))
-    made = ProgramPower(BmcTarget("n1", "command", "", None, "", Secret()), commands)
+    made = ProgramPowerController(BmcTarget("n1", "command", "", None, "", Secret()), commands)
     with pytest.raises(BmcError, match=r"sh was not done within 0.3 s"):
         await made.power()
     group = int((tmp_path / "pid").read_text())
@@ -132,7 +136,7 @@ async def test_error_of_a_power_program_shows_no_secret(monkeypatch: pytest.Monk
     monkeypatch.setenv("PDU_PASSWORD", "made-up-Pass42")
     Secret(env="PDU_PASSWORD").reveal()
     failing = ("sh", "-xc", 'false -P "$PDU_PASSWORD"')
-    power = ProgramPower(
+    power = ProgramPowerController(
         BmcTarget("n1", "program", "", 0, "", Secret()), PowerCommands(failing, failing, failing), None
     )
     with pytest.raises(BmcError, match=r"false -P \*{8};"):

@@ -24,7 +24,7 @@ ONE = RackOptions(nodes=1, on=1, speed=50)
 
 async def test_orders_console_and_logout(monkeypatch):
     """Sessions are not counted: on a slow host pyghmi repeats its login, and forgets the first one."""
-    monkeypatch.setattr("plasmatui.bmc.ipmi.pyghmi_driver.CLOSE_LIMIT", 60.0)
+    monkeypatch.setattr("plasmatui.bmc.ipmi.pyghmi_driver.CLOSE_TIMEOUT", 60.0)
     async with LabRack(ONE) as rack:
         async with watched_rack(rack, driver="pyghmi") as node:
             await node.open()

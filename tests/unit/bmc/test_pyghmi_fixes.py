@@ -38,7 +38,7 @@ def test_a_missing_and_a_changed_part_are_named(fresh: pytest.MonkeyPatch) -> No
 def test_another_version_with_the_same_parts_is_used(fresh: pytest.MonkeyPatch) -> None:
     fresh.setattr(metadata, "version", lambda _name: "1.6.20")
     install()
-    assert isinstance(pyghmi_fixes.pyghmi_sdr.shared_sdrs, pyghmi_fixes._Forgetful)
+    assert isinstance(pyghmi_fixes.pyghmi_sdr.shared_sdrs, pyghmi_fixes._DisabledCache)
 
 
 async def test_another_version_without_a_part_is_refused_by_name(fresh: pytest.MonkeyPatch) -> None:

@@ -96,7 +96,7 @@ async def test_a_bmc_that_is_silent_at_user_level() -> None:
         ipmi._message = message  # type: ignore[method-assign]
         bmc = rack.controller()
         with pytest.raises(BmcError, match="was lost, and has been opened again"):
-            await bmc.command(0, 1, limit=0.1)
+            await bmc.command(0, 1, timeout=0.1)
         assert await bmc.power() is Power.ON
 
 
@@ -131,8 +131,8 @@ async def test_a_full_bmc_says_what_to_do() -> None:
 
 async def test_an_unfinished_login_of_ours_is_no_other_client(monkeypatch: pytest.MonkeyPatch) -> None:
     """It holds the only slot until the BMC gives it up."""
-    monkeypatch.setattr(session, "_FIRST_WAIT", 0.05)
-    monkeypatch.setattr(session, "_RAKP_WAIT", 0.1)
+    monkeypatch.setattr(session, "_FIRST_RETRANSMIT_DELAY", 0.05)
+    monkeypatch.setattr(session, "_RAKP_RETRANSMIT_DELAY", 0.1)
     monkeypatch.setattr(bmc_session, "OPENING_LIMIT", 0.5)
     async with LabRack(RackOptions(nodes=1, on=1, slots=1)) as rack:
         table = rack.nodes["node01"].ipmi.sessions
@@ -158,7 +158,7 @@ async def test_a_bmc_key(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def test_a_bmc_that_is_silent_to_a_cipher_suite(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "_FIRST_WAIT", 0.05)
+    monkeypatch.setattr(session, "_FIRST_RETRANSMIT_DELAY", 0.05)
     async with LabRack(OPTIONS) as rack:
         table = rack.nodes["node01"].ipmi.sessions
         own = table.open
@@ -186,7 +186,7 @@ async def test_a_console_without_encryption_works_and_says_so() -> None:
         heard = bytearray()
         bmc = rack.controller()
         console = await bmc.open_console(heard.extend, lambda *_: None, takeover=False)
-        assert "without encryption" in console.note
+        assert "without encryption" in console.notice
         await bmc.order_power(PowerAction.ON)
         await until(lambda: len(heard) > 200)
         await console.close()

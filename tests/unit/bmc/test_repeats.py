@@ -3,8 +3,8 @@
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.power_cycle import off_and_on
-from plasmatui.bmc.retries import change_setting, order_power
+from plasmatui.bmc.power_cycle import switch_off_and_on
+from plasmatui.bmc.retries import change_setting, send_power_command
 from plasmatui.model.words import Power, PowerAction
 
 BUSY = BmcError("rejected", "busy", temporary=True)
@@ -35,7 +35,7 @@ class Machine:
 @pytest.mark.parametrize("error", [BUSY, LOST])
 async def test_cycle_outlasts_a_bmc_that_is_away_while_the_power_changes(error):
     machine = Machine(orders=[None, error], readings=[None, error, None, error])
-    await off_and_on(machine, PowerAction.CYCLE, "n1")
+    await switch_off_and_on(machine, PowerAction.CYCLE, "n1")
     assert (machine.state, machine.boots) == (Power.ON, 1)
 
 
@@ -50,7 +50,7 @@ async def test_cycle_outlasts_a_bmc_that_is_away_while_the_power_changes(error):
 async def test_cycle_that_stops_half_way_says_that_the_machine_is_off(answers, id_, message):
     machine = Machine(**answers)
     with pytest.raises(BmcError, match=message) as raised:
-        await off_and_on(machine, PowerAction.CYCLE, "n1")
+        await switch_off_and_on(machine, PowerAction.CYCLE, "n1")
     assert (raised.value.id, machine.state) == (id_, Power.OFF)
 
 
@@ -58,7 +58,7 @@ async def test_cycle_that_stops_half_way_says_that_the_machine_is_off(answers, i
 async def test_order_is_not_repeated_while_the_power_cannot_be_read(action):
     machine = Machine(orders=[BUSY], readings=[DENIED])
     with pytest.raises(BmcError, match="busy"):
-        await order_power(machine, action)
+        await send_power_command(machine, action)
     assert (machine.state, machine.boots) == (Power.ON, 0)
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.lines import shell, stream
-from plasmatui.bmc.lines.shell import Connect, ShellLine
+from plasmatui.bmc.lines.shell import OpenShell, SshConsoleSource
 from plasmatui.inventory.inventory import BmcConsole
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.command import CommandError
@@ -19,11 +19,11 @@ from tests.unit.bmc.conftest import until
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     for module, name, seconds in (
-        (stream, "GRACE", 0.02),
-        (shell, "PROMPT_LIMIT", 0.3),
-        (shell, "STARTED", 0.1),
-        (shell, "FALLEN", 0.05),
-        (shell, "_TYPING", 0.0),
+        (stream, "MIN_OPEN_SECONDS", 0.02),
+        (shell, "PROMPT_TIMEOUT", 0.3),
+        (shell, "FAILURE_PROMPT_TIMEOUT", 0.1),
+        (shell, "CONSOLE_EXIT_DELAY", 0.05),
+        (shell, "_KEYSTROKE_INTERVAL", 0.0),
     ):
         monkeypatch.setattr(module, name, seconds)
 
@@ -68,8 +68,8 @@ class Bmc:
 async def opened(
     bmc: Bmc, *, enter: tuple[str, ...] = (), takeover: bool = False
 ) -> tuple[Console, bytearray, list[tuple[str, str]]]:
-    connect: Connect = bmc.connect
-    line = ShellLine("n1", BmcConsole(22, "admin", Secret(), "ssh", "10.0.0.1", enter=enter), connect)
+    connect: OpenShell = bmc.connect
+    line = SshConsoleSource("n1", BmcConsole(22, "admin", Secret(), "ssh", "10.0.0.1", enter=enter), connect)
     heard, ends = bytearray(), list[tuple[str, str]]()
     console = await line.open(heard.extend, lambda *end: ends.append(end), takeover=takeover)
     return console, heard, ends
@@ -145,7 +145,7 @@ async def test_a_login_that_is_refused_is_told() -> None:
     async def refuse(password: str, say: object, end: object) -> Bmc:
         raise CommandError("ssh-refused", "it refuses the password of admin")
 
-    line = ShellLine("n1", BmcConsole(22, "admin", Secret(), "ssh", "10.0.0.1"), refuse)
+    line = SshConsoleSource("n1", BmcConsole(22, "admin", Secret(), "ssh", "10.0.0.1"), refuse)
     with pytest.raises(BmcError, match=r"n1: console ssh admin@10.0.0.1:22: it refuses the password") as caught:
         await line.open(lambda _: None, lambda *_: None, takeover=False)
     assert caught.value.id == "console-silent"

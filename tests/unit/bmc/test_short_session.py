@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from plasmatui.bmc import short_session
-from plasmatui.bmc.short_session import ShortSession
+from plasmatui.bmc.short_session import ShortSessionController
 from plasmatui.model.words import Power
 from plasmatui.sim.rack import RackOptions
 from tests.unit.bmc.conftest import LabRack, until
@@ -15,12 +15,12 @@ from tests.unit.bmc.conftest import LabRack, until
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(short_session, "IDLE", 0.1)
+    monkeypatch.setattr(short_session, "IDLE_TIMEOUT", 0.1)
 
 
 async def test_the_session_ends_after_its_use_and_not_while_one_lasts() -> None:
     async with LabRack(RackOptions(nodes=1, on=1, speed=100)) as rack:
-        bmc = ShortSession(rack.controller())
+        bmc = ShortSessionController(rack.controller())
         assert await bmc.power() is Power.ON
         assert rack.sessions == 1
         await until(lambda: rack.sessions == 0)
@@ -39,7 +39,7 @@ async def test_the_session_ends_after_its_use_and_not_while_one_lasts() -> None:
 async def test_what_is_asked_while_the_session_ends_is_answered() -> None:
     async with LabRack(RackOptions(nodes=1, on=1, speed=100)) as rack:
         controller = rack.controller()
-        bmc = ShortSession(controller)
+        bmc = ShortSessionController(controller)
         own, ending = controller.close, asyncio.Event()
 
         async def slow() -> None:

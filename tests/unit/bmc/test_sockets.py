@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from plasmatui.bmc.ipmi.sockets import SESSIONS_PER_SOCKET, Channels
+from plasmatui.bmc.ipmi.sockets import SESSIONS_PER_SOCKET, SocketPool
 
 
 class Sink:
@@ -22,36 +22,36 @@ class Sink:
 
 
 async def test_two_receivers_of_one_peer_never_share_a_socket() -> None:
-    channels = Channels(asyncio.get_running_loop())
+    channels = SocketPool(asyncio.get_running_loop())
     one, two = Sink(), Sink()
     peer = ("127.94.1.1", 623)
-    first, second = channels.join(one, socket.AF_INET, peer), channels.join(two, socket.AF_INET, peer)
+    first, second = channels.attach(one, socket.AF_INET, peer), channels.attach(two, socket.AF_INET, peer)
     assert first is not second
     # The same port elsewhere, and another port here, fit beside them.
-    assert channels.join(Sink(), socket.AF_INET, ("127.94.1.2", 623)) is first
-    assert channels.join(Sink(), socket.AF_INET, ("127.94.1.1", 624)) is first
+    assert channels.attach(Sink(), socket.AF_INET, ("127.94.1.2", 623)) is first
+    assert channels.attach(Sink(), socket.AF_INET, ("127.94.1.1", 624)) is first
 
 
 async def test_a_socket_takes_a_limited_number_and_goes_with_the_last() -> None:
-    channels = Channels(asyncio.get_running_loop())
+    channels = SocketPool(asyncio.get_running_loop())
     sinks = [(Sink(), ("127.94.2.1", port)) for port in range(1, SESSIONS_PER_SOCKET + 2)]
-    joined = [(channels.join(sink, socket.AF_INET, peer), sink, peer) for sink, peer in sinks]
+    joined = [(channels.attach(sink, socket.AF_INET, peer), sink, peer) for sink, peer in sinks]
     assert len(channels) == 2
     for channel, sink, peer in joined:
-        channels.leave(channel, sink, peer)
-        channels.leave(channel, sink, peer)
+        channels.detach(channel, sink, peer)
+        channels.detach(channel, sink, peer)
     assert len(channels) == 0
 
 
 @pytest.mark.parametrize(("family", "host"), [(socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1")])
 async def test_a_receiver_that_fails_harms_nobody(family: int, host: str) -> None:
-    channels = Channels(asyncio.get_running_loop())
+    channels = SocketPool(asyncio.get_running_loop())
     with socket.socket(family, socket.SOCK_DGRAM) as bad, socket.socket(family, socket.SOCK_DGRAM) as good:
         sinks = []
         for peer, error in ((bad, ValueError("hostile")), (good, None)):
             peer.bind((host, 0))
             sink = Sink(error)
-            channel = channels.join(sink, family, peer.getsockname())
+            channel = channels.attach(sink, family, peer.getsockname())
             sinks.append((sink, channel, peer))
         for _, channel, peer in sinks:
             assert channel.send(b"where are you", peer.getsockname()) is None
@@ -63,4 +63,4 @@ async def test_a_receiver_that_fails_harms_nobody(family: int, host: str) -> Non
                 if each is sink:
                     channel.send(b"again", other.getsockname())
         for sink, channel, peer in sinks:
-            channels.leave(channel, sink, peer.getsockname())
+            channels.detach(channel, sink, peer.getsockname())

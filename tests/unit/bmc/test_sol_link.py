@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.bmc.ipmi.sol import NACK_LIMIT, RETRY_AFTER, TRIES, SolLink, _chunk_size
+from plasmatui.bmc.ipmi.sol import MAX_SEND_ATTEMPTS, NACK_TIMEOUT, RETRANSMIT_DELAY, SolLink, _chunk_size
 
 Action = Callable[[], None]
 
@@ -125,7 +125,7 @@ class Rig:
         self.ends: list[str] = []
         self.link = SolLink(to_bmc.send, self._hear, self.ends.append, self.time.call_later, chunk)
         self.bmc = FakeBmc(self.time, to_us.send, accepts)
-        to_bmc.deliver, to_us.deliver = self.bmc.receive, self.link.received
+        to_bmc.deliver, to_us.deliver = self.bmc.receive, self.link.on_payload
 
     def _hear(self, data: bytes) -> None:
         self.heard += data
@@ -152,7 +152,7 @@ def test_nothing_is_lost_doubled_or_reordered(up: list[str], down: list[str], ty
     if not rig.ends:
         assert rig.bmc.typed == everything
         assert rig.heard == said
-        assert rig.link.queued == 0
+        assert rig.link.queued_bytes == 0
 
 
 def test_a_paste_is_cut_into_packets_and_needs_no_recursion() -> None:
@@ -168,7 +168,7 @@ def test_small_writes_share_a_packet() -> None:
     sent: list[bytes] = []
     receive = rig.bmc.receive
     rig.link._send = lambda payload: (sent.append(payload), receive(payload))[1]  # type: ignore[assignment]
-    rig.bmc.send = lambda payload: rig.time.call_later(0.01, lambda: rig.link.received(payload))  # type: ignore[assignment]
+    rig.bmc.send = lambda payload: rig.time.call_later(0.01, lambda: rig.link.on_payload(payload))  # type: ignore[assignment]
     for character in b"abcdefgh":
         rig.link.write(bytes([character]))
     rig.time.run(1)
@@ -188,21 +188,21 @@ def test_a_break_keeps_its_place_between_characters() -> None:
 def test_a_silent_bmc_ends_the_link_once_and_in_time() -> None:
     rig = Rig(["lost"] * 50, [])
     rig.link.write(b"hello")
-    rig.time.run(RETRY_AFTER * TRIES - 0.1)
+    rig.time.run(RETRANSMIT_DELAY * MAX_SEND_ATTEMPTS - 0.1)
     assert not rig.ends
     rig.time.run(60)
     assert rig.ends == ["the BMC did not acknowledge the input after 7 tries"]
     rig.link.write(b"more")
     rig.link.send_break()
-    rig.link.received(b"\x01\x00\x00\x00late")
+    rig.link.on_payload(b"\x01\x00\x00\x00late")
     assert rig.heard == b""
     assert len(rig.ends) == 1
 
 
 def test_a_deactivation_ends_the_link_after_its_data() -> None:
     rig = Rig([], [])
-    rig.link.received(b"\x01\x00\x00\x50bye")
-    rig.link.received(b"\x00\x00\x00\x50")
+    rig.link.on_payload(b"\x01\x00\x00\x50bye")
+    rig.link.on_payload(b"\x00\x00\x00\x50")
     assert rig.heard == b"bye"
     assert len(rig.ends) == 1
 
@@ -210,29 +210,29 @@ def test_a_deactivation_ends_the_link_after_its_data() -> None:
 def test_what_a_machine_never_takes_is_dropped_and_the_link_stays() -> None:
     rig = Rig([], [], accepts=0)
     rig.link.write(b"x" * 100)
-    rig.time.run(NACK_LIMIT * 4)
-    assert rig.link.queued == 0
+    rig.time.run(NACK_TIMEOUT * 4)
+    assert rig.link.queued_bytes == 0
     assert not rig.ends
     rig.bmc.accepts = 255
     rig.link.write(b"now")
-    rig.time.run(NACK_LIMIT * 8)
+    rig.time.run(NACK_TIMEOUT * 8)
     assert rig.bmc.typed == b"now"
 
 
 def test_a_count_of_zero_without_nack_means_everything() -> None:
     rig = Rig([], [])
-    receive = rig.link.received
+    receive = rig.link.on_payload
     rig.bmc.send = lambda payload: receive(bytes((payload[0], payload[1], 0, payload[3])) + payload[4:])
     rig.link.write(b"all of it")
     rig.time.run(5)
     assert rig.bmc.typed == b"all of it"
-    assert rig.link.queued == 0
+    assert rig.link.queued_bytes == 0
 
 
 def test_packets_that_are_too_short_are_ignored() -> None:
     rig = Rig([], [])
     for payload in (b"", b"\x01", b"\x01\x00\x00"):
-        rig.link.received(payload)
+        rig.link.on_payload(payload)
     assert rig.heard == b""
 
 

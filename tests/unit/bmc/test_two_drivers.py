@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
-from plasmatui.bmc.two_drivers import TwoDrivers
+from plasmatui.bmc.two_drivers import TwoDriverController
 from plasmatui.inventory.inventory import BmcConsole
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power
@@ -44,7 +44,7 @@ class Driver:
 class Pair:
     def __init__(self) -> None:
         self.made: list[Driver] = []
-        self.both = TwoDrivers(TARGET, self.make)
+        self.both = TwoDriverController(TARGET, self.make)
 
     def make(self, target: BmcTarget) -> Controller:
         self.made.append(Driver(target))

@@ -20,12 +20,12 @@ from plasmatui.certs.files import in_secrets
 from plasmatui.certs.issue import IssueError, issue, make_plan
 from plasmatui.certs.read import CertificateError, leads_to, parse_pem, read_file
 from plasmatui.certs.sshkeys import public_line, read_key
-from plasmatui.checks.result import FAILED, OK, Found
-from plasmatui.checks.secrets import _certificates
+from plasmatui.checks.result import FAILED, OK, CheckResult
+from plasmatui.checks.secrets import _check_node_certificates
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
-from plasmatui.operations.credentials.certificate_state import _is_strange
+from plasmatui.operations.credentials.certificate_state import _is_foreign_certificate
 
 PEM, DER = serialization.Encoding.PEM, serialization.Encoding.DER
 TEXT = """
@@ -115,8 +115,8 @@ def test_a_certificate_with_odd_parts_is_listed_with_the_reason(
 def test_a_service_with_an_odd_certificate_has_one_of_its_own(secrets: Path) -> None:
     current, ca = read_file(secrets / "node01/node01-cert.pem")[0], read_file(secrets / "_ca/ca-cert.pem")
     odd = certificate("a", None, None, _names(_X400)).public_bytes(DER)
-    assert _is_strange(odd, current, ca)
-    assert not _is_strange(current.parsed.public_bytes(DER), current, ca)
+    assert _is_foreign_certificate(odd, current, ca)
+    assert not _is_foreign_certificate(current.parsed.public_bytes(DER), current, ca)
 
 
 @pytest.mark.parametrize(
@@ -145,12 +145,12 @@ def test_another_form_is_named(tmp_path: Path) -> None:
 # --- the check of a node's secrets -----------------------------------------------------------------------------------
 
 
-def checked(inventory: Inventory, secrets: Path) -> Found:
-    return _certificates(secrets / "node01", "node01", inventory)
+def checked(inventory: Inventory, secrets: Path) -> CheckResult:
+    return _check_node_certificates(secrets / "node01", "node01", inventory)
 
 
 def test_a_ca_file_that_cannot_be_read_is_a_finding(inventory: Inventory, secrets: Path, tmp_path: Path) -> None:
-    assert checked(inventory, secrets) == Found(OK)
+    assert checked(inventory, secrets) == CheckResult(OK)
     ca = tmp_path / "ca.pem"
     ca.write_text("nothing")
     found = checked(replace(inventory, ca=str(ca)), secrets)
@@ -166,7 +166,7 @@ def test_two_cas_in_one_file_are_both_trusted(inventory: Inventory, secrets: Pat
     assert "ca-cert.pem is not" in checked(both, secrets).reason
     ca.write_bytes(other + own)
     (secrets / "node01/ca-cert.pem").write_bytes(other + own)
-    assert checked(both, secrets) == Found(OK)
+    assert checked(both, secrets) == CheckResult(OK)
 
 
 def test_a_chain_is_followed_and_its_order_checked(inventory: Inventory, secrets: Path) -> None:
@@ -181,7 +181,7 @@ def test_a_chain_is_followed_and_its_order_checked(inventory: Inventory, secrets
     (place / "node01-key.pem").unlink()
     (place / "node01-key.pem").write_bytes(private(leaf, serialization.PrivateFormat.TraditionalOpenSSL))
     (place / "node01-cert.pem").write_bytes(b"".join(chain))
-    assert checked(inventory, secrets) == Found(OK)
+    assert checked(inventory, secrets) == CheckResult(OK)
     (place / "node01-cert.pem").write_bytes(b"".join(reversed(chain)))
     assert "must begin with the node's own certificate" in checked(inventory, secrets).reason
     (place / "node01-cert.pem").write_bytes(chain[0])
@@ -216,7 +216,7 @@ def test_a_node_whose_files_were_interrupted_is_completed(inventory: Inventory, 
     assert plan.items[1].text.endswith("127.0.0.1, with the key that is there")
     issue(inventory, plan, Secret())
     assert (place / "node01-key.pem").read_bytes() == key
-    assert checked(inventory, secrets) == Found(OK)
+    assert checked(inventory, secrets) == CheckResult(OK)
     (place / "node01-key.pem").unlink()
     (place / "node01-key.pem").write_bytes(
         private(ed25519.Ed25519PrivateKey.generate(), serialization.PrivateFormat.PKCS8)
@@ -230,7 +230,7 @@ def test_a_node_whose_files_were_interrupted_is_completed(inventory: Inventory, 
     with pytest.raises(IssueError, match="has a passphrase or is not a usual key in PEM; --renew"):
         issue(inventory, make_plan(inventory, ("node01",), renew=False), Secret())
     issue(inventory, make_plan(inventory, ("node01",), renew=True), Secret())
-    assert checked(inventory, secrets) == Found(OK)
+    assert checked(inventory, secrets) == CheckResult(OK)
 
 
 def test_a_new_file_is_whole_or_not_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -261,7 +261,7 @@ def test_a_ca_of_ones_own_can_have_any_usual_key(
     (place / "ca-key.pem").chmod(0o600)
     (place / "ca-cert.pem").write_bytes(certificate("Müller CA", key).public_bytes(PEM))
     issue(inventory, make_plan(inventory, ("node01",), renew=False), Secret())
-    assert checked(inventory, place.parent) == Found(OK)
+    assert checked(inventory, place.parent) == CheckResult(OK)
 
 
 def test_nodes_get_the_cas_above_their_issuer_too(inventory: Inventory) -> None:
@@ -276,7 +276,7 @@ def test_nodes_get_the_cas_above_their_issuer_too(inventory: Inventory) -> None:
     inventory = replace(inventory, domain=f"{'a' * 60}.{'b' * 60}.example.com")
     issue(inventory, make_plan(inventory, ("node01",), renew=False), Secret())
     assert [each.subject for each in read_file(place.parent / "node01/ca-cert.pem")] == ["lab", "company"]
-    assert checked(inventory, place.parent) == Found(OK)
+    assert checked(inventory, place.parent) == CheckResult(OK)
 
 
 def test_a_ca_that_has_ended_is_told_in_the_plan(inventory: Inventory, secrets: Path) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from plasmatui.checks import bmcs
-from plasmatui.checks.context import Context
+from plasmatui.checks.context import CheckContext
 from plasmatui.inventory.inventory import BmcConsole, BmcEntry, Inventory, Policy
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.answers import NodeAnswer
@@ -21,7 +21,7 @@ from plasmatui.model.words import BmcStatus, ConsoleStatus
 def context(
     entry: BmcEntry | None, bmc: BmcState, *, boot: BootDevice | None = None, console: ConsoleState | None = None,
     consoles: dict[str, BmcConsole] | None = None,
-) -> Context:  # fmt: skip
+) -> CheckContext:  # fmt: skip
     async def query(node: str, what: str) -> NodeAnswer:
         return NodeAnswer(node, boot=boot)
 
@@ -31,7 +31,7 @@ def context(
     )  # fmt: skip
     states = {"n1": NodeState("n1", bmc=bmc, console=console or ConsoleState())}
     unused: Any = None
-    return Context(inventory, states, query, unused, unused, {}, "", Path())
+    return CheckContext(inventory, states, query, unused, unused, {}, "", Path())
 
 
 def entry(driver: str = "ipmi", **more: Any) -> BmcEntry:
@@ -46,20 +46,20 @@ def answers(monkeypatch: pytest.MonkeyPatch) -> None:
     async def console(host: str) -> str:
         return "console: {ssh: bmc}"
 
-    monkeypatch.setattr(bmcs, "other_keys", keys)
-    monkeypatch.setattr(bmcs, "console_key", console)
+    monkeypatch.setattr(bmcs, "suggest_driver_settings", keys)
+    monkeypatch.setattr(bmcs, "suggest_console_setting", console)
 
 
 async def test_a_bmc_that_cannot_be_used_is_asked_what_else_it_speaks() -> None:
     away = BmcState(BmcStatus.WAITING, 0.0, "bmc-unreachable", "no answer within 4 s")
-    found = await bmcs.reachable(context(entry(), away))
+    found = await bmcs.check_reachable(context(entry(), away))
     assert (found.state, found.fix) == (CheckState.FAILED, "add to its bmc in the inventory: driver: redfish")
     assert "it answers with driver: redfish" in found.reason
     refused = BmcState(BmcStatus.REFUSED, 0.0, "bmc-auth", "refuses the password")
-    assert (await bmcs.reachable(context(entry(), refused))).fix == "plasmatui explain bmc-auth"
+    assert (await bmcs.check_reachable(context(entry(), refused))).fix == "plasmatui explain bmc-auth"
     pin = f"sha256:{'ab' * 32}"
     strange = BmcState(BmcStatus.REFUSED, 0.0, "certificate-untrusted", f"it is self-signed (it shows {pin})")
-    assert (await bmcs.reachable(context(entry("redfish"), strange))).fix.endswith(f"verify_tls: {pin}")
+    assert (await bmcs.check_reachable(context(entry("redfish"), strange))).fix.endswith(f"verify_tls: {pin}")
 
 
 @pytest.mark.parametrize(
@@ -73,13 +73,15 @@ async def test_a_bmc_that_cannot_be_used_is_asked_what_else_it_speaks() -> None:
 )
 async def test_a_firmware_mode_that_nobody_knows(made: BmcEntry, uefi: bool | None, state: CheckState) -> None:
     up = BmcState(BmcStatus.UP, 0.0)
-    assert (await bmcs.boot_device(context(made, up, boot=BootDevice(Device.NONE, uefi=uefi)))).state is state
+    assert (await bmcs.check_boot_device(context(made, up, boot=BootDevice(Device.NONE, uefi=uefi)))).state is state
 
 
 async def test_a_console_is_looked_at_wherever_it_comes_from() -> None:
     none, up = BmcState(BmcStatus.NONE, 0.0), BmcState(BmcStatus.UP, 0.0)
     closed = ConsoleState(ConsoleStatus.WAITING, message="no answer")
     own = {"n1": BmcConsole(kind="command", command=("x",))}
-    assert (await bmcs.console(context(None, none, console=closed, consoles=own))).fix == "plasmatui console n1"
-    assert (await bmcs.console(context(entry(), up, console=closed))).fix.endswith("console: {ssh: bmc}")
-    assert (await bmcs.console(context(None, none))).state is CheckState.SKIPPED
+    assert (
+        await bmcs.check_console_open(context(None, none, console=closed, consoles=own))
+    ).fix == "plasmatui console n1"
+    assert (await bmcs.check_console_open(context(entry(), up, console=closed))).fix.endswith("console: {ssh: bmc}")
+    assert (await bmcs.check_console_open(context(None, none))).state is CheckState.SKIPPED

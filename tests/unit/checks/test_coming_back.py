@@ -8,15 +8,22 @@ from unittest.mock import AsyncMock
 import pytest
 
 from plasmatui.checks import automatic_restart, checklist
-from plasmatui.checks.automatic_restart import Answer, System, Verdict, judge_hang, judge_panic, summary
-from plasmatui.checks.automatic_restart import after_panic as check_after_panic
+from plasmatui.checks.automatic_restart import (
+    RestartFacts,
+    RestartVerdict,
+    WillRestart,
+    summarize_verdicts,
+    verdict_on_hang,
+    verdict_on_panic,
+)
+from plasmatui.checks.automatic_restart import check_after_panic as check_after_panic
 from plasmatui.cli.site.online import exit_code
 from plasmatui.model.command import Completed
 from plasmatui.remote.self_restart import parse_self_restart
 from plasmatui.storage import unlocking
-from plasmatui.storage.unlocking import Unlocking, ask_unlocking
+from plasmatui.storage.unlocking import UnlockMethod, read_unlock_method
 
-YES, NO, NOT_KNOWN = Answer.YES, Answer.NO, Answer.NOT_KNOWN
+YES, NO, NOT_KNOWN = WillRestart.YES, WillRestart.NO, WillRestart.NOT_KNOWN
 CRASH_KERNEL = "/sys/kernel/kexec_crash_loaded:1\n"
 IPMI = "/sys/module/ipmi_watchdog/initstate:live\n"
 
@@ -27,7 +34,7 @@ def watchdog(number=0, **attributes):
 
 
 def system(panic, more="", *, is_nixos=True):
-    return System(parse_self_restart(f"/proc/sys/kernel/panic:{panic}\n{more}"), Unlocking.AUTOMATIC, is_nixos)
+    return RestartFacts(parse_self_restart(f"/proc/sys/kernel/panic:{panic}\n{more}"), UnlockMethod.AUTOMATIC, is_nixos)
 
 
 ARMED, IDLE = watchdog(state="active", identity="iTCO_wdt"), watchdog(state="inactive", identity="iTCO_wdt")
@@ -56,7 +63,7 @@ AMT = watchdog(state="active", identity="iamt_wdt")
     ],
 )
 def test_answers_of_the_kernel(panic, more, after_panic, after_hang):
-    verdicts = judge_panic(system(panic, more)), judge_hang(system(panic, more))
+    verdicts = verdict_on_panic(system(panic, more)), verdict_on_hang(system(panic, more))
     assert [each.answer for each in verdicts] == [after_panic, after_hang]
     assert [bool(each.fix) for each in verdicts] == [each.answer is NO for each in verdicts]
 
@@ -68,27 +75,31 @@ def test_no_answer_is_not_a_no(output):
 
 def test_fix_fits_the_system_and_the_device():
     small = watchdog(state="inactive", max_timeout=127)
-    assert 'RuntimeWatchdogSec = "300s";' in judge_hang(system(0, IDLE)).fix
-    assert "RuntimeWatchdogSec=127s" in judge_hang(system(0, small, is_nixos=False)).fix
-    assert "crash dump" in judge_hang(system(0, IDLE + CRASH_KERNEL)).fix
-    assert "sysctl" in judge_panic(system(0, is_nixos=False)).fix
+    assert 'RuntimeWatchdogSec = "300s";' in verdict_on_hang(system(0, IDLE)).fix
+    assert "RuntimeWatchdogSec=127s" in verdict_on_hang(system(0, small, is_nixos=False)).fix
+    assert "crash dump" in verdict_on_hang(system(0, IDLE + CRASH_KERNEL)).fix
+    assert "sysctl" in verdict_on_panic(system(0, is_nixos=False)).fix
 
 
 def test_fix_names_the_device_if_the_first_one_only_raises_an_alarm():
     both = AMT + watchdog(1, state="inactive", identity="iTCO_wdt")
-    assert 'Manager.WatchdogDevice = "/dev/watchdog1";' in judge_hang(system(0, both)).fix
-    assert "`WatchdogDevice=/dev/watchdog1`" in judge_hang(system(0, both, is_nixos=False)).fix
-    assert "WatchdogDevice" not in judge_hang(system(0, IDLE)).fix
+    assert 'Manager.WatchdogDevice = "/dev/watchdog1";' in verdict_on_hang(system(0, both)).fix
+    assert "`WatchdogDevice=/dev/watchdog1`" in verdict_on_hang(system(0, both, is_nixos=False)).fix
+    assert "WatchdogDevice" not in verdict_on_hang(system(0, IDLE)).fix
 
 
 def test_fix_warns_that_another_program_may_need_an_idle_watchdog():
-    assert "unless a program such as Patroni" in judge_hang(system(0, IDLE)).fix
+    assert "unless a program such as Patroni" in verdict_on_hang(system(0, IDLE)).fix
 
 
 def test_equal_nodes_are_named_together_and_each_no_has_its_fix():
-    yes, unarmed, locked = Verdict(YES), Verdict(NO, "unarmed", "arm it"), Verdict(NO, "locked", "enrol it")
-    silent = Verdict(NOT_KNOWN, "silent")
-    found = summary(
+    yes, unarmed, locked = (
+        RestartVerdict(YES),
+        RestartVerdict(NO, "unarmed", "arm it"),
+        RestartVerdict(NO, "locked", "enrol it"),
+    )
+    silent = RestartVerdict(NOT_KNOWN, "silent")
+    found = summarize_verdicts(
         {"n1": (yes, yes), "n2": (silent, yes), "n3": (unarmed, silent), "n4": (unarmed, yes), "n5": (unarmed, locked)}
     )
     assert found.reason == "n[3-4]: no (unarmed); n5: no (unarmed, and locked); n2: unknown (silent); n1: yes"
@@ -104,8 +115,8 @@ async def test_check_that_gets_no_answer_leaves_the_exit_code(monkeypatch):
         answers.append(answer)
 
     context = SimpleNamespace(inventory=SimpleNamespace(nodes={}), close=lambda: asyncio.sleep(0))
-    monkeypatch.setitem(checklist.WORK, "after-hang", lambda _: asyncio.sleep(3600))
-    await checklist.run(context, ("after-hang",), tell)
+    monkeypatch.setitem(checklist.CHECK_FUNCTIONS, "after-hang", lambda _: asyncio.sleep(3600))
+    await checklist.run_checklist(context, ("after-hang",), tell)
     assert "did not finish" in answers[0].reason
     assert exit_code(answers) == 0
 
@@ -120,16 +131,16 @@ TPM = HEADER.format("  0: systemd-tpm2\n\ttpm2-pin:         false\n")
 @pytest.mark.parametrize(
     ("name", "crypttab", "header", "expected"),
     [
-        ("crypted", "", PLAIN, Unlocking.LUKS_PASSPHRASE),
-        ("crypted", "", TPM, Unlocking.AUTOMATIC),
-        ("crypted", "", TPM.replace("false", "true"), Unlocking.LUKS_PASSPHRASE),
-        ("crypted", "", "", Unlocking.NOT_KNOWN),
-        ("data", "data /dev/sda2 none luks", PLAIN, Unlocking.LUKS_PASSPHRASE),
-        ("data", "data /dev/sda2 none luks", HEADER.format("  0: clevis\n"), Unlocking.AUTOMATIC),
-        ("data", "data /dev/sda2 none luks", HEADER.format("  0: systemd-fido2\n"), Unlocking.LUKS_PASSPHRASE),
-        ("data", "data /dev/sda2 /etc/data.key", PLAIN, Unlocking.AUTOMATIC),
-        ("data", "data /dev/sda2 /etc/data.key\nusb /dev/sdx none noauto", PLAIN, Unlocking.AUTOMATIC),
-        ("ceph-osd", "", PLAIN, Unlocking.NOT_KNOWN),
+        ("crypted", "", PLAIN, UnlockMethod.LUKS_PASSPHRASE),
+        ("crypted", "", TPM, UnlockMethod.AUTOMATIC),
+        ("crypted", "", TPM.replace("false", "true"), UnlockMethod.LUKS_PASSPHRASE),
+        ("crypted", "", "", UnlockMethod.UNKNOWN),
+        ("data", "data /dev/sda2 none luks", PLAIN, UnlockMethod.LUKS_PASSPHRASE),
+        ("data", "data /dev/sda2 none luks", HEADER.format("  0: clevis\n"), UnlockMethod.AUTOMATIC),
+        ("data", "data /dev/sda2 none luks", HEADER.format("  0: systemd-fido2\n"), UnlockMethod.LUKS_PASSPHRASE),
+        ("data", "data /dev/sda2 /etc/data.key", PLAIN, UnlockMethod.AUTOMATIC),
+        ("data", "data /dev/sda2 /etc/data.key\nusb /dev/sdx none noauto", PLAIN, UnlockMethod.AUTOMATIC),
+        ("ceph-osd", "", PLAIN, UnlockMethod.UNKNOWN),
     ],
 )
 async def test_luks_volumes(monkeypatch, name, crypttab, header, expected):
@@ -143,11 +154,11 @@ async def test_luks_volumes(monkeypatch, name, crypttab, header, expected):
 @pytest.mark.parametrize(
     ("devices", "zfs", "expected"),
     [
-        ([RANDOM_SWAP], "", Unlocking.AUTOMATIC),
-        ([], "-\tnone\navailable\tprompt\n", Unlocking.ZFS_PASSPHRASE),
-        ([], "unavailable\tprompt\navailable\tfile:///key\n", Unlocking.AUTOMATIC),
-        ([], None, Unlocking.NOT_KNOWN),
-        (None, "", Unlocking.NOT_KNOWN),
+        ([RANDOM_SWAP], "", UnlockMethod.AUTOMATIC),
+        ([], "-\tnone\navailable\tprompt\n", UnlockMethod.ZFS_PASSPHRASE),
+        ([], "unavailable\tprompt\navailable\tfile:///key\n", UnlockMethod.AUTOMATIC),
+        ([], None, UnlockMethod.UNKNOWN),
+        (None, "", UnlockMethod.UNKNOWN),
     ],
 )
 async def test_random_swap_zfs_and_missing_answers(monkeypatch, devices, zfs, expected):
@@ -162,16 +173,16 @@ async def unlocking_of(monkeypatch, devices, **outputs):
         texts = (outputs.get(program[0], "") for program in programs)
         return [None if text is None else Completed(0, text.encode(), b"") for text in texts]
 
-    monkeypatch.setattr(unlocking, "ask_apart", ask_apart)
-    return await ask_unlocking(None, automatic_restart.LUKS_LAYOUT)
+    monkeypatch.setattr(unlocking, "run_isolated_queries", ask_apart)
+    return await read_unlock_method(None, automatic_restart.LUKS_LAYOUT_DEVICES)
 
 
 async def test_blank_machine_is_skipped_but_an_installed_one_that_is_off_is_not():
     context = SimpleNamespace(
         inventory=SimpleNamespace(nodes=("blank", "off", "found")),
-        installed=lambda node: node == "off",
-        runs=lambda node: node == "found",
-        each=AsyncMock(return_value={}),
+        is_installed=lambda node: node == "off",
+        is_running=lambda node: node == "found",
+        run_for_each=AsyncMock(return_value={}),
     )
     await check_after_panic(context)
-    assert context.each.call_args.args[0] == ("off", "found")
+    assert context.run_for_each.call_args.args[0] == ("off", "found")

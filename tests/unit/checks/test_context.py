@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.checks.context import Context
+from plasmatui.checks.context import CheckContext
 from plasmatui.inventory.loader import load
 from plasmatui.model.node import NodeState, PowerState, StageState
 from plasmatui.model.words import Lifecycle, Power, Stage
@@ -22,11 +22,13 @@ def test_a_machine_that_waits_in_its_installer_is_not_asked_for_services(tmp_pat
     (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: lab}\nnodes: {n1: {}}\n")
     stage = StageState(Stage.INSTALLER_UP, 1.0, outcome=outcome)
     states = {"n1": NodeState("n1", PowerState(Power.ON), stage=stage, lifecycle=lifecycle)}
-    context = Context(load(tmp_path / "inventory.yaml"), states, None, None, None, {}, "", tmp_path)
-    assert context.running == expected
+    context = CheckContext(load(tmp_path / "inventory.yaml"), states, None, None, None, {}, "", tmp_path)
+    assert context.running_nodes == expected
 
 
 def test_node_whose_power_is_unknown_is_asked(tmp_path):
     (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: lab}\nnodes: {n1: {}, n2: {}}\n")
     states = {"n1": NodeState("n1"), "n2": NodeState("n2", PowerState(Power.OFF))}
-    assert Context(load(tmp_path / "inventory.yaml"), states, None, None, None, {}, "", tmp_path).running == ("n1",)
+    assert CheckContext(
+        load(tmp_path / "inventory.yaml"), states, None, None, None, {}, "", tmp_path
+    ).running_nodes == ("n1",)

@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.checks.cpu_memory import CpuTimes, parse_cpu_times, parse_memory
-from plasmatui.checks.usage import parse_usage, shortages
+from plasmatui.checks.usage import parse_usage, shortage_lines
 
 GIB = 1 << 30
 MEMINFO = f"MemTotal: {64 << 20} kB\nMemAvailable: {2 << 20} kB\n"
@@ -15,7 +15,7 @@ def arc(size, least):
 
 
 def test_waiting_for_disks_is_idle_and_guests_count_once():
-    assert parse_cpu_times("cpu  100 10 20 700 50 1 2 3 60 5\n") == CpuTimes(busy=136, total=886)
+    assert parse_cpu_times("cpu  100 10 20 700 50 1 2 3 60 5\n") == CpuTimes(busy_ticks=136, total_ticks=886)
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ def test_cache_of_zfs_counts_as_available_down_to_its_minimum(form, cache, perce
 
 @pytest.mark.parametrize(("cache", "is_short"), [(arc(48, 2), False), (arc(48, 48), True), ("", True)])
 def test_full_cache_of_zfs_is_no_shortage(cache, is_short):
-    assert bool(shortages(parse_usage(FREE + cache))) is is_short
+    assert bool(shortage_lines(parse_usage(FREE + cache))) is is_short
 
 
 @pytest.mark.parametrize("text", ["", "cpu 1 2 3\nMemTotal: 0 kB\nMemAvailable: 0 kB", f"cpu {'9' * 99} 1 1 1 1 1 1 1"])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.checks.filesystems import judge_file_systems, parse_ext4_errors, parse_mounts
+from plasmatui.checks.filesystems import evaluate_file_systems, parse_ext4_errors, parse_mounts
 from plasmatui.model.command import Completed
 from plasmatui.storage.zfs import PoolSpaces
 
@@ -28,7 +28,7 @@ ROOT = "21 1 8:2 / / rw,relatime shared:1 - ext4 /dev/sda2 rw\n"
     ],
 )
 def test_watched_mounts(line, path):
-    watched = [mount.path for mount in parse_mounts(f"{ROOT}22 21 {line}\n").watched]
+    watched = [mount.path for mount in parse_mounts(f"{ROOT}22 21 {line}\n").monitored]
     assert watched == (["/", path] if path else ["/"])
 
 
@@ -45,7 +45,7 @@ def test_watched_mounts(line, path):
 )
 def test_faults(options, space, findings):
     mounts = parse_mounts(f"{ROOT}22 21 8:1 / /boot rw - ext4 /dev/sda1 {options}\n")
-    reading, usages = judge_file_systems(
+    reading, usages = evaluate_file_systems(
         mounts, [Completed(0, b"9 5 9 5"), Completed(0, space.encode())], set(), PoolSpaces()
     )
     assert [fault.finding for fault in reading.faults] == findings

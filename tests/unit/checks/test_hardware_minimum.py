@@ -17,6 +17,6 @@ async def test_small_worker_is_reported_only_if_it_runs_built_in_services(tmp_pa
     file = tmp_path / "inventory.yaml"
     profiles = f"profiles: {{worker: {{services: {services}}}}}"
     file.write_text(f"version: 1\ncluster: {{name: c}}\n{profiles}\nnodes: {{n1: {{profile: worker}}}}\n")
-    monkeypatch.setattr(bios, "_each", judge_small_machine)
-    found = await bios.hardware(SimpleNamespace(inventory=load(file)))
+    monkeypatch.setattr(bios, "_check_each_bios", judge_small_machine)
+    found = await bios.check_hardware_minimum(SimpleNamespace(inventory=load(file)))
     assert (found.state == WARNING) == warns

@@ -12,8 +12,8 @@ import httpx
 import pytest
 
 from plasmatui.checks import http, http_client, tftp
-from plasmatui.checks.context import Context
-from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, Found, together
+from plasmatui.checks.context import CheckContext
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult, combine_results
 from plasmatui.inventory.loader import load
 from tests.unit.checks.servers import BIOS, KERNEL, NETBOOT, Tftp, pe, serve_files
 
@@ -27,11 +27,11 @@ nodes:
 """
 
 
-def context(tmp_path: Path, port: int, tftp_port: int = 69) -> Context:
+def context(tmp_path: Path, port: int, tftp_port: int = 69) -> CheckContext:
     path = tmp_path / "inventory.yaml"
     path.write_text(TEXT.replace("PORT", str(port)).replace("ASSETS", str(tmp_path / "www/boot")))
     nothing: Any = None
-    return Context(load(path), {}, nothing, nothing, nothing, {}, "", tmp_path, tftp_port)
+    return CheckContext(load(path), {}, nothing, nothing, nothing, {}, "", tmp_path, tftp_port)
 
 
 @pytest.fixture
@@ -62,8 +62,8 @@ async def test_right_files_and_then_each_wrong(tmp_path: Path) -> None:
     server = serve_files(tmp_path / "www", "127.0.0.1")
     try:
         made = context(tmp_path, server.server_port)
-        assert (await http.script(made)).state is FAILED
-        assert (await http.ranges(made)).state is SKIPPED
+        assert (await http.check_boot_script(made)).state is FAILED
+        assert (await http.check_range_requests(made)).state is SKIPPED
         (boot / "ipxe/boot.ipxe").write_text("#!ipxe\niseq ${mac} 52:54:00:00:00:01 && goto x ||\n")
         for name in ("ipxe.efi", "ipxe-i386.efi"):
             (boot / "ipxe" / name).write_bytes(pe(0x8664))
@@ -71,17 +71,26 @@ async def test_right_files_and_then_each_wrong(tmp_path: Path) -> None:
         (place / "initrd").write_bytes(b"i" * 3000)
         (place / "netboot.ipxe").write_text(NETBOOT)
         made = context(tmp_path, server.server_port)
-        works = (http.port, http.script, http.loaders, http.kernel, http.initrd, http.netboot, http.ranges, http.assets)
+        works = (
+            http.check_port,
+            http.check_boot_script,
+            http.check_loaders,
+            http.check_kernel,
+            http.check_initrd,
+            http.check_netboot_script,
+            http.check_range_requests,
+            http.check_served_sizes,
+        )
         for work in works:
             found = await work(made)
             assert found.state is OK, found
-        assert (await http.clock(made)).state is OK
+        assert (await http.check_clock(made)).state is OK
         (boot / "ipxe/boot.ipxe").write_text("<html>")
         (place / "bzImage").write_bytes(b"text")
         (place / "initrd").write_bytes(b"")
         (place / "netboot.ipxe").write_text("#!ipxe\nkernel bzImage init=/nix/store/*/init\n")
         made = context(tmp_path, server.server_port)
-        for work in (http.script, http.kernel, http.initrd, http.netboot):
+        for work in (http.check_boot_script, http.check_kernel, http.check_initrd, http.check_netboot_script):
             found = await work(made)
             assert found.state is FAILED, found
             assert found.fix
@@ -105,7 +114,13 @@ async def test_right_files_and_then_each_wrong(tmp_path: Path) -> None:
 )
 async def test_odd_servers_fail_the_check_and_no_more(raw: Any, tmp_path: Path, answer: bytes) -> None:
     made = context(tmp_path, await raw(answer))
-    for work in (http.script, http.kernel, http.initrd, http.ranges, http.clock):
+    for work in (
+        http.check_boot_script,
+        http.check_kernel,
+        http.check_initrd,
+        http.check_range_requests,
+        http.check_clock,
+    ):
         found = await work(made)
         assert found.state in (FAILED, WARNING, UNKNOWN, SKIPPED), found
         assert "\x1b" not in found.reason
@@ -114,12 +129,12 @@ async def test_odd_servers_fail_the_check_and_no_more(raw: Any, tmp_path: Path, 
 async def test_a_server_that_sends_for_ever_is_cut_off(raw: Any) -> None:
     port = await raw(b"HTTP/1.1 200 OK\r\n\r\n" + b"x" * 5_000_000)
     async with http_client.make_client() as client:
-        part = await http_client.first(client, f"http://127.0.0.1:{port}/")
-    assert (len(part.data), part.ranged, part.total) == (http_client.FIRST, False, None)
+        part = await http_client.fetch_first_bytes(client, f"http://127.0.0.1:{port}/")
+    assert (len(part.data), part.is_range_honoured, part.total_size) == (http_client.FILE_HEAD_BYTES, False, None)
 
 
 async def test_a_silent_server_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_client, "LIMIT", httpx.Timeout(0.1))
+    monkeypatch.setattr(http_client, "HTTP_TIMEOUT", httpx.Timeout(0.1))
 
     async def silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()
@@ -128,17 +143,17 @@ async def test_a_silent_server_is_given_up(monkeypatch: pytest.MonkeyPatch) -> N
     server = await asyncio.start_server(silent, "127.0.0.1", 0)
     async with http_client.make_client() as client:
         with pytest.raises(http_client.WebError, match="no answer in time"):
-            await http_client.head(client, f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/")
+            await http_client.fetch_head(client, f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/")
     server.close()
 
 
 async def test_loaders_by_tftp(tmp_path: Path) -> None:
     server = await Tftp({"undionly.kpxe": BIOS, "ipxe-i386.efi": pe(0x14C), "ipxe.efi": b""}).start()
     made = context(tmp_path, 1, server.port)
-    found = await tftp.loaders(made)
+    found = await tftp.check_loaders(made)
     assert found.state is FAILED
     assert found.reason == "ipxe.efi: the file is empty"
-    assert (await tftp.architecture(made)).reason == "efi-x64: ipxe.efi is an empty file"
+    assert (await tftp.check_loader_architecture(made)).reason == "efi-x64: ipxe.efi is an empty file"
     server.stop()
 
 
@@ -155,7 +170,7 @@ async def test_an_ipxe_that_hangs_as_it_exits_is_named(tmp_path: Path, name: str
     real = await asyncio.to_thread(Path("/usr/lib/ipxe", name).read_bytes)
     real = re.sub(rb"\d\.\d+\.\d\+git[-\d]+", version, real)
     server = await Tftp({"undionly.kpxe": BIOS, "ipxe-i386.efi": pe(0x14C), "ipxe.efi": real}).start()
-    found = await tftp.architecture(context(tmp_path, 1, server.port))
+    found = await tftp.check_loader_architecture(context(tmp_path, 1, server.port))
     server.stop()
     assert found.state is (WARNING if warned else OK)
     assert ("ipxe.efi is iPXE 1.0.0+git-20190125" in found.reason) is warned
@@ -163,18 +178,18 @@ async def test_an_ipxe_that_hangs_as_it_exits_is_named(tmp_path: Path, name: str
 
 def test_findings_of_many_are_one_line_with_the_worst_first() -> None:
     found = {
-        "node01": Found(WARNING, "node01 is slow", "wait"),
-        "node02": Found(FAILED, "node02 is dead", "revive node02"),
-        "node03": Found(FAILED, "node03 is dead", "revive node03"),
-        "node04": Found(OK),
-        "node05": Found(SKIPPED, "nothing there"),
+        "node01": CheckResult(WARNING, "node01 is slow", "wait"),
+        "node02": CheckResult(FAILED, "node02 is dead", "revive node02"),
+        "node03": CheckResult(FAILED, "node03 is dead", "revive node03"),
+        "node04": CheckResult(OK),
+        "node05": CheckResult(SKIPPED, "nothing there"),
     }
-    made = together(found, "{} nodes", "")
+    made = combine_results(found, "{} nodes", "")
     assert made.state is FAILED
     assert made.reason == "node[02-03]: the node is dead; node01: node01 is slow"
     assert made.fix == "revive node02"
     assert made.nodes == ("node01", "node02", "node03")
-    assert together({"a": Found(OK), "b": Found(OK)}, "{} nodes", "").reason == "2 nodes"
-    assert together({}, "", "no node").state is SKIPPED
-    unknown = together({"a": Found(UNKNOWN, "x"), "b": Found(WARNING, "y")}, "", "")
+    assert combine_results({"a": CheckResult(OK), "b": CheckResult(OK)}, "{} nodes", "").reason == "2 nodes"
+    assert combine_results({}, "", "no node").state is SKIPPED
+    unknown = combine_results({"a": CheckResult(UNKNOWN, "x"), "b": CheckResult(WARNING, "y")}, "", "")
     assert unknown.state is UNKNOWN

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from plasmatui.checks import tftp
-from plasmatui.checks.result import FAILED, WARNING, Found
+from plasmatui.checks.result import FAILED, WARNING, CheckResult
 
 
 async def test_a_loader_that_cannot_be_read_whole_is_not_called_good(monkeypatch) -> None:
     async def broken(*_, **__):
-        return Found(FAILED, "192.0.2.2 port 69 does not answer")
+        return CheckResult(FAILED, "192.0.2.2 port 69 does not answer")
 
-    monkeypatch.setattr(tftp, "_one", broken)
-    found = await tftp._returns(None, "efi-x64", "ipxe.efi")
-    assert found == Found(WARNING, "the version of ipxe.efi could not be read: 192.0.2.2 port 69 does not answer")
+    monkeypatch.setattr(tftp, "_fetch_loader", broken)
+    found = await tftp._check_returns_to_firmware(None, "efi-x64", "ipxe.efi")
+    assert found == CheckResult(WARNING, "the version of ipxe.efi could not be read: 192.0.2.2 port 69 does not answer")

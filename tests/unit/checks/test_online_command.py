@@ -12,9 +12,9 @@ from plasmatui.cli.site import online
 from plasmatui.model.checks import CHECKS, CheckAnswer, CheckState
 from plasmatui.pxe.preflight import dhcp
 from plasmatui.pxe.preflight.dhcp import IPv4Address, Offer
-from plasmatui.report.checks import answers_lines
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.lines import plain
+from plasmatui.report.checks import checklist_lines
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.lines import to_plain_text
 
 OK, WARNING, FAILED = CheckState.OK, CheckState.WARNING, CheckState.FAILED
 UNKNOWN, SKIPPED = CheckState.UNKNOWN, CheckState.SKIPPED
@@ -45,7 +45,7 @@ def test_exit_code(states: tuple[CheckState, ...], code: int) -> None:
 
 def test_groups_with_failures_come_first_and_texts_are_clean() -> None:
     last = len(CHECKS) - 1
-    text = plain(answers_lines(PLAIN, [
+    text = to_plain_text(checklist_lines(PLAIN_GLYPHS, [
         answer(0, OK, "3 loaders downloaded"), answer(last, FAILED, "dhcp.log: \x1b]0;owned\x07 old", "see\nit"),
         answer(last - 1, OK), answer(1, SKIPPED, "no server"),
     ]))  # fmt: skip

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from plasmatui.checks import certificates, cluster, host, http, systems
-from plasmatui.checks.context import Context
+from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, SKIPPED, WARNING
 from plasmatui.cluster.clients import Answer, ClusterClients, refusal
 from plasmatui.cluster.errors import ServiceError
@@ -41,29 +41,29 @@ nodes:
 
 
 @pytest.fixture
-async def context(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Context]:
+async def context(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[CheckContext]:
     """Nothing listens at its ports."""
-    monkeypatch.setattr(Context, "running", ("node01",))
+    monkeypatch.setattr(CheckContext, "running_nodes", ("node01",))
     (tmp_path / "inventory.yaml").write_text(TEXT)
     inventory = load(tmp_path / "inventory.yaml")
     clients = ClusterClients(inventory)
     nothing: Any = None
-    made = Context(inventory, {}, nothing, nothing, lambda: clients, {}, "", tmp_path)
+    made = CheckContext(inventory, {}, nothing, nothing, lambda: clients, {}, "", tmp_path)
     yield made
     await made.close()
     await clients.close()
 
 
-async def test_services_are_reached_at_the_provisioning_address_without_another(context: Context) -> None:
+async def test_services_are_reached_at_the_provisioning_address_without_another(context: CheckContext) -> None:
     clients = context.cluster()
     assert clients.etcd_url("node01", "kv") == "http://127.0.0.11:1"
     assert peer_url(clients, RaftGroup("kv"), "node01") == "http://127.0.0.11:2380"
 
 
-async def test_services_without_tls_need_no_certificate_and_no_ca(context: Context) -> None:
-    assert (await certificates.chain(context)).state is SKIPPED
-    assert (await certificates.authority(context)).state is SKIPPED
-    assert await certificates.live(context, ("node01",)) == ()
+async def test_services_without_tls_need_no_certificate_and_no_ca(context: CheckContext) -> None:
+    assert (await certificates.check_chain(context)).state is SKIPPED
+    assert (await certificates.check_ca(context)).state is SKIPPED
+    assert await certificates.describe_live_certificates(context, ("node01",)) == ()
 
 
 @pytest.mark.parametrize(("installed", "state"), [(True, FAILED), (False, WARNING)])
@@ -72,28 +72,28 @@ async def test_host_key_of_a_node_without_an_address(context, monkeypatch, insta
         raise NoAddressError(node, role)
 
     with monkeypatch.context() as patch:
-        patch.setattr(context, "hosts", lambda: SimpleNamespace(target=target))
-        patch.setattr(Context, "installed", lambda *_: installed)
+        patch.setattr(context, "hosts", lambda: SimpleNamespace(resolve_target=target))
+        patch.setattr(CheckContext, "is_installed", lambda *_: installed)
         patch.setattr("plasmatui.remote.known_hosts.default_known_hosts", lambda _: ())
-        assert (await systems.host_keys(context)).state is state
+        assert (await systems.check_host_keys(context)).state is state
 
 
-async def test_advice_names_the_unit_and_not_the_service(context: Context) -> None:
-    for check in (cluster.members, cluster.margin):
+async def test_advice_names_the_unit_and_not_the_service(context: CheckContext) -> None:
+    for check in (cluster.check_members, cluster.check_quorum_margin):
         assert "`systemctl status etcd.service`" in (await check(context)).fix
     log = context.inventory.services["kv"].hint("journalctl -u")
     assert "`journalctl -u etcd.service`" in refusal(Answer("node01", "kv", 500, None, True, 0, log=log), "GET").remedy
 
 
-async def test_advice_for_a_service_without_unit_names_none(context: Context) -> None:
+async def test_advice_for_a_service_without_unit_names_none(context: CheckContext) -> None:
     with pytest.raises(ServiceError) as caught:
         await context.cluster().get("node01", "app", "/health")
     assert caught.value.remedy.startswith("Look at the log of app on node01")
 
 
-async def test_advice_names_serve_where_it_is_the_http_server(context: Context, tmp_path: Path) -> None:
-    assert (await http.port(context)).fix == "systemctl status plasmatui-serve on the PXE server"
-    assert (await http.port(http_context(tmp_path, 1))).fix == "systemctl status nginx on the PXE server"
+async def test_advice_names_serve_where_it_is_the_http_server(context: CheckContext, tmp_path: Path) -> None:
+    assert (await http.check_port(context)).fix == "systemctl status plasmatui-serve on the PXE server"
+    assert (await http.check_port(http_context(tmp_path, 1))).fix == "systemctl status nginx on the PXE server"
 
 
 async def test_script_of_the_boot_service_needs_no_mac_addresses(tmp_path: Path) -> None:
@@ -102,7 +102,7 @@ async def test_script_of_the_boot_service_needs_no_mac_addresses(tmp_path: Path)
     script.write_text(BOOTSTRAP)
     server = serve_files(tmp_path / "www", "127.0.0.1")
     try:
-        assert (await http.script(http_context(tmp_path, server.server_port))).state is OK
+        assert (await http.check_boot_script(http_context(tmp_path, server.server_port))).state is OK
     finally:
         server.shutdown()
         server.server_close()
@@ -110,11 +110,11 @@ async def test_script_of_the_boot_service_needs_no_mac_addresses(tmp_path: Path)
 
 @pytest.mark.parametrize(("version", "state"), [("2.3.16", FAILED), ("2.8.0", WARNING), ("2.18.1", OK)])
 async def test_tools_are_nix_from_2_8_and_no_local_nixos_rebuild(
-    context: Context, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, version: str, state: object
+    context: CheckContext, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, version: str, state: object
 ) -> None:
     (tmp_path / "bin").mkdir()
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
     for name in ("ssh", "nix", "nixos-anywhere"):
         (tmp_path / "bin" / name).write_text(f"#!/bin/sh\necho 'nix (Nix) {version}'\n")
         (tmp_path / "bin" / name).chmod(0o755)
-    assert (await host.tools(context)).state is state
+    assert (await host.check_tools(context)).state is state

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from plasmatui.checks.host import listens
+from plasmatui.checks.host import is_udp_port_in_use
 from plasmatui.pxe.service.neighbours import servers_here
 
 TITLES = "   sl  local_address rem_address   st\n"
@@ -15,8 +15,8 @@ def test_a_socket_that_one_reading_skips_is_still_found(monkeypatch):
         monkeypatch.setattr(Path, "read_text", lambda *_, **__: next(readings, TITLES))
 
     skipping_once()
-    assert listens(69)
+    assert is_udp_port_in_use(69)
     skipping_once()
-    assert not listens(67)
+    assert not is_udp_port_in_use(67)
     skipping_once()
     assert servers_here() == {"dhcp": "not here", "tftp": "running"}

@@ -59,7 +59,7 @@ class Served(Tap):
     def __init__(self, inventory: Path, patch: pytest.MonkeyPatch) -> None:
         super().__init__(patch)
         # It would add notices to each command's output once a test has taken a second, or the disk is slow.
-        patch.setattr(Engine, "_beat", lambda _: None)
+        patch.setattr(Engine, "_on_heartbeat", lambda _: None)
         self.paths = engine_paths(inventory)
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name="engine", daemon=True)
@@ -90,7 +90,7 @@ class Served(Tap):
         self.engine = await Engine.start(self.paths, inventory, machines, idle=0)
 
     async def _end(self) -> None:
-        await self.engine.stopped.wait()
+        await self.engine.stop_requested.wait()
         await self.engine.close()
 
     def call(self, function: Callable[..., T], *arguments: Any) -> T:
@@ -116,7 +116,7 @@ class Served(Tap):
         def drop() -> None:
             for session in list(self.engine._server._sessions.values()):
                 if goodbye:
-                    session.goodbye("stopping", goodbye)
+                    session.send_goodbye("stopping", goodbye)
                 else:
                     session.outbound._transport.abort()
 
@@ -154,4 +154,4 @@ class Served(Tap):
 
     @property
     def written(self) -> bytes:
-        return b"".join(data for _, data in self.backend.keeper.written)
+        return b"".join(data for _, data in self.backend.open_consoles.written)

@@ -130,7 +130,7 @@ def test_logs_follow_prints_each_line_once_and_says_what_was_left_out(inventory:
     assert process.stdout is not None
     engine.wait_for(wire.ListLogs)
     (session,) = engine.engine._server._sessions.values()
-    engine.call(session.outbound.message, wire.encode(wire.LogLines((line(2, "two"), line(3, "three")), 7)))
+    engine.call(session.outbound.queue_message, wire.encode(wire.LogLines((line(2, "two"), line(3, "three")), 7)))
     lines = [process.stdout.readline() for _ in range(3)]
     process.send_signal(signal.SIGINT)
     _, err = process.communicate(timeout=30)

@@ -263,7 +263,7 @@ def test_what_machines_report_is_shown_and_cleaned(cli: Cli, engine: Served, mon
     async def query(node: str, _: str) -> wire.NodeAnswer:
         return READ if node == "node01" else wire.NodeAnswer(node, wire.Problem(**DEAD))
 
-    monkeypatch.setattr(engine.engine._systems if what == "generations" else engine.backend, "query", query)
+    monkeypatch.setattr(engine.engine._connections if what == "generations" else engine.backend, "query", query)
     outcome = cli(what, "node01,node04")
     assert (outcome.code, "bmc-unreachable" in outcome.err) == (3, True)
     assert all(text in outcome.out for text in texts)
@@ -294,7 +294,7 @@ def test_engine_status_without_engine(cli: Cli) -> None:
 def test_engine_start_and_stop(cli: Cli, engine: Served) -> None:
     assert "engine is running" in cli("engine", "start").out
     assert cli("engine", "stop").code == 0
-    assert engine.engine.stopped.is_set()
+    assert engine.engine.stop_requested.is_set()
 
 
 def test_an_empty_set_is_never_every_node(cli: Cli, engine: Served) -> None:
@@ -314,7 +314,7 @@ def test_engine_stop_while_busy(cli: Cli, engine: Served) -> None:
     outcome = cli("engine", "stop")
     assert outcome.code == 1
     assert "--force" in outcome.err
-    assert not engine.engine.stopped.is_set()
+    assert not engine.engine.stop_requested.is_set()
     assert cli("engine", "stop", "--force").code == 0
 
 

@@ -74,7 +74,7 @@ def test_text_of_the_engine_is_cleaned(cli: Cli, engine: Served) -> None:
 
 
 def test_notices_of_the_engine_are_said_once(cli: Cli, engine: Served) -> None:
-    engine.call(engine.engine._store.notice, "inventory", "inventory.yaml:7:3: warning: node01: this is odd")
+    engine.call(engine.engine._store.set_notice, "inventory", "inventory.yaml:7:3: warning: node01: this is odd")
     assert cli("power", "on", "node01", "--yes").err.count("this is odd") == 1
 
 

@@ -165,7 +165,7 @@ def test_following_ends_with_the_node_or_by_ctrl_c(
     if interrupted:
         process.send_signal(signal.SIGINT)
     else:
-        engine.call(engine.engine._logs.add, 1, "node01", "meanwhile")
+        engine.call(engine.engine._step_logs.add, 1, "node01", "meanwhile")
         line_with(process.stdout, b"meanwhile")
         engine.power_on()
     _, err = process.communicate(timeout=60)

@@ -9,7 +9,7 @@ import pytest
 from plasmatui.cli.orders.records import print_outcome
 from plasmatui.model.operation import NodePlan, NodeRecord, OperationRecord, Pace, Plan, PowerOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.report.next_steps import Situation
+from plasmatui.report.next_steps import NextStepAdvisor
 
 OFF, FAILED = PowerOrder(PowerAction.OFF), OperationState.FAILED
 
@@ -29,5 +29,5 @@ def test_error_of_a_node_that_the_plan_left_out(capsys, planned, recorded, shown
     )
     row = NodeRecord("n1", FAILED, error=recorded, message="n1: left out")
     record = OperationRecord(1, OFF, "anna", "", 0.0, FAILED, (row,), Pace())
-    assert print_outcome(record, plan, Situation({}, (), {}, (), 0.0), lambda *_: {}, as_json=True) == code
+    assert print_outcome(record, plan, NextStepAdvisor({}, (), {}, (), 0.0), lambda *_: {}, as_json=True) == code
     assert json.loads(capsys.readouterr().out)["nodes"]["n1"]["error"]["id"] == shown

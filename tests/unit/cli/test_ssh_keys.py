@@ -29,7 +29,7 @@ def test_status_tells_the_engines_reason(cli: Cli, engine: Served, monkeypatch: 
     async def query(node: str, _: str) -> wire.NodeAnswer:
         return wire.NodeAnswer(node, problems.get(node))
 
-    monkeypatch.setattr(engine.engine._systems, "query", query)
+    monkeypatch.setattr(engine.engine._connections, "query", query)
     outcome = cli("sshkeys", "status", "--json")
     assert outcome.code == 3
     assert outcome.json["nodes"] == {

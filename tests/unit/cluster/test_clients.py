@@ -354,7 +354,7 @@ async def test_reconnect_gives_up_tunnels_and_established_connections(issuer: Is
         it.answer("iam", "GET /health", HEALTHY)
         await it.clients.get("node01", "iam", "/health")
         endpoint = it.clients.endpoint("node01", "iam", it.clients.inventory.services["iam"].port)
-        endpoint.route = Route(endpoint.address, Mock(path="/nonexistent"))
+        endpoint.route = Route(endpoint.address, Mock(socket_path="/nonexistent"))
         it.clients.reconnect("node01")
         await it.clients.get("node01", "iam", "/health")
         assert it.servers["node01", "iam"].connections == 2

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.nix.flake import location
+from plasmatui.nix.flake import configuration_location
 
 
 def inventory(directory, text, flake=".", nodes="n1: {}"):
@@ -21,7 +21,7 @@ def inventory(directory, text, flake=".", nodes="n1: {}"):
 def is_refused(loaded):
     warned = any("/secret. " in warning.message for warning in loaded.warnings)
     with pytest.raises(ValueError, match=r"/secret\. (Move them|Run `git rm)") if warned else contextlib.nullcontext():
-        location(loaded, "n1")
+        configuration_location(loaded, "n1")
     return warned
 
 

@@ -12,8 +12,8 @@ from plasmatui.inventory.loader import load
 from plasmatui.inventory.masked import mask_all
 from plasmatui.inventory.report import check
 from plasmatui.inventory.secrets import Secret, SecretError
-from plasmatui.nix.extra_files import HOST_KEY, SecretsError, inspect, with_host_key
-from plasmatui.nix.key_paths import KeyPlaces
+from plasmatui.nix.extra_files import HOST_KEY_FILE, SecretsError, inspect_secrets, with_host_key
+from plasmatui.nix.key_paths import KeyLocations
 from plasmatui.offline.console_password import CONSOLE_PASSWORD
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import _write_console_password
@@ -61,15 +61,15 @@ def test_output_and_bundles_lack_the_unnamed_secrets(site, path, secret):
     file.write_text(f"{secret}\n")
     mask_all(load(site.inventory))
     assert mask(f"login: {secret}") == f"login: {STARS}"
-    assert Redactor(load(site.inventory)).text(f"login: {secret}") == f"login: {'*' * len(secret)}"
+    assert Redactor(load(site.inventory)).redact_text(f"login: {secret}") == f"login: {'*' * len(secret)}"
 
 
 def test_a_clone_installs_no_node_with_new_secrets_unasked(site):
     site.inventory.with_suffix(".known_hosts").touch()
     with pytest.raises(SecretsError, match="has installed nodes"):
-        inspect("a", load(site.inventory))
+        inspect_secrets("a", load(site.inventory))
     site.inventory.with_name("secrets").mkdir(0o700)
-    assert with_host_key(inspect("a", load(site.inventory)), KeyPlaces()).host_key
+    assert with_host_key(inspect_secrets("a", load(site.inventory)), KeyLocations()).host_key
 
 
 def test_a_full_disk_leaves_no_host_key_and_an_empty_one_is_named(site, monkeypatch):
@@ -78,12 +78,12 @@ def test_a_full_disk_leaves_no_host_key_and_an_empty_one_is_named(site, monkeypa
 
     monkeypatch.setattr("os.fsync", full)
     with pytest.raises(SecretsError, match="No space left"):
-        with_host_key(inspect("a", load(site.inventory)), KeyPlaces())
+        with_host_key(inspect_secrets("a", load(site.inventory)), KeyLocations())
     folder = site.inventory.parent / "secrets/a"
     assert list(folder.iterdir()) == []
-    (folder / HOST_KEY).touch(0o600)
-    with pytest.raises(SecretsError, match=f"secrets/a/{HOST_KEY} is empty"):
-        inspect("a", load(site.inventory))
+    (folder / HOST_KEY_FILE).touch(0o600)
+    with pytest.raises(SecretsError, match=f"secrets/a/{HOST_KEY_FILE} is empty"):
+        inspect_secrets("a", load(site.inventory))
 
 
 def test_password_command_that_prints_nothing_gives_no_empty_password():

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.engine.identity.folder_moves import Owners, move_folders
+from plasmatui.engine.identity.folder_moves import MachineLookup, move_folders
 from plasmatui.inventory.loader import load, read
 from plasmatui.inventory.renames import Machine, identify, machines_of, new_names
 from tests.support.tables import table
@@ -118,6 +118,6 @@ def test_a_rename_overwrites_no_secret(tmp_path):
         (tmp_path / "secrets" / name).mkdir(parents=True)
         (tmp_path / "secrets" / name / "disk.key").write_text(name)
     (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: c}\nsecrets: secrets\nnodes: {new: {}}\n")
-    unknown = Owners(lambda _: frozenset(), lambda _: (), lambda _: frozenset(), lambda _: True)
+    unknown = MachineLookup(lambda _: frozenset(), lambda _: (), lambda _: frozenset(), lambda _: True)
     move_folders(load(tmp_path / "inventory.yaml"), {"old": "new"}, unknown)
     assert {file.parent.name: file.read_text() for file in tmp_path.rglob("disk.key")} == {"old": "old", "new": "new"}

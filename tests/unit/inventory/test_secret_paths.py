@@ -6,8 +6,8 @@ import pytest
 
 from plasmatui.inventory.exposure import exposed_files, exposure
 from plasmatui.inventory.loader import load
-from plasmatui.nix.extra_files import inspect, with_host_key
-from plasmatui.nix.key_paths import KeyPlaces
+from plasmatui.nix.extra_files import inspect_secrets, with_host_key
+from plasmatui.nix.key_paths import KeyLocations
 from plasmatui.paths import config_dir
 from plasmatui.setup.files import Files
 
@@ -59,8 +59,12 @@ def test_git_ignores_exactly_what_the_plan_refuses():
 def test_a_new_site_keeps_host_keys_for_reinstallations_also_after_a_move(tmp_path):
     folder = config_dir().resolve()
     Files(folder / "inventory.yaml").create_inventory(HEAD)
-    first = with_host_key(inspect("a", load(folder / "inventory.yaml")), KeyPlaces())
-    assert inspect("a", load(folder.rename(tmp_path / "moved") / "inventory.yaml")).host_key == first.host_key != ""
+    first = with_host_key(inspect_secrets("a", load(folder / "inventory.yaml")), KeyLocations())
+    assert (
+        inspect_secrets("a", load(folder.rename(tmp_path / "moved") / "inventory.yaml")).host_key
+        == first.host_key
+        != ""
+    )
 
 
 @pytest.mark.needs("git")

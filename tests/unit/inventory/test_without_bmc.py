@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.engine.devices import ControllerMaker, _targets
+from plasmatui.engine.devices import ControllerFactory, _bmc_targets
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 
@@ -57,7 +57,7 @@ def test_a_missing_or_wrong_value_is_named(tmp_path, node, message):
 
 async def test_the_uuid_of_the_inventory_identifies_a_machine_that_programs_switch(tmp_path):
     node = f"a: {{mac: 52-54-00-00-00-0A, provisioning_ip: 192.0.2.1, uuid: {UUID.upper()}}}"
-    controller = ControllerMaker()(_targets(read(tmp_path, f"{WAKE}nodes:\n  {node}\n"))["a"])
+    controller = ControllerFactory()(_bmc_targets(read(tmp_path, f"{WAKE}nodes:\n  {node}\n"))["a"])
     assert (await controller.identity()).uuid == UUID
 
 

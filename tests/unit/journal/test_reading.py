@@ -54,9 +54,9 @@ async def test_operations_are_selected_by_number_and_their_rows_by_node(journal)
 
 def test_node_belongs_to_one_operation_until_that_one_releases_it():
     locks = MemoryLocks()
-    assert locks.take(("n1",), 1) == locks.take(("n1",), 1) == {}
-    assert locks.take(("n1", "n2"), 2) == {"n1": 1}
+    assert locks.acquire(("n1",), 1) == locks.acquire(("n1",), 1) == {}
+    assert locks.acquire(("n1", "n2"), 2) == {"n1": 1}
     locks.release("n1", 2)
     assert locks.held() == {"n1": 1, "n2": 2}
     locks.release("n1", 1)
-    assert locks.take(("n1",), 2) == {}
+    assert locks.acquire(("n1",), 2) == {}

@@ -10,15 +10,15 @@ import pytest
 
 from plasmatui.model.command import CommandError
 from plasmatui.nix.nixos_anywhere import (
-    CACHES_ARGV,
-    DESTROYS,
-    Features,
-    Installation,
-    Phase,
-    parse_caches,
+    DESTRUCTIVE_PHASES,
+    PROBE_CACHES_ARGV,
+    InstallPhase,
+    InstallSettings,
+    SupportedOptions,
+    can_reach_caches,
+    is_nixos_installer,
     parse_help,
-    parse_installer,
-    parse_mounted,
+    parse_root_mount,
     phase_argv,
 )
 from plasmatui.nix.tools import OutputError
@@ -32,7 +32,7 @@ HELP = """Usage: nixos-anywhere [options] [<ssh-host>]
 * --phases
 * --build-on auto|remote|local
 """
-INSTALLATION = Installation(
+INSTALLATION = InstallSettings(
     program="/bin/nixos-anywhere",
     features=parse_help(HELP),
     address="10.0.100.50",
@@ -43,9 +43,9 @@ INSTALLATION = Installation(
 
 
 def test_features() -> None:
-    assert parse_help(HELP) == Features(phases=True, target_host=True, build_on=True, no_substitute=True)
+    assert parse_help(HELP) == SupportedOptions(phases=True, target_host=True, build_on=True, no_substitute=True)
     old = "Usage: nixos-anywhere\n* -f, --flake\n* -s, --store-paths\n* --build-on-remote\n"
-    assert parse_help(old) == Features(phases=False, target_host=False, build_on=False, no_substitute=False)
+    assert parse_help(old) == SupportedOptions(phases=False, target_host=False, build_on=False, no_substitute=False)
     with pytest.raises(OutputError):
         parse_help("command not found")
 
@@ -53,20 +53,20 @@ def test_features() -> None:
 def test_each_phase_is_a_call_of_its_own() -> None:
     head = ("/bin/nixos-anywhere", "--store-paths", "/nix/store/d", "/nix/store/t", "--phases")
     tail = ("--build-on", "local", "--target-host", "root@10.0.100.50")
-    for phase in (Phase.DISKO, Phase.INSTALL, Phase.REBOOT):
+    for phase in (InstallPhase.DISKO, InstallPhase.INSTALL, InstallPhase.REBOOT):
         assert phase_argv(INSTALLATION, phase) == (*head, phase.value, *tail)
     ports = ("--ssh-port", "22", "--post-kexec-ssh-port", "22")
-    assert phase_argv(INSTALLATION, Phase.KEXEC) == (*head, "kexec", *tail[:2], *ports, *tail[2:])
+    assert phase_argv(INSTALLATION, InstallPhase.KEXEC) == (*head, "kexec", *tail[:2], *ports, *tail[2:])
 
 
 def test_mounting_never_uses_the_script_that_wipes() -> None:
-    argv = phase_argv(INSTALLATION, Phase.MOUNT)
+    argv = phase_argv(INSTALLATION, InstallPhase.MOUNT)
     assert argv[1:6] == ("--store-paths", "/nix/store/m", "/nix/store/t", "--phases", "disko")
     assert INSTALLATION.disko not in argv
     with pytest.raises(ValueError, match="expected a store path"):
-        phase_argv(msgspec.structs.replace(INSTALLATION, mount=""), Phase.MOUNT)
-    assert Phase.MOUNT not in DESTROYS
-    assert Phase.DISKO in DESTROYS
+        phase_argv(msgspec.structs.replace(INSTALLATION, mount=""), InstallPhase.MOUNT)
+    assert InstallPhase.MOUNT not in DESTRUCTIVE_PHASES
+    assert InstallPhase.DISKO in DESTRUCTIVE_PHASES
 
 
 def test_everything_that_can_be_set() -> None:
@@ -74,22 +74,22 @@ def test_everything_that_can_be_set() -> None:
         INSTALLATION, port=2222, key="/k", substitute=False, json_log="/j", user="admin",
         features=msgspec.structs.replace(INSTALLATION.features, target_host=False, build_on=False),
     )  # fmt: skip
-    assert phase_argv(given, Phase.INSTALL, "/extra")[4:] == (
+    assert phase_argv(given, InstallPhase.INSTALL, "/extra")[4:] == (
         *("--phases", "install", "-i", "/k", "--ssh-port", "2222", "--no-substitute-on-destination"),
         *("--option", "json-log-path", "/j", "--extra-files", "/extra", "admin@10.0.100.50"),
     )
-    assert "--post-kexec-ssh-port" in phase_argv(given, Phase.KEXEC)
+    assert "--post-kexec-ssh-port" in phase_argv(given, InstallPhase.KEXEC)
     with pytest.raises(ValueError, match="belong to the phase install"):
-        phase_argv(given, Phase.DISKO, "/extra")
+        phase_argv(given, InstallPhase.DISKO, "/extra")
 
 
 def test_what_it_would_misread_is_refused() -> None:
     for address in ("", "--flake", "a b", "n\n"):
         with pytest.raises(ValueError, match="expected an address"):
-            phase_argv(msgspec.structs.replace(INSTALLATION, address=address), Phase.DISKO)
+            phase_argv(msgspec.structs.replace(INSTALLATION, address=address), InstallPhase.DISKO)
     old = msgspec.structs.replace(INSTALLATION.features, phases=False)
     with pytest.raises(CommandError, match=r"1\.4 or newer"):
-        phase_argv(msgspec.structs.replace(INSTALLATION, features=old), Phase.DISKO)
+        phase_argv(msgspec.structs.replace(INSTALLATION, features=old), InstallPhase.DISKO)
 
 
 @pytest.mark.parametrize(
@@ -105,13 +105,13 @@ def test_what_it_would_misread_is_refused() -> None:
     ],
 )
 def test_what_an_installer_is(text: str, installer: bool) -> None:
-    assert parse_installer(text) is installer
+    assert is_nixos_installer(text) is installer
 
 
 def test_what_is_mounted() -> None:
-    assert parse_mounted("/dev/sda2[/@] ext4\n") == "/dev/sda2[/@] (ext4)"
-    assert parse_mounted("tmpfs tmpfs\n") == ""
-    assert parse_mounted("") == ""
+    assert parse_root_mount("/dev/sda2[/@] ext4\n") == "/dev/sda2[/@] (ext4)"
+    assert parse_root_mount("tmpfs tmpfs\n") == ""
+    assert parse_root_mount("") == ""
 
 
 @pytest.mark.parametrize(
@@ -132,6 +132,6 @@ def test_a_node_asks_binary_caches_only_where_it_reaches_one(
     ):
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
-    done = subprocess.run(CACHES_ARGV, capture_output=True, text=True, env={"PATH": f"{tmp_path}:/usr/bin:/bin"})
-    assert parse_caches(done.stdout) is expected
-    assert parse_caches("") is True  # it could not be asked
+    done = subprocess.run(PROBE_CACHES_ARGV, capture_output=True, text=True, env={"PATH": f"{tmp_path}:/usr/bin:/bin"})
+    assert can_reach_caches(done.stdout) is expected
+    assert can_reach_caches("") is True  # it could not be asked

@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.nix.boot_order import entry_commands, parse_entries, parse_partitions, wanted_order
+from plasmatui.nix.boot_order import parse_entries, parse_partitions, update_entries_argvs, wanted_boot_order
 
 NEW, OLD, GONE = (f"{digit * 8}-0000-4000-8000-000000000000" for digit in "abc")
 ESP = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b"
@@ -21,14 +21,14 @@ OURS = "Boot{}* NixOS (plasmatui)\tHD(2,GPT,{},0x1000,0x200000)/File(\\EFI\\BOOT
 
 def test_new_partition_gets_an_entry_and_only_our_stale_one_is_deleted():
     now = parse_entries(f"BootOrder: 0004,0002\n{ENTRIES}{OURS.format('0004', GONE)}")
-    delete, create = (" ".join(argv) for argv in entry_commands(now, PARTITIONS, "x86-64"))
+    delete, create = (" ".join(argv) for argv in update_entries_argvs(now, PARTITIONS, "x86-64"))
     assert delete.endswith("--delete-bootnum --bootnum 0004")
     assert create.endswith(r"\EFI\BOOT\BOOTX64.EFI --disk /dev/nvme1n1 --part 2")
 
 
 def test_entry_that_the_boot_loader_made_itself_is_kept():
     own = f"Boot0004* Linux Boot Manager\tHD(2,GPT,{NEW},0x1000,0x200000)/File(\\EFI\\systemd\\systemd-bootx64.efi)\n"
-    assert entry_commands(parse_entries(ENTRIES + own), PARTITIONS, "x86-64") == []
+    assert update_entries_argvs(parse_entries(ENTRIES + own), PARTITIONS, "x86-64") == []
 
 
 @pytest.mark.parametrize(
@@ -44,7 +44,7 @@ def test_entry_that_the_boot_loader_made_itself_is_kept():
 )
 def test_new_disk_comes_before_other_disks_and_after_leading_network_cards(before, after):
     now = parse_entries(f"BootCurrent: 0001\nBootOrder: {before}\n{ENTRIES}{OURS.format('0004', NEW)}")
-    assert ",".join(wanted_order(now, PARTITIONS)) == after
+    assert ",".join(wanted_boot_order(now, PARTITIONS)) == after
 
 
 DISK = f"HD(1,GPT,{OLD},0x800,0x100000)/File(\\EFI\\ubuntu\\shimx64.efi)"
@@ -83,4 +83,4 @@ def test_only_entries_that_are_known_to_boot_locally_lose_their_place(order, boo
     before = ",".join(numbers[name] for name in order.split() if name != "OURS")
     entries = "".join(f"Boot{numbers[name]}{text}\n" for name, text in FIRMWARE.items())
     now = parse_entries(f"BootCurrent: {numbers[booted]}\nBootOrder: {before}\n{entries}{OURS.format('00FF', NEW)}")
-    assert wanted_order(now, PARTITIONS) == tuple(numbers[name] for name in order.split())
+    assert wanted_boot_order(now, PARTITIONS) == tuple(numbers[name] for name in order.split())

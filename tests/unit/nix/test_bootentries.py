@@ -8,7 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.nix.boot_entries import READ_ARGV, BootEntry, find_entry, parse_files, parse_list
+from plasmatui.nix.boot_entries import (
+    READ_ENTRY_FILES_ARGV,
+    BootEntry,
+    find_entry,
+    parse_bootctl_list,
+    parse_entry_files,
+)
 
 STORE = "/nix/store/abc-nixos-system-n1"
 
@@ -24,8 +30,8 @@ def read(directory: Path, files: dict[str, str]) -> tuple[BootEntry, ...]:
     """As the node's own grep reads them."""
     for name, text in files.items():
         (directory / name).write_text(text)
-    ran = subprocess.run([*READ_ARGV[:3], str(directory), "/not/there"], capture_output=True, check=False)
-    return parse_files(ran.stdout.decode())
+    ran = subprocess.run([*READ_ENTRY_FILES_ARGV[:3], str(directory), "/not/there"], capture_output=True, check=False)
+    return parse_entry_files(ran.stdout.decode())
 
 
 @pytest.mark.parametrize(
@@ -65,5 +71,7 @@ def test_bootctl_lists_images_and_the_default() -> None:
         {"type": "type2", "id": "nixos-generation-3-x.efi", "version": "Generation 3, 2026-06-01", "isDefault": True},
         {"type": "auto", "id": "auto-reboot-to-firmware-setup", "title": "Reboot Into Firmware Interface"},
     ]
-    assert parse_list(json.dumps(listed).encode())[0] == BootEntry("nixos-generation-3-x.efi", 3, "", default=True)
-    assert [parse_list(data) for data in (b"", b"{}", b"[1]", b"Failed")] == [()] * 4
+    assert parse_bootctl_list(json.dumps(listed).encode())[0] == BootEntry(
+        "nixos-generation-3-x.efi", 3, "", default=True
+    )
+    assert [parse_bootctl_list(data) for data in (b"", b"{}", b"[1]", b"Failed")] == [()] * 4

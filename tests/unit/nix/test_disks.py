@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.nix.disks.disks import Disk, lasting_name, match, parse_disks
+from plasmatui.nix.disks.disks import Disk, match_disks, parse_disks, stable_name
 from plasmatui.nix.disks.layout import DiskoDevice
 from plasmatui.nix.tools import OutputError
 from plasmatui.text import is_clean
@@ -41,7 +41,7 @@ def disks() -> tuple[Disk, ...]:
 
 
 def reasons(wanted: list[str], layout: tuple[DiskoDevice, ...] = ()) -> list[tuple[str, str]]:
-    return [(problem.finding, problem.reason) for problem in match(wanted, disks(), layout).problems]
+    return [(problem.finding, problem.reason) for problem in match_disks(wanted, disks(), layout).problems]
 
 
 def test_what_there_is() -> None:
@@ -53,7 +53,7 @@ def test_what_there_is() -> None:
 
 
 def test_a_good_disk() -> None:
-    found = match([NVME], disks(), (DiskoDevice("main", "/dev/nvme0n1"),))
+    found = match_disks([NVME], disks(), (DiskoDevice("main", "/dev/nvme0n1"),))
     assert [disk.path for disk in found.disks] == ["/dev/nvme0n1"]
     assert found.problems == ()
 
@@ -65,7 +65,7 @@ def test_what_speaks_against_it() -> None:
     assert reasons([NVME, "/dev/nvme0n1"]) == [("disk-order-differs", "ambiguous")]
     assert reasons(["/dev/sdb"]) == [("disk-order-differs", "virtual"), ("install-no-space", "smaller")]
     twins = (Disk("a", "/dev/a", serial="S", size=10**12), Disk("b", "/dev/b", serial="S", size=10**12))
-    assert [problem.reason for problem in match(["S"], twins).problems] == ["ambiguous"]
+    assert [problem.reason for problem in match_disks(["S"], twins).problems] == ["ambiguous"]
 
 
 def test_a_layout_that_means_another_disk() -> None:
@@ -78,8 +78,8 @@ def test_a_layout_that_means_another_disk() -> None:
 
 def test_an_earlier_try_is_no_obstacle() -> None:
     disk = Disk("a", "/dev/a", size=10**12, mounted=("/mnt", "/mnt/boot"))
-    assert match(["/dev/a"], (disk,)).problems == ()
-    assert match(["/dev/a"], (Disk("a", "/dev/a", size=10**12, mounted=("/mnt2",)),)).problems != ()
+    assert match_disks(["/dev/a"], (disk,)).problems == ()
+    assert match_disks(["/dev/a"], (Disk("a", "/dev/a", size=10**12, mounted=("/mnt2",)),)).problems != ()
 
 
 values = (
@@ -98,7 +98,7 @@ def test_nothing_but_output_errors(devices: object, links: str) -> None:
     except OutputError:
         return
     assert all(is_clean(disk.title) and is_clean(disk.contents) for disk in found)
-    match(["/dev/x"], found)
+    match_disks(["/dev/x"], found)
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def test_nothing_but_output_errors(devices: object, links: str) -> None:
 def test_a_model_alone_never_rules_a_disk_out(model, transport, name, accepted):
     row = {"name": "sda", "type": "disk", "size": 10**11, "model": model, "tran": transport}
     there = parse_disks(json.dumps({"blockdevices": [row]}).encode(), "/dev/disk/by-id/usb-A\t../../sda")
-    assert (match([name], there).problems == ()) is accepted
+    assert (match_disks([name], there).problems == ()) is accepted
 
 
 @pytest.mark.parametrize(("mountpoints", "contents"), [(["/"], "in use"), (["[SWAP]"], "in use"), ([None], "empty")])
@@ -134,4 +134,4 @@ def test_a_mounted_disk_whose_file_system_lsblk_cannot_read_is_not_called_empty(
 )
 def test_lasting_name_is_one_that_the_installer_has_too(names: str, chosen: str) -> None:
     disk = Disk("sda", "/dev/sda", tuple(f"/dev/disk/by-id/{name}" for name in names.split()))
-    assert lasting_name(disk).rpartition("/")[2] == chosen
+    assert stable_name(disk).rpartition("/")[2] == chosen

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.words import Stage
-from plasmatui.nix.failures import explain, find, find_ignored, lines_of
-from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.nix.failures import explain_failure, find_failure, find_ignored_boot_loader_failure, last_clean_lines
+from plasmatui.nix.progress import NixosAnywhereParser
 from tests.unit.nix import recorded
 
 FORMAT = "### Formatting hard drive with disko ###"
@@ -45,11 +45,11 @@ RETRY = (
     ],
 )  # fmt: skip
 def test_the_cause(lines: tuple[str, ...], stage: Stage | None, finding: str, says: str, advises: str) -> None:
-    failure = explain(1, "\n".join(lines), stage)
+    failure = explain_failure(1, "\n".join(lines), stage)
     assert failure.id == finding
     assert says in failure.message
     assert advises in failure.remedy
-    assert failure == find(lines, stage)
+    assert failure == find_failure(lines, stage)
     assert [lines[at] for at in failure.places] == list(failure.evidence)
 
 
@@ -64,7 +64,7 @@ def test_the_cause(lines: tuple[str, ...], stage: Stage | None, finding: str, sa
     ],
 )  # fmt: skip
 def test_what_was_overcome_is_no_failure(lines: tuple[str, ...], stage: Stage) -> None:
-    assert find(lines, stage) is None
+    assert find_failure(lines, stage) is None
 
 
 @pytest.mark.parametrize(
@@ -81,22 +81,22 @@ def test_what_was_overcome_is_no_failure(lines: tuple[str, ...], stage: Stage) -
     ],
 )  # fmt: skip
 def test_a_foreign_output_gets_only_the_step_that_it_shows(text: str, finding: str) -> None:
-    failure = find(lines_of(text), None)
+    failure = find_failure(last_clean_lines(text), None)
     assert failure is not None
     assert failure.id == finding
     assert text.rpartition(": ")[2] in failure.message
 
 
 def test_a_file_of_a_submodule_gets_its_own_advice() -> None:
-    assert "?submodules=1" in explain(1, "error: path '/nix/store/0-source/hosts/a.nix' does not exist").message
+    assert "?submodules=1" in explain_failure(1, "error: path '/nix/store/0-source/hosts/a.nix' does not exist").message
 
 
 def test_a_boot_loader_that_failed_without_an_end() -> None:
     lines = (INSTALL, "grub-install: error: cannot find EFI directory.", "installation finished!", "### Done! ###")
-    failure = find_ignored(lines)
+    failure = find_ignored_boot_loader_failure(lines)
     assert failure is not None
     assert failure.id == "bootloader-failed"
-    assert find_ignored((INSTALL, REFUSED, "### Done! ###")) is None
+    assert find_ignored_boot_loader_failure((INSTALL, REFUSED, "### Done! ###")) is None
 
 
 def endings() -> list[tuple[list[str], str]]:
@@ -109,7 +109,7 @@ def endings() -> list[tuple[list[str], str]]:
 @pytest.mark.parametrize(("head", "text"), endings())
 def test_endings_of_real_programs(head: list[str], text: str) -> None:
     stage = None if head[0] == "-" else Stage(head[0])
-    failure = find(lines_of(text), stage)
+    failure = find_failure(last_clean_lines(text), stage)
     if head[1] == "none":
         assert failure is None
         return
@@ -118,14 +118,14 @@ def test_endings_of_real_programs(head: list[str], text: str) -> None:
     assert head[2] in "\n".join((failure.message, *failure.evidence))
     assert head[3] == "-" or head[3] in failure.remedy
     # Of its own runs without a stage, plasmatui knows that they are builds.
-    assert explain(1, text, stage).id == ("build-failed" if failure.id == "cause-unknown" else failure.id)
+    assert explain_failure(1, text, stage).id == ("build-failed" if failure.id == "cause-unknown" else failure.id)
 
 
 @pytest.mark.parametrize(
     "output", [recorded.anywhere("happy"), f"{FORMAT}\n".encode() + recorded.disko().partition(b"mount: /mnt/boot")[0]]
 )
 def test_no_beginning_of_a_good_run_is_a_failure(output: bytes) -> None:
-    lines = lines_of(output)
-    progress = AnywhereProgress()
+    lines = last_clean_lines(output)
+    progress = NixosAnywhereParser()
     for count, line in enumerate(lines, 1):
-        assert find(lines[:count], progress.take(line).stage) is None, line
+        assert find_failure(lines[:count], progress.process_line(line).stage) is None, line

@@ -14,14 +14,14 @@ import pytest
 from plasmatui.model import system
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.erasing import (
-    WORDS,
-    Method,
-    Task,
-    ata_methods,
-    choose,
-    nvme_methods,
-    parse_status,
-    script,
+    DESCRIPTION_BY_METHOD,
+    EraseMethod,
+    EraseTask,
+    ata_erase_methods,
+    nvme_erase_methods,
+    parse_erase_status,
+    read_erase_script,
+    select_disks,
     start_arguments,
 )
 from tests.support.site import wait_for
@@ -41,7 +41,7 @@ ALL = (SATA, SECOND, RAID, STICK, MEDIUM, LUN, disk("sdg", size=0))
 
 
 def test_sticks_virtual_media_and_disks_of_the_network_are_not_even_offered():
-    choice = choose([f"{BY_ID}sda", "SDA"], (), ALL)
+    choice = select_disks([f"{BY_ID}sda", "SDA"], (), ALL)
     assert (choice.named, choice.unsure, choice.others, choice.problems) == ((SATA,), (), (SECOND, RAID), ())
     assert [each for each, _ in choice.outside] == [STICK, MEDIUM, LUN, ALL[-1]]
 
@@ -58,19 +58,19 @@ def test_sticks_virtual_media_and_disks_of_the_network_are_not_even_offered():
     ],
 )
 def test_what_the_inventory_may_name(name, problem):
-    choice = choose([name], (), ALL)
+    choice = select_disks([name], (), ALL)
     assert (len(choice.named), problem in "".join(choice.problems)) == (0 if problem else 1, True)
 
 
 def test_the_confirmed_disk_is_found_although_the_kernel_now_calls_another_one_so():
     confirmed = system.Disk("/dev/sda", serial="SDB", size=SECOND.size)
-    assert choose(["/dev/sda"], [confirmed], ALL).named == (SECOND,)
+    assert select_disks(["/dev/sda"], [confirmed], ALL).named == (SECOND,)
 
 
 def test_volumes_with_one_serial_number_are_not_guessed_between():
     twins = (disk("sda", serial="RAID"), disk("sdb", serial="RAID"))
     confirmed = system.Disk("/dev/sda", serial="RAID", size=SATA.size)
-    assert "means several disks" in choose(["/dev/sda"], [confirmed], twins).problems[0]
+    assert "means several disks" in select_disks(["/dev/sda"], [confirmed], twins).problems[0]
 
 
 def listed(count):
@@ -90,7 +90,7 @@ def listed(count):
     ],
 )
 def test_no_nvme_command_is_chosen_that_may_reach_another_namespace(controller, attached, allocated, wanted):
-    methods, why = nvme_methods(json.dumps(controller).encode(), listed(attached), listed(allocated))
+    methods, why = nvme_erase_methods(json.dumps(controller).encode(), listed(attached), listed(allocated))
     assert (" ".join(methods), bool(why)) == (wanted, not wanted)
 
 
@@ -104,11 +104,13 @@ def identity(*, frozen=False, locked=False, features=""):
 
 
 def test_frozen_ata_security_is_not_tried_but_a_sanitize_is():
-    assert ata_methods(identity()) == ((Method.ATA_ENHANCED,), "")
-    assert ata_methods(identity(frozen=True)) == ((), "the firmware has frozen its ATA security")
-    assert ata_methods(identity(frozen=True, features="\t   *\tBLOCK_ERASE_EXT command\n"))[0] == (Method.ATA_BLOCK,)
-    assert ata_methods(identity(locked=True))[0] == (Method.ATA_UNLOCK, Method.ATA_ENHANCED)
-    assert ata_methods(b"")[0] == ()
+    assert ata_erase_methods(identity()) == ((EraseMethod.ATA_ENHANCED,), "")
+    assert ata_erase_methods(identity(frozen=True)) == ((), "the firmware has frozen its ATA security")
+    assert ata_erase_methods(identity(frozen=True, features="\t   *\tBLOCK_ERASE_EXT command\n"))[0] == (
+        EraseMethod.ATA_BLOCK,
+    )
+    assert ata_erase_methods(identity(locked=True))[0] == (EraseMethod.ATA_UNLOCK, EraseMethod.ATA_ENHANCED)
+    assert ata_erase_methods(b"")[0] == ()
 
 
 SIZE = (1 << 20) + 512
@@ -142,7 +144,7 @@ class Installer:
     def __init__(self, directory):
         self.directory, self.disk = directory, directory / "disk"
         self.disk.write_bytes(OLD)
-        (directory / "erase.sh").write_bytes(script().replace(b"samples=64", b"samples=3"))
+        (directory / "erase.sh").write_bytes(read_erase_script().replace(b"samples=64", b"samples=3"))
         for name, text in STAND_INS.items():
             (directory / name).write_text(f'#!/usr/bin/env bash\necho {name} "$@" >>{directory}/calls\n{text}\n')
             (directory / name).chmod(0o755)
@@ -152,14 +154,14 @@ class Installer:
         return subprocess.run(["bash", self.directory / "erase.sh", *words], env=env, capture_output=True)
 
     def start(self, *methods, serial="S1", **variables):
-        task = Task(Disk("disk", str(self.disk), serial=serial, size=SIZE), methods)
+        task = EraseTask(Disk("disk", str(self.disk), serial=serial, size=SIZE), methods)
         return self.run(*start_arguments([task]), **variables).returncode
 
     def result(self):
         return wait_for("the end", lambda: [job for job in self.jobs() if job.state != "running"])[0]
 
     def jobs(self):
-        return parse_status(self.run("status").stdout)
+        return parse_erase_status(self.run("status").stdout)
 
     def calls(self):
         return (self.directory / "calls").read_text()
@@ -170,18 +172,18 @@ def installer(tmp_path):
     return Installer(tmp_path)
 
 
-@pytest.mark.parametrize("method", [each for each in Method if each is not Method.ATA_UNLOCK])
+@pytest.mark.parametrize("method", [each for each in EraseMethod if each is not EraseMethod.ATA_UNLOCK])
 def test_each_method_erases_the_disk_once(installer, method):
     assert installer.start(method) == 0
     job = installer.result()
-    assert (job.state, job.method, job.remarks) == ("erased", WORDS[method], "")
+    assert (job.state, job.method, job.remarks) == ("erased", DESCRIPTION_BY_METHOD[method], "")
     assert (b"old data" in installer.disk.read_bytes(), installer.disk.stat().st_size) == (False, SIZE)
     assert installer.start(method) != 0
 
 
 def test_a_format_keeps_the_sector_size_and_protection_of_its_namespace(installer):
     """FLBAS 0x31 is format 17 with extended blocks; DPS 9 is protection of type 1 at the beginning."""
-    installer.start(Method.NVME_FORMAT)
+    installer.start(EraseMethod.NVME_FORMAT)
     assert installer.result().state == "erased"
     assert f"--opcode=0x80 --namespace-id=2 --timeout=14400000 --cdw10={0x1331}" in installer.calls()
 
@@ -189,16 +191,20 @@ def test_a_format_keeps_the_sector_size_and_protection_of_its_namespace(installe
 @pytest.mark.parametrize(
     ("method", "variables", "remark", "call"),
     [
-        (Method.NVME_FORMAT, {"LIES": "yes"}, "it reported success, but byte 0 still has its data", ""),
-        (Method.NVME_BLOCK, {"SSTAT": "003"}, "did not report success", "--sanact=1"),
-        (Method.ATA_BLOCK, {"ATA": ""}, "did not report success", ""),
-        (Method.ATA_ENHANCED, {"FAILS": "yes"}, "hdparm failed", "--security-disable plasmatui"),
+        (EraseMethod.NVME_FORMAT, {"LIES": "yes"}, "it reported success, but byte 0 still has its data", ""),
+        (EraseMethod.NVME_BLOCK, {"SSTAT": "003"}, "did not report success", "--sanact=1"),
+        (EraseMethod.ATA_BLOCK, {"ATA": ""}, "did not report success", ""),
+        (EraseMethod.ATA_ENHANCED, {"FAILS": "yes"}, "hdparm failed", "--security-disable plasmatui"),
     ],
 )
 def test_a_disk_is_overwritten_if_its_own_command_fails_or_lies(installer, method, variables, remark, call):
     installer.start(method, **variables)
     job = installer.result()
-    assert (job.state, job.method, installer.disk.read_bytes()) == ("erased", WORDS[Method.OVERWRITE], bytes(SIZE))
+    assert (job.state, job.method, installer.disk.read_bytes()) == (
+        "erased",
+        DESCRIPTION_BY_METHOD[EraseMethod.OVERWRITE],
+        bytes(SIZE),
+    )
     assert (remark in job.remarks, call in installer.calls()) == (True, True)
 
 
@@ -207,7 +213,7 @@ def test_a_disk_is_overwritten_if_its_own_command_fails_or_lies(installer, metho
     [({"serial": "S2"}, "another disk now"), ({"MOUNT": "/srv"}, "mounted"), ({"HOLDER": "/dev/md0 raid1"}, "in use")],
 )
 def test_another_disk_and_one_in_use_are_not_touched(installer, change, remark):
-    installer.start(Method.NVME_FORMAT, **change)
+    installer.start(EraseMethod.NVME_FORMAT, **change)
     job = installer.result()
     assert (job.state, remark in job.remarks, installer.disk.read_bytes() == OLD) == ("failed", True, True)
 
@@ -230,21 +236,25 @@ def test_a_job_whose_process_has_ended_is_not_waited_for(installer):
 
 def test_each_ata_method_is_chosen_only_if_the_drive_has_it():
     plain = identity().replace(b"supported: enhanced erase", b"2min for SECURITY ERASE UNIT")
-    assert ata_methods(plain) == ((Method.ATA_SECURITY,), "")
-    assert ata_methods(identity(frozen=True, features="CRYPTO_SCRAMBLE_EXT command\n"))[0] == (Method.ATA_CRYPTO,)
-    assert ata_methods(b"")[1] == "the drive has no command to erase itself"
+    assert ata_erase_methods(plain) == ((EraseMethod.ATA_SECURITY,), "")
+    assert ata_erase_methods(identity(frozen=True, features="CRYPTO_SCRAMBLE_EXT command\n"))[0] == (
+        EraseMethod.ATA_CRYPTO,
+    )
+    assert ata_erase_methods(b"")[1] == "the drive has no command to erase itself"
 
 
 @pytest.mark.parametrize(
     ("controller", "why"), [(b"{}", "has no command"), (b'{"sanicap": 1}', "other namespaces"), (b"", "no answer")]
 )
 def test_the_audit_says_why_an_nvme_drive_is_overwritten(controller, why):
-    assert why in nvme_methods(controller, b"", b"")[1]
+    assert why in nvme_erase_methods(controller, b"", b"")[1]
 
 
 def test_a_confirmed_disk_that_is_gone_is_named_by_its_serial_number():
     confirmed = system.Disk("/dev/sdx", model="Model", serial="GONE", size=1)
-    assert choose(["/dev/sdx"], [confirmed], ALL).problems == ("/dev/sdx (Model, serial GONE) is not in the machine",)
+    assert select_disks(["/dev/sdx"], [confirmed], ALL).problems == (
+        "/dev/sdx (Model, serial GONE) is not in the machine",
+    )
 
 
 def test_clearing_zeros_only_its_ranges(installer):

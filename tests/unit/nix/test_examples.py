@@ -4,8 +4,8 @@ import pytest
 
 from plasmatui.nix import output_tail
 from plasmatui.nix.failure_rules import rules_by_file
-from plasmatui.nix.failures import _by_rules, explain, lines_of
-from plasmatui.nix.rules.rule import Place
+from plasmatui.nix.failures import _explain_by_rules, explain_failure, last_clean_lines
+from plasmatui.nix.rules.rule import FailurePlace
 
 RULES = {f"{name}-{index}": rule for name, rules in rules_by_file().items() for index, rule in enumerate(rules, 1)}
 
@@ -13,7 +13,8 @@ RULES = {f"{name}-{index}": rule for name, rules in rules_by_file().items() for 
 @pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
 def test_example_is_explained_by_its_rule_and_by_no_earlier_one(rule):
     assert any(
-        explain(1, rule.example, place) == _by_rules(output_tail.read(lines_of(rule.example), place), [rule])
-        for place in rule.places or Place
+        explain_failure(1, rule.example, place)
+        == _explain_by_rules(output_tail.analyse_tail(last_clean_lines(rule.example), place), [rule])
+        for place in rule.places or FailurePlace
     )
     assert rule.remedy == "" or rule.remedy.endswith(".")

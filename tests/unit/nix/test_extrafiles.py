@@ -13,9 +13,9 @@ import pytest
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
-from plasmatui.nix.extra_files import SecretsError, build, inspect, with_host_key
+from plasmatui.nix.extra_files import SecretsError, build_extra_files_tree, inspect_secrets, with_host_key
 from plasmatui.nix.job import remove_all
-from plasmatui.nix.key_paths import KeyPlaces
+from plasmatui.nix.key_paths import KeyLocations
 
 
 @pytest.fixture
@@ -42,14 +42,14 @@ def put(path: Path, text: str, mode: int) -> None:
 
 def problems(site: Inventory) -> tuple[str, ...]:
     with pytest.raises(SecretsError) as raised:
-        inspect("node01", site)
+        inspect_secrets("node01", site)
     assert "hunter2" not in str(raised.value)
     return raised.value.problems
 
 
 def test_the_tree(site: Inventory, tmp_path: Path) -> None:
-    source = inspect("node01", site)
-    tree = build(source, tmp_path)
+    source = inspect_secrets("node01", site)
+    tree = build_extra_files_tree(source, tmp_path)
     assert tree is not None
     root = Path(tree.path)
     assert stat.S_IMODE(root.stat().st_mode) == 0o700
@@ -69,7 +69,9 @@ def test_the_tree(site: Inventory, tmp_path: Path) -> None:
 
 
 def test_content_in_the_place_of_a_files(site: Inventory, tmp_path: Path) -> None:
-    tree = build(inspect("node01", site), tmp_path, instead={"cluster-config.json": b"other", "unknown": b"x"})
+    tree = build_extra_files_tree(
+        inspect_secrets("node01", site), tmp_path, replacements={"cluster-config.json": b"other", "unknown": b"x"}
+    )
     assert tree is not None
     written = Path(tree.path) / "etc/nixos/secrets/cluster-config.json"
     assert written.read_bytes() == b"other"
@@ -78,14 +80,14 @@ def test_content_in_the_place_of_a_files(site: Inventory, tmp_path: Path) -> Non
 
 
 def test_host_key(site: Inventory, tmp_path: Path) -> None:
-    assert inspect("node01", site).host_key == ""
-    public = with_host_key(inspect("node01", site), KeyPlaces()).host_key
-    assert with_host_key(inspect("node01", site), KeyPlaces()).host_key == public
+    assert inspect_secrets("node01", site).host_key == ""
+    public = with_host_key(inspect_secrets("node01", site), KeyLocations()).host_key
+    assert with_host_key(inspect_secrets("node01", site), KeyLocations()).host_key == public
     private = tmp_path / "secrets/node01/ssh_host_ed25519_key"
     assert stat.S_IMODE(private.stat().st_mode) == 0o600
     derived = asyncssh.read_private_key(private).export_public_key().decode()
     assert derived.split()[:2] == public.split()
-    tree = build(inspect("node01", site), tmp_path)
+    tree = build_extra_files_tree(inspect_secrets("node01", site), tmp_path)
     assert tree is not None
     assert tree.host_key == public
     assert (Path(tree.path) / "etc/ssh/ssh_host_ed25519_key").read_bytes() == private.read_bytes()
@@ -106,7 +108,7 @@ def test_each_wrong_mode_is_told_with_what_mends_it(site: Inventory, tmp_path: P
     commands = [problem.rpartition("): ")[2] for problem in found]
     for command in commands:
         subprocess.run(command.split(), check=True)
-    inspect("node01", site)
+    inspect_secrets("node01", site)
 
 
 def test_links_and_devices_are_refused(site: Inventory, tmp_path: Path) -> None:
@@ -118,12 +120,16 @@ def test_links_and_devices_are_refused(site: Inventory, tmp_path: Path) -> None:
 
 def test_no_secrets(site: Inventory, tmp_path: Path) -> None:
     with pytest.raises(SecretsError, match=r"mkdir -m 700 .*unmounted/secrets"):
-        inspect("node02", replace(site, secrets=str(tmp_path / "unmounted/secrets")))
-    assert with_host_key(inspect("node02", site), KeyPlaces()).host_key == inspect("node02", site).host_key != ""
+        inspect_secrets("node02", replace(site, secrets=str(tmp_path / "unmounted/secrets")))
+    assert (
+        with_host_key(inspect_secrets("node02", site), KeyLocations()).host_key
+        == inspect_secrets("node02", site).host_key
+        != ""
+    )
     (tmp_path / "j.yaml").write_text("version: 1\ncluster: {name: c}\nnodes: {}\n")
-    none = inspect("node01", load(tmp_path / "j.yaml"))
-    assert build(none) is None
-    tree = build(with_host_key(none, KeyPlaces()), tmp_path)
+    none = inspect_secrets("node01", load(tmp_path / "j.yaml"))
+    assert build_extra_files_tree(none) is None
+    tree = build_extra_files_tree(with_host_key(none, KeyLocations()), tmp_path)
     assert [entry.path for entry in tree.manifest] == [
         "etc/ssh/ssh_host_ed25519_key",
         "etc/ssh/ssh_host_ed25519_key.pub",
@@ -137,11 +143,11 @@ def test_in_the_flake(site: Inventory, tmp_path: Path) -> None:
 
 
 def test_nothing_is_left_when_a_file_vanishes(site: Inventory, tmp_path: Path) -> None:
-    source = inspect("node01", site)
+    source = inspect_secrets("node01", site)
     (tmp_path / "secrets/node01/sub/token").unlink()
     (tmp_path / "trees").mkdir()
     with pytest.raises(SecretsError, match="No such file"):
-        build(source, tmp_path / "trees")
+        build_extra_files_tree(source, tmp_path / "trees")
     assert list((tmp_path / "trees").iterdir()) == []
     remove_all([str(tmp_path / "trees"), str(tmp_path / "trees")])
 
@@ -154,13 +160,13 @@ def test_a_host_key_that_is_none(site: Inventory, tmp_path: Path) -> None:
 def test_keys_of_disks_go_to_the_installer_alone(site: Inventory) -> None:
     directory = Path(site.secrets) / "node01"
     with pytest.raises(SecretsError, match=r"disko reads /tmp/disk\.key .* put that key into .*/node01/disk\.key"):
-        inspect("node01", site, ["/tmp/disk.key"])
+        inspect_secrets("node01", site, ["/tmp/disk.key"])
     put(directory / "disk.key", "\n", 0o600)
     with pytest.raises(SecretsError, match="is empty"):
-        inspect("node01", site, ["/tmp/disk.key"])
+        inspect_secrets("node01", site, ["/tmp/disk.key"])
     put(directory / "disk.key", "hunter2\n", 0o600)
     put(directory / "data.key", "hunter2\n", 0o600)
-    source = inspect("node01", site, ["/tmp/disk.key", "/etc/nixos/secrets/data.key"])
+    source = inspect_secrets("node01", site, ["/tmp/disk.key", "/etc/nixos/secrets/data.key"])
     assert source.keys == (
         ("/tmp/disk.key", str(directory / "disk.key")),
         ("/etc/nixos/secrets/data.key", str(directory / "data.key")),
@@ -170,13 +176,13 @@ def test_keys_of_disks_go_to_the_installer_alone(site: Inventory) -> None:
     assert "etc/nixos/secrets/disk.key" not in names
     for wrong in ("/tmp/a b", "/tmp/../../etc/shadow", "/tmp/$(id)"):
         with pytest.raises(SecretsError, match="plain names"):
-            inspect("node01", site, [wrong])
+            inspect_secrets("node01", site, [wrong])
 
 
 def test_what_the_configuration_reads_must_be_there(site: Inventory) -> None:
-    inspect("node01", site, reads=["node01-cert.pem"])
+    inspect_secrets("node01", site, reads=["node01-cert.pem"])
     with pytest.raises(SecretsError, match=r"lacks ca-cert\.pem, .*: plasmatui certs issue node01"):
-        inspect("node01", site, reads=["node01-cert.pem", "ca-cert.pem"])
+        inspect_secrets("node01", site, reads=["node01-cert.pem", "ca-cert.pem"])
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604])
@@ -184,6 +190,6 @@ def test_disk_passphrase_that_others_can_read_is_refused(site: Inventory, tmp_pa
     key = tmp_path / "secrets/node01/passphrase"  # a name that does not show it to be a key
     put(key, "hunter2", mode)
     with pytest.raises(SecretsError, match="passphrase is a key that others can read"):
-        inspect("node01", site, ("/tmp/passphrase",))
+        inspect_secrets("node01", site, ("/tmp/passphrase",))
     key.chmod(0o600)
-    assert inspect("node01", site, ("/tmp/passphrase",)).keys
+    assert inspect_secrets("node01", site, ("/tmp/passphrase",)).keys

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Stage
 from plasmatui.nix.failure_rules import all_rules
-from plasmatui.nix.failures import explain, find, lines_of
+from plasmatui.nix.failures import explain_failure, find_failure, last_clean_lines
 from plasmatui.nix.json_log import BuildLog
 from plasmatui.text import is_clean
 from tests.unit.nix import recorded
@@ -29,21 +29,21 @@ from tests.unit.nix import recorded
     ],
 )
 def test_recorded_failures(file: str, run: str, stage: Stage, finding: str, telling: str) -> None:
-    failure = explain(1, recorded.anywhere(file, run), stage)
+    failure = explain_failure(1, recorded.anywhere(file, run), stage)
     assert failure.id == finding
     assert telling in failure.evidence[0]
 
 
 @pytest.mark.parametrize("version", ["2.26.3", "2.34.8"])
 def test_recorded_failures_of_nix(version: str) -> None:
-    failure = explain(1, recorded.nix(version, '"node99"'))
+    failure = explain_failure(1, recorded.nix(version, '"node99"'))
     assert failure.id == "install-flake-missing"
     assert failure.evidence[-1].strip() == "Did you mean node01?"
-    failure = explain(1, recorded.nix(version, "#bad --no-link\n"))
+    failure = explain_failure(1, recorded.nix(version, "#bad --no-link\n"))
     assert failure.id == "build-failed"
     assert "lab-bad.drv" in failure.message
     assert any("gcc: error: boom" in line or "exit code" in line for line in failure.evidence)
-    assert explain(1, recorded.nix(version, "/lab/nonexist")).id == "install-flake-missing"
+    assert explain_failure(1, recorded.nix(version, "/lab/nonexist")).id == "install-flake-missing"
 
 
 @pytest.mark.parametrize("version", ["2.26.3", "2.34.8"])
@@ -51,9 +51,9 @@ def test_the_json_of_nix_gives_the_same_answer_as_its_text(version: str) -> None
     text, records = recorded.nix(version, "#bad --no-link\n"), recorded.nix(version, "#bad --no-link --log-format")
     log = BuildLog()
     log.feed(records)
-    spoken = explain(1, text)
+    spoken = explain_failure(1, text)
     assert any("gcc: error: boom" in line for line in spoken.evidence)
-    for failure in (explain(1, records), explain(1, log.printed)):
+    for failure in (explain_failure(1, records), explain_failure(1, log.plain_text)):
         assert (failure.id, failure.message, failure.remedy) == (spoken.id, spoken.message, spoken.remedy)
         assert any("gcc: error: boom" in line for line in failure.evidence)
 
@@ -108,7 +108,7 @@ def test_the_json_of_nix_gives_the_same_answer_as_its_text(version: str) -> None
     ],
 )  # fmt: skip
 def test_texts_from_sources(text: str, stage: str, finding: str, message: str) -> None:
-    failure = explain(1, text, Stage(stage) if stage else None)
+    failure = explain_failure(1, text, Stage(stage) if stage else None)
     assert failure.id == finding
     assert message in failure.message
     assert failure.evidence
@@ -150,7 +150,7 @@ def test_texts_from_sources(text: str, stage: str, finding: str, message: str) -
     ],
 )  # fmt: skip
 def test_pasted_without_the_beginning(lines: tuple[str, ...], finding: str, says: str, advises: str) -> None:
-    failure = find(lines_of("\n".join(lines)), None)
+    failure = find_failure(last_clean_lines("\n".join(lines)), None)
     assert failure is not None
     assert failure.id == finding
     assert says in failure.message
@@ -165,8 +165,10 @@ def test_every_rule_is_in_the_catalogue_and_its_message_can_be_filled() -> None:
 
 
 def test_an_end_without_a_word() -> None:
-    assert explain(None, b"", Stage.DISKO).message == "formatting the disks did not end in time and said nothing"
-    assert explain(7, b"strange\n", Stage.DISKO).message == "formatting the disks ended with code 7: strange"
+    assert (
+        explain_failure(None, b"", Stage.DISKO).message == "formatting the disks did not end in time and said nothing"
+    )
+    assert explain_failure(7, b"strange\n", Stage.DISKO).message == "formatting the disks ended with code 7: strange"
 
 
 pieces = st.sampled_from(
@@ -187,7 +189,7 @@ pieces = st.sampled_from(
 
 @given(st.lists(pieces | st.text(max_size=20), max_size=30).map("".join), st.none() | st.sampled_from(list(Stage)))
 def test_nothing_breaks_it(text: str, stage: Stage | None) -> None:
-    failure = explain(1, text, stage)
+    failure = explain_failure(1, text, stage)
     assert failure.id in FINDINGS
     assert is_clean(failure.message)
     assert all(is_clean(line) for line in failure.evidence)

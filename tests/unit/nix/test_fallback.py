@@ -7,9 +7,9 @@ import pytest
 
 from plasmatui.model.system import Mark
 from plasmatui.nix import grub
-from plasmatui.nix.boot_loader import Kind, loses_entry, parse_loader
+from plasmatui.nix.boot_loader import LoaderKind, parse_loader, would_lose_entry
 from plasmatui.nix.fallback_entries import fallback_entries, system_of_entry
-from plasmatui.nix.system_history import Entry
+from plasmatui.nix.system_history import HistoryEntry
 from tests.unit.nix.test_loader import entry
 
 HEADER = """
@@ -109,15 +109,15 @@ def test_entries_of_a_former_boot_loader_do_not_count(expected):
         rows = [("NixOS", number, system) for number, system in of_systemd_boot.items()]
         return read(listing(rows[-1][2], *rows), grub_menu(of_grub[max(of_grub)], system=of_grub), expected)
 
-    assert both(old, new).kind is Kind.GRUB
-    assert both(new, old).kind is Kind.SYSTEMD_BOOT
+    assert both(old, new).kind is LoaderKind.GRUB
+    assert both(new, old).kind is LoaderKind.SYSTEMD_BOOT
 
 
 def test_default_of_grub_is_changed_without_a_further_byte():
     menu = grub_menu("z", system={1: "a"}, comin={3: "z", 2: "y"})
-    changed = grub.with_default(menu, read(menu=menu).entry("y").id)
+    changed = grub.menu_with_default(menu, read(menu=menu).entry_for("y").id)
     assert len(changed) == len(menu)
-    assert system_of_entry(read(menu=changed).default) == "y"
+    assert system_of_entry(read(menu=changed).default_entry) == "y"
     assert 'set default="${next_entry}"' in changed
 
 
@@ -136,7 +136,7 @@ def test_menu_is_overwritten_only_if_all_of_the_new_one_has_arrived(tmp_path, ar
 )
 def test_default_that_cannot_be_stored_is_refused(menu, title):
     with pytest.raises(ValueError, match="default"):
-        grub.with_default(menu, title)
+        grub.menu_with_default(menu, title)
 
 
 @pytest.mark.parametrize(
@@ -153,5 +153,5 @@ def test_default_that_cannot_be_stored_is_refused(menu, title):
     ],
 )
 def test_next_update_drops_the_booted_generation(generations, booted, limit, keep, is_lost):
-    history = [Entry("", "abcde".index(system) + 1, 0.0, system) for system in generations]
-    assert loses_entry(FIVE, history, booted, limit, keep) is is_lost
+    history = [HistoryEntry("", "abcde".index(system) + 1, 0.0, system) for system in generations]
+    assert would_lose_entry(FIVE, history, booted, limit, keep) is is_lost

@@ -14,13 +14,13 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
 from plasmatui.nix.configuration import parse_configuration
-from plasmatui.nix.flake import Built, Metadata
+from plasmatui.nix.flake import BuildResult, FlakeMetadata
 from plasmatui.nix.tools import OutputError, find_tool, parse_version, tool_path
 from tests.unit.nix import recorded
 
 HASH = "0" * 32
 SYSTEM = f"/nix/store/{HASH}-nixos-system-node01-25.11"
-NODE01 = flake.Location("/f", ("nixosConfigurations", "node01"))
+NODE01 = flake.ConfigurationLocation("/f", ("nixosConfigurations", "node01"))
 SCRIPT = f"/nix/store/{HASH}-disko"
 
 
@@ -31,15 +31,19 @@ def write(tmp_path: Path, text: str) -> Path:
 
 
 def test_vectors() -> None:
-    assert flake.parts_argv("nix", NODE01, flake.installed_parts(wipe=True))[3:] == (
+    assert flake.build_attributes_argv("nix", NODE01, flake.install_build_attributes(wipe=True))[3:] == (
         *("build", "--json", "--no-link", "--log-format", "internal-json"),
         '/f#nixosConfigurations."node01".config.system.build.toplevel',
         '/f#nixosConfigurations."node01".config.system.build.diskoScript',
     )
-    assert flake.installed_parts(wipe=False)[-1] == "mountScript"
-    assert flake.names_argv("nix", "/f")[-3:] == ("/f#nixosConfigurations", "--apply", "builtins.attrNames")
+    assert flake.install_build_attributes(wipe=False)[-1] == "mountScript"
+    assert flake.list_configurations_argv("nix", "/f")[-3:] == (
+        "/f#nixosConfigurations",
+        "--apply",
+        "builtins.attrNames",
+    )
     with pytest.raises(ValueError, match="host name"):
-        flake.attribute("/f", 'x".y')
+        flake.installable_of("/f", 'x".y')
     with pytest.raises(ValueError, match="expected user@address"):
         flake.copy_argv("nix", [SYSTEM], "-oProxyCommand=x")
 
@@ -55,19 +59,21 @@ def test_recorded_answers() -> None:
 @pytest.mark.parametrize("order", [[SYSTEM, SCRIPT], [SCRIPT, SYSTEM]])
 def test_what_was_built_is_told_apart_by_name(order: list[str]) -> None:
     output = "[" + ",".join(f'{{"drvPath":"/d","outputs":{{"out":"{path}"}}}}' for path in order) + "]"
-    assert flake.parse_built(output.encode()) == Built(SYSTEM, SCRIPT)
+    assert flake.parse_build_result(output.encode()) == BuildResult(SYSTEM, SCRIPT)
 
 
 def test_what_cannot_be_told_apart_is_refused() -> None:
     entry = f'{{"drvPath":"/d","outputs":{{"out":"{SCRIPT}"}}}}'
     for output in (f"[{entry},{entry}]", "[]", "{}", "", "nonsense"):
         with pytest.raises(OutputError):
-            flake.parse_built(output.encode())
+            flake.parse_build_result(output.encode())
 
 
 def test_metadata_and_names() -> None:
-    assert flake.parse_metadata(b'{"dirtyRevision":"abc-dirty","lastModified":5}') == Metadata("abc", True, 5)
-    assert flake.parse_metadata(b'{"revision":"abc","path":"/nix/store/x"}') == Metadata("abc", path="/nix/store/x")
+    assert flake.parse_metadata(b'{"dirtyRevision":"abc-dirty","lastModified":5}') == FlakeMetadata("abc", True, 5)
+    assert flake.parse_metadata(b'{"revision":"abc","path":"/nix/store/x"}') == FlakeMetadata(
+        "abc", path="/nix/store/x"
+    )
     assert flake.parse_names(b'["node01","node02"]') == ("node01", "node02")
 
 
@@ -76,7 +82,7 @@ def test_anything_else_is_an_output_error(data: bytes) -> None:
     for parse in (
         flake.parse_names,
         flake.parse_toplevel,
-        flake.parse_built,
+        flake.parse_build_result,
         parse_configuration,
         flake.parse_metadata,
     ):
@@ -132,7 +138,7 @@ def test_the_inventory_names_where_tools_are(tmp_path: Path) -> None:
 def test_references(tmp_path: Path, given: str, reference: str, directory: str | None) -> None:
     inventory = load(write(tmp_path, f"flake: {given!r}\n"))
     here = str(tmp_path.resolve())
-    assert flake.reference(inventory) == reference.replace("HERE", here)
+    assert flake.flake_reference(inventory) == reference.replace("HERE", here)
     found = None if directory is None else Path(directory.replace("HERE", here))
     assert inventory.flake_directory == found
 

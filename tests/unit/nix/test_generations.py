@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.nix import generations as g
-from plasmatui.nix.generations import Generation, UnitState
+from plasmatui.nix.generations import ActivationUnitState, Generation
 from plasmatui.nix.tools import OutputError
 
 NG = b"""[{"generation":55,"date":"2026-09-24 21:03:26","nixosVersion":"26.11.20260813.0e251e2","kernelVersion":"7.1.8",
@@ -28,20 +28,20 @@ BASH_TABLE = b"""Generation   Build-date           NixOS version    Kernel   Con
 
 
 def test_lists() -> None:
-    new, old = g.parse_list(NG)
+    new, old = g.parse_generation_list(NG)
     assert (new.number, new.current, new.version, new.kernel, new.revision) == (
         55, True, "26.11.20260813.0e251e2", "7.1.8", "",
     )  # fmt: skip
     assert new.specialisations == ("gaming",)
     assert (old.revision, old.current) == ("abc-dirty", False)
-    (bash,) = g.parse_list(BASH)
+    (bash,) = g.parse_generation_list(BASH)
     assert bash == Generation(253, True, 1714557600.0, "23.11.6", "6.1.90")
 
 
 def test_tables() -> None:
-    new, old = g.parse_list(NG_TABLE)
+    new, old = g.parse_generation_list(NG_TABLE)
     assert (new.number, new.current, new.revision, old.current, old.revision) == (55, True, "", False, "abc")
-    new, old = g.parse_list(BASH_TABLE)
+    new, old = g.parse_generation_list(BASH_TABLE)
     assert (new.number, new.current, new.kernel, old.number, old.current) == (253, True, "6.1.90", 252, False)
 
 
@@ -52,18 +52,18 @@ def test_links() -> None:
         "system-3-link\t1795222887.0\t/nix/store/y-nixos-system-node-01-25.11.2026.abc\n"
         "system-profiles\t1\t/x\n"
     )
-    new, old = g.parse_links(output)
+    new, old = g.parse_profile_links(output)
     assert (new.number, new.current, new.version, new.date) == (3, True, "25.11.2026.abc", 1795222887.0)
     assert (old.number, old.current, old.path) == (2, False, "/nix/store/x-nixos-system-node01-25.11.2025")
     with pytest.raises(OutputError):
-        g.parse_links("find: no such directory\n")
+        g.parse_profile_links("find: no such directory\n")
 
 
 def test_only_generations_and_store_paths_are_chosen() -> None:
-    assert g.choose_argv(3)[-2:] == ("--switch-generation", "3")
+    assert g.switch_generation_argv(3)[-2:] == ("--switch-generation", "3")
     for unit in ("x", "a b.service", "--x.service/../y"):
         with pytest.raises(ValueError, match=r"NAME\.service"):
-            g.unit_argv(unit)
+            g.unit_state_argv(unit)
     with pytest.raises(ValueError, match="store path"):
         g.set_profile_argv("/tmp/x")
 
@@ -71,20 +71,23 @@ def test_only_generations_and_store_paths_are_chosen() -> None:
 @pytest.mark.parametrize(
     ("output", "state"),
     [
-        ("LoadState=not-found\nActiveState=inactive\n", UnitState(False, False)),
-        ("LoadState=loaded\nActiveState=activating\nResult=success\nExecMainStatus=0\n", UnitState(True, True)),
-        ("LoadState=loaded\nActiveState=inactive\nResult=success\nExecMainStatus=0\nJob=71\n", UnitState(True, True)),
+        ("LoadState=not-found\nActiveState=inactive\n", ActivationUnitState(False, False)),
+        ("LoadState=loaded\nActiveState=activating\nResult=success\nExecMainStatus=0\n",
+         ActivationUnitState(True, True)),
+        ("LoadState=loaded\nActiveState=inactive\nResult=success\nExecMainStatus=0\nJob=71\n",
+         ActivationUnitState(True, True)),
         ("LoadState=loaded\nActiveState=active\nResult=success\nExecMainCode=1\nExecMainStatus=0\n",
-         UnitState(True, False, 0)),
+         ActivationUnitState(True, False, 0)),
         ("LoadState=loaded\nActiveState=failed\nResult=exit-code\nExecMainCode=1\nExecMainStatus=4\n",
-         UnitState(True, False, 4)),
+         ActivationUnitState(True, False, 4)),
         ("LoadState=loaded\nActiveState=failed\nResult=signal\nExecMainCode=2\nExecMainStatus=9\n",
-         UnitState(True, False, 137)),
-        ("LoadState=loaded\nActiveState=failed\nResult=resources\nExecMainStatus=0\n", UnitState(True, False, 1)),
+         ActivationUnitState(True, False, 137)),
+        ("LoadState=loaded\nActiveState=failed\nResult=resources\nExecMainStatus=0\n",
+         ActivationUnitState(True, False, 1)),
     ],
 )  # fmt: skip
-def test_how_an_activation_stands(output: str, state: UnitState) -> None:
-    assert g.parse_unit(output) == state
+def test_how_an_activation_stands(output: str, state: ActivationUnitState) -> None:
+    assert g.parse_unit_state(output) == state
 
 
 rows = st.sampled_from([*NG_TABLE.splitlines(), *BASH_TABLE.splitlines(), b"[", NG, BASH, b"system-3-link\t1\t/x"])
@@ -93,13 +96,13 @@ rows = st.sampled_from([*NG_TABLE.splitlines(), *BASH_TABLE.splitlines(), b"[", 
 @given(st.lists(rows | st.binary(max_size=40), max_size=6).map(b"\n".join))
 def test_nothing_but_output_errors(data: bytes) -> None:
     text = data.decode("utf-8", "replace")
-    for parse in (lambda: g.parse_list(data), lambda: g.parse_links(text)):
+    for parse in (lambda: g.parse_generation_list(data), lambda: g.parse_profile_links(text)):
         try:
             found = parse()
         except OutputError:
             continue
         assert [entry.number for entry in found] == sorted((entry.number for entry in found), reverse=True)
-    for other in (g.parse_unit,):
+    for other in (g.parse_unit_state,):
         try:
             other(text)
         except OutputError:

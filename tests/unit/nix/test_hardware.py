@@ -10,8 +10,15 @@ import pytest
 
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.layout import Layout, Part
-from plasmatui.nix.hardware import HARDWARE_ARGV, Card, Hardware, module, obstacles, parse_hardware
+from plasmatui.nix.disks.layout import Layout, LayoutPart
+from plasmatui.nix.hardware import (
+    READ_HARDWARE_ARGV,
+    Hardware,
+    Nic,
+    boot_obstacles,
+    parse_hardware,
+    render_hardware_module,
+)
 
 DRIVERS = {
     "pci0000:00/0000:00:0e.0": "vmd",
@@ -59,11 +66,11 @@ def sysfs(root: Path) -> Path:
 
 
 def test_drivers_are_found_from_the_disk_up_to_its_bus(tmp_path: Path) -> None:
-    done = subprocess.run([*HARDWARE_ARGV, str(sysfs(tmp_path))], capture_output=True, text=True, timeout=20)
+    done = subprocess.run([*READ_HARDWARE_ARGV, str(sysfs(tmp_path))], capture_output=True, text=True, timeout=20)
     assert (done.returncode, done.stderr) == (0, "")
     assert parse_hardware(done.stdout) == Hardware(
         True,
-        (Card("ens1f0", "b4:96:91:00:00:01", True, ("ice",)),),
+        (Nic("ens1f0", "b4:96:91:00:00:01", True, ("ice",)),),
         {"nvme0n1": ("nvme", "vmd"), "sda": ("ahci", "sd_mod")},
         kernel=os.uname().release,
     )
@@ -85,14 +92,14 @@ SEEN = Hardware(True, (), {"sda": ("megaraid_sas", "sd_mod"), "sdb": ("usb-stora
 )
 def test_what_would_not_boot_is_told(loader: str, uefi: bool, modules: tuple[str, ...], says: str) -> None:
     configuration = Configuration(Layout(), modules=modules, loader=loader)
-    found = list(obstacles(configuration, Hardware(uefi, (), SEEN.disks), ["sda"]))
+    found = list(boot_obstacles(configuration, Hardware(uefi, (), SEEN.disks), ["sda"]))
     assert len(found) == bool(says)
     assert says in "".join(found)
 
 
 def test_only_a_module_is_written() -> None:
     with pytest.raises(ValueError, match="command not found"):
-        module("node01", "sh: nixos-generate-config: command not found\n", SEEN)
+        render_hardware_module("node01", "sh: nixos-generate-config: command not found\n", SEEN)
 
 
 @pytest.mark.parametrize(
@@ -109,12 +116,12 @@ def test_only_a_module_is_written() -> None:
     ],
 )
 def test_array_from_a_newer_linux_is_an_obstacle(installer, system, has_array, refused):
-    layout = Layout(mdadm={"root": Part("mdadm")} if has_array else {})
-    found = obstacles(Configuration(layout, kernel=system), parse_hardware(f"kernel {installer}"), ())
+    layout = Layout(mdadm={"root": LayoutPart("mdadm")} if has_array else {})
+    found = boot_obstacles(Configuration(layout, kernel=system), parse_hardware(f"kernel {installer}"), ())
     assert any("linuxPackages_latest" in reason for reason in found) is refused
 
 
-POOL = Part("zfs", pool="rpool")
+POOL = LayoutPart("zfs", pool="rpool")
 
 
 @pytest.mark.parametrize(
@@ -124,14 +131,14 @@ POOL = Part("zfs", pool="rpool")
         ("/dev/disk/by-id/", POOL, {"links": ("/dev/disk/by-path/pci-0000:00:05.0",)}, True),
         ("/dev/disk/by-id", POOL, {"links": ("/dev/disk/by-id/virtio-A1",)}, False),
         ("/dev/disk/by-id", POOL, {"serial": "A1"}, False),
-        ("/dev/disk/by-id", Part("luks", content=POOL), {}, False),
-        ("/dev/disk/by-id", Part("zfs", pool="spare"), {}, False),
+        ("/dev/disk/by-id", LayoutPart("luks", content=POOL), {}, False),
+        ("/dev/disk/by-id", LayoutPart("zfs", pool="spare"), {}, False),
         ("/dev/disk/by-partuuid", POOL, {}, False),
     ],
 )
 def test_pool_on_a_disk_without_a_name_in_its_folder_is_an_obstacle(folder, content, disk, is_lost):
-    table = Part("gpt", partitions={"boot": Part(), "zfs": Part(content=content)})
-    layout = Layout(disk={"main": Part("disk", "/dev/vda", content=table)})
+    table = LayoutPart("gpt", partitions={"boot": LayoutPart(), "zfs": LayoutPart(content=content)})
+    layout = Layout(disk={"main": LayoutPart("disk", "/dev/vda", content=table)})
     there = [Disk("vda", "/dev/vda", **disk), Disk("vdb", "/dev/vdb")]
-    found = obstacles(Configuration(layout, pool_folders={"rpool": folder}), Hardware(), (), there)
+    found = boot_obstacles(Configuration(layout, pool_folders={"rpool": folder}), Hardware(), (), there)
     assert any("boot.zfs.devNodes" in reason for reason in found) is is_lost

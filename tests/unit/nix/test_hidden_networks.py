@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.nix.hidden_networks import hidden_warnings, parse_links
+from plasmatui.nix.hidden_networks import ignored_network_warnings, parse_links
 
 MAC = "52:54:00:00:00:01"
 EVERY_CARD = {"Type": "ether", "Kind": "!*"}
@@ -32,7 +32,7 @@ def options_of(interface, ours=None, unit=""):
     ],
 )
 def test_hidden_settings_get_a_warning(options, start):
-    (warning,) = hidden_warnings(options, LINKS)
+    (warning,) = ignored_network_warnings(options, LINKS)
     assert warning.startswith(start)
 
 
@@ -52,9 +52,9 @@ def test_hidden_settings_get_a_warning(options, start):
     ],
 )
 def test_settings_that_take_effect_get_none(options):
-    assert hidden_warnings(options, LINKS) == ()
+    assert ignored_network_warnings(options, LINKS) == ()
 
 
 @pytest.mark.parametrize("output", [b"", b"ip: not found", b'[{"ifname": 3}]', b'[{"ifname": "\xff"}]'])
 def test_without_the_cards_the_warning_names_its_condition(output):
-    assert hidden_warnings(options_of("eno1"), parse_links(output))[0].startswith("if eno1 is the NIC")
+    assert ignored_network_warnings(options_of("eno1"), parse_links(output))[0].startswith("if eno1 is the NIC")

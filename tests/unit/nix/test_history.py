@@ -2,19 +2,19 @@ import pytest
 
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.nix import system_history
-from plasmatui.nix.system_history import MARKS, PROFILES
+from plasmatui.nix.system_history import MARKS_DIR, PROFILES_DIR
 
 
 def previous(generations, runs, boots=None, marks=(), comin=()):
     """`generations` and `comin`: (system, created), numbered from 1. `marks`: (system, word, when)."""
-    links = {f"{PROFILES}/system-{n}-link": (at, f"/nix/store/{s}") for n, (s, at) in enumerate(generations, 1)}
+    links = {f"{PROFILES_DIR}/system-{n}-link": (at, f"/nix/store/{s}") for n, (s, at) in enumerate(generations, 1)}
     links |= {
-        f"{PROFILES}/system-profiles/comin-{n}-link": (at, f"/nix/store/{s}") for n, (s, at) in enumerate(comin, 1)
+        f"{PROFILES_DIR}/system-profiles/comin-{n}-link": (at, f"/nix/store/{s}") for n, (s, at) in enumerate(comin, 1)
     }
-    links |= {f"{MARKS}/{system}": (at, word) for system, word, at in marks}
-    known = system_history.entries(links, {path: target for path, (_, target) in links.items()})
+    links |= {f"{MARKS_DIR}/{system}": (at, word) for system, word, at in marks}
+    known = system_history.build_history(links, {path: target for path, (_, target) in links.items()})
     facts = SystemFacts(0.0, SystemKind.NIXOS, base=f"/nix/store/{runs}", next=f"/nix/store/{boots or runs}")
-    found = system_history.previous(known, facts)
+    found = system_history.previous_system(known, facts)
     return found and found.system.removeprefix("/nix/store/")
 
 

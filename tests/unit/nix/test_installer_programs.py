@@ -6,7 +6,7 @@ import pytest
 
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.installer_programs import PROGRAMS_ARGV, REQUIRED, parse_missing
+from plasmatui.nix.installer_programs import FIND_PROGRAMS_ARGV, REQUIRED_PROGRAMS, parse_missing_programs
 from plasmatui.operations.install.installer_programs import check_programs, kexec_warnings
 from tests.lab.node.programs import packages_of, programs_of
 
@@ -15,14 +15,14 @@ from tests.lab.node.programs import packages_of, programs_of
 def test_published_installers_can_finish_an_installation(tmp_path, system, missing):
     for name in programs_of(packages_of(system)):
         (tmp_path / name).touch(0o755)
-    script = PROGRAMS_ARGV[-1].replace("/run/current-system/sw/bin", str(tmp_path))
+    script = FIND_PROGRAMS_ARGV[-1].replace("/run/current-system/sw/bin", str(tmp_path))
     output = subprocess.check_output(["bash", "-c", f"PATH=/absent; {script}"])
-    assert parse_missing(output) == missing
-    assert not missing.intersection(REQUIRED)
+    assert parse_missing_programs(output) == missing
+    assert not missing.intersection(REQUIRED_PROGRAMS)
 
 
 def test_answer_that_breaks_off_proves_no_program_missing():
-    assert parse_missing(b"/bin/dd\n") == set()
+    assert parse_missing_programs(b"/bin/dd\n") == set()
 
 
 @pytest.mark.parametrize(

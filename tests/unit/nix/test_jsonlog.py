@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.nix.json_log import MOST_ACTIVITIES, BuildLog, BuildProgress
+from plasmatui.nix.json_log import MAX_ACTIVITIES, BuildLog, BuildProgress
 from plasmatui.text import is_clean
 from tests.unit.nix import recorded
 
@@ -111,9 +111,9 @@ def test_errors_lose_their_colours_and_long_lines_are_read() -> None:
 
 def test_activities_that_never_stop_are_bounded() -> None:
     log = BuildLog()
-    for number in range(MOST_ACTIVITIES * 2):
+    for number in range(MAX_ACTIVITIES * 2):
         log.feed(records({"action": "start", "id": number, "level": 3, "type": 105, "text": "x"}))
-    assert len(log._activities) <= MOST_ACTIVITIES
+    assert len(log._activities) <= MAX_ACTIVITIES
 
 
 counts = st.integers(-3, 2**70) | st.booleans() | st.none() | st.text(max_size=3) | st.floats()

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.kept_disks import objection
-from plasmatui.nix.disks.layout import Part
+from plasmatui.nix.disks.kept_disks import why_data_at_risk
+from plasmatui.nix.disks.layout import LayoutPart
 
-WHOLE = Part("disk", content=Part("filesystem", format="xfs"))
-DIVIDED = Part("disk", content=Part("gpt", partitions={"srv": Part(content=Part("luks"))}))
-RAW = Part("disk", content=Part("gpt", partitions={"osd": Part()}))
+WHOLE = LayoutPart("disk", content=LayoutPart("filesystem", format="xfs"))
+DIVIDED = LayoutPart("disk", content=LayoutPart("gpt", partitions={"srv": LayoutPart(content=LayoutPart("luks"))}))
+RAW = LayoutPart("disk", content=LayoutPart("gpt", partitions={"osd": LayoutPart()}))
 
 
 @pytest.mark.parametrize(
@@ -31,11 +31,11 @@ RAW = Part("disk", content=Part("gpt", partitions={"osd": Part()}))
         ),
         (DIVIDED, {"table": "gpt", "parts": (("old", "crypto_LUKS"),)}, "has no partition disk-data-srv, but: old"),
         (DIVIDED, {"signature": "xfs"}, "where the layout has partitions"),
-        (Part("disk", content=Part("table", partitions=())), {"signature": "xfs"}, "cannot be compared"),
-        (Part("disk"), {"signature": "xfs"}, ""),
+        (LayoutPart("disk", content=LayoutPart("table", partitions=())), {"signature": "xfs"}, "cannot be compared"),
+        (LayoutPart("disk"), {"signature": "xfs"}, ""),
     ],
 )
-def test_what_might_not_survive_is_told(layout: Part, disk: dict[str, object], says: str) -> None:
-    found = objection("data", layout, Disk("sdb", "/dev/sdb", **disk))  # type: ignore[arg-type]
+def test_what_might_not_survive_is_told(layout: LayoutPart, disk: dict[str, object], says: str) -> None:
+    found = why_data_at_risk("data", layout, Disk("sdb", "/dev/sdb", **disk))  # type: ignore[arg-type]
     assert bool(found) == bool(says)
     assert says in found

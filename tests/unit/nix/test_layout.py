@@ -12,10 +12,10 @@ import pytest
 
 import plasmatui.flake
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
-from plasmatui.nix.disks.disk_script import asks, keys_in
+from plasmatui.nix.disks.disk_script import asks_for_input, key_files_in
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.disks.layout_fit import shortage
-from plasmatui.nix.flake import Location
+from plasmatui.nix.disks.layout_fit import why_layout_does_not_fit
+from plasmatui.nix.flake import ConfigurationLocation
 
 TEMPLATES = Path(plasmatui.flake.__file__).parent / "templates" / "disko"
 GB = 10**9
@@ -39,16 +39,16 @@ def test_the_rendered_layout_of_volumes_fits_small_disks(size: int) -> None:
     found = VOLUME.findall((TEMPLATES / "lvm.nix").read_text())
     assert {name for name, _, _ in found} == {"root", "data"}
     made = volumes(**{name: {"priority": int(priority), "size": text} for name, priority, text in found})
-    assert shortage(made, {"main": size * GB}) == ""
+    assert why_layout_does_not_fit(made, {"main": size * GB}) == ""
 
 
 def test_volumes_of_one_priority_are_made_by_name() -> None:
     """What lvcreate of LVM 2.03 said: 120 to 320 GB are too small for a share before a size, 480 GB is not."""
     made = volumes(root={"size": "64G"}, data={"size": "80%FREE"})
     for size in (120, 240, 256, 300, 320):
-        assert "volume root takes 68.7 GB" in shortage(made, {"main": size * GB})
-    assert shortage(made, {"main": 480 * GB}) == ""
-    assert shortage(made, {}) == "", "nobody knows the disk"
+        assert "volume root takes 68.7 GB" in why_layout_does_not_fit(made, {"main": size * GB})
+    assert why_layout_does_not_fit(made, {"main": 480 * GB}) == ""
+    assert why_layout_does_not_fit(made, {}) == "", "nobody knows the disk"
 
 
 def test_partitions_have_room_or_not() -> None:
@@ -56,8 +56,10 @@ def test_partitions_have_room_or_not() -> None:
     swap = {"size": "100%", "end": "-0", "priority": 9001}
     table = {"type": "gpt", "partitions": {"root": root, "swap": swap}}
     made = msgspec.convert({"disk": {"main": {"device": "/dev/sda", "content": table}}}, Layout)
-    assert "partition root of disk main takes 107 GB, and 100 GB are left" in shortage(made, {"main": 100 * GB})
-    assert shortage(made, {"main": 108 * GB}) == ""
+    assert "partition root of disk main takes 107 GB, and 100 GB are left" in why_layout_does_not_fit(
+        made, {"main": 100 * GB}
+    )
+    assert why_layout_does_not_fit(made, {"main": 108 * GB}) == ""
 
 
 @pytest.mark.parametrize(
@@ -68,7 +70,7 @@ def test_partitions_have_room_or_not() -> None:
     ],
 )
 def test_nothing_is_said_where_nobody_can_tell(lvs: dict[str, Any], why: str) -> None:
-    assert shortage(volumes(**lvs), {"main": 100 * GB}) == "", why
+    assert why_layout_does_not_fit(volumes(**lvs), {"main": 100 * GB}) == "", why
 
 
 @pytest.mark.parametrize(
@@ -86,30 +88,34 @@ def test_nothing_is_said_where_nobody_can_tell(lvs: dict[str, Any], why: str) ->
     ],
 )
 def test_keys_that_somebody_must_bring(line: str, key: bool) -> None:
-    assert keys_in(f"set -eux\n{line} \\\n  --more\n") == (("/tmp/disk.key",) if key else ())
+    assert key_files_in(f"set -eux\n{line} \\\n  --more\n") == (("/tmp/disk.key",) if key else ())
 
 
 def test_nobody_can_type_a_passphrase() -> None:
-    assert asks("promptSecret() {")
-    assert asks("zfs create -o keylocation=prompt tank/a")
-    assert asks("zfs create -o keylocation='prompt' tank/a")
-    assert not asks("zfs create -o keylocation=file:///tmp/k tank/a; zfs set keylocation=prompt tank/a")
-    assert not asks('readarray -t disks < <(cat "$dir"/raid); while read -r line; do true; done')
+    assert asks_for_input("promptSecret() {")
+    assert asks_for_input("zfs create -o keylocation=prompt tank/a")
+    assert asks_for_input("zfs create -o keylocation='prompt' tank/a")
+    assert not asks_for_input("zfs create -o keylocation=file:///tmp/k tank/a; zfs set keylocation=prompt tank/a")
+    assert not asks_for_input('readarray -t disks < <(cat "$dir"/raid); while read -r line; do true; done')
 
 
 def test_who_may_log_in() -> None:
     told = {"layout": {}, "keys": {"root": ["ssh-ed25519 AAAA me"], "ops": []}, "files": ["%h/.ssh/authorized_keys"]}
     found = parse_configuration(json.dumps(told).encode())
-    assert found.lets_in("root") == "ssh-ed25519 AAAA me"
-    assert found.lets_in("ops") is None, "its keys may come from elsewhere"
-    assert parse_configuration(json.dumps({**told, "command": "/bin/keys"}).encode()).lets_in("root") is None
-    assert parse_configuration(json.dumps({**told, "files": ["/srv/keys"]}).encode()).lets_in("root") is None
+    assert found.authorized_keys_for("root") == "ssh-ed25519 AAAA me"
+    assert found.authorized_keys_for("ops") is None, "its keys may come from elsewhere"
+    assert (
+        parse_configuration(json.dumps({**told, "command": "/bin/keys"}).encode()).authorized_keys_for("root") is None
+    )
+    assert (
+        parse_configuration(json.dumps({**told, "files": ["/srv/keys"]}).encode()).authorized_keys_for("root") is None
+    )
 
 
 def test_names_of_services_stay_names() -> None:
     assert (
         '[ "chainfire" ]'
         in configuration_argv(
-            "nix", Location("/f", ("nixosConfigurations", "node01")), ("chainfire", '"; evil', "${x}")
+            "nix", ConfigurationLocation("/f", ("nixosConfigurations", "node01")), ("chainfire", '"; evil', "${x}")
         )[-1]
     )

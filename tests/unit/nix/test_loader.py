@@ -6,11 +6,11 @@ import subprocess
 import pytest
 
 from plasmatui.nix import grub
-from plasmatui.nix.boot_loader import Kind, Trial, must_be_added, no_way_back, parse_loader
-from plasmatui.nix.system_history import Entry
+from plasmatui.nix.boot_loader import LoaderKind, TrialBoot, parse_loader, systems_to_add, why_no_rollback
+from plasmatui.nix.system_history import HistoryEntry
 
 OLD, REJECTED, NEW = (f"/nix/store/{name}" for name in ("old", "rejected", "new"))
-BEFORE, WRITTEN = Trial(1, (OLD,)), Trial(1, (OLD,), written=True)
+BEFORE, WRITTEN = TrialBoot(1, (OLD,)), TrialBoot(1, (OLD,), is_loader_written=True)
 
 
 def entry(title, system, options=""):
@@ -51,15 +51,15 @@ def of_systemd_boot(systems, default, mounts=""):
 
 
 def history(*systems):
-    return [Entry("", number, 0.0, system) for number, system in enumerate(systems, 1)]
+    return [HistoryEntry("", number, 0.0, system) for number, system in enumerate(systems, 1)]
 
 
 def test_entry_of_grub_has_the_titles_of_all_open_submenus():
     loader, everything = of_grub(menu()), "NixOS - All configurations>NixOS - Configuration"
-    assert loader.entry(NEW).id == f"{everything} 3 (d - v)>NixOS - Configuration 3 - Default (d - v)"
-    assert loader.entry(f"{NEW}-gpu").id == f"{everything} 3 (d - v)>NixOS - Configuration 3 - a>>b"
-    assert loader.entry(REJECTED).id == f"{everything} 2 (d - v)"
-    assert no_way_back(loader, BEFORE) == no_way_back(loader, WRITTEN) == ""
+    assert loader.entry_for(NEW).id == f"{everything} 3 (d - v)>NixOS - Configuration 3 - Default (d - v)"
+    assert loader.entry_for(f"{NEW}-gpu").id == f"{everything} 3 (d - v)>NixOS - Configuration 3 - a>>b"
+    assert loader.entry_for(REJECTED).id == f"{everything} 2 (d - v)"
+    assert why_no_rollback(loader, BEFORE) == why_no_rollback(loader, WRITTEN) == ""
 
 
 @pytest.mark.parametrize(
@@ -77,19 +77,19 @@ def test_entry_of_grub_has_the_titles_of_all_open_submenus():
     ],
 )
 def test_plan_and_operation_see_the_same_obstacles(loader, why):
-    assert why in no_way_back(loader, BEFORE)
-    assert why in no_way_back(loader, WRITTEN)
+    assert why in why_no_rollback(loader, BEFORE)
+    assert why in why_no_rollback(loader, WRITTEN)
 
 
 def test_files_of_a_former_loader_do_not_count():
     stale = "/boot/loader/entries/a.conf:options init=/nix/store/ancient/init\n"
-    assert of_grub(menu(), files=stale).kind is Kind.GRUB
+    assert of_grub(menu(), files=stale).kind is LoaderKind.GRUB
 
 
 def test_old_system_must_be_read_back_as_the_default():
-    assert "dropped the old system" in no_way_back(of_systemd_boot({2: REJECTED, 3: NEW}, 3), WRITTEN)
-    assert "not the old system" in no_way_back(of_systemd_boot({1: OLD, 2: NEW}, 2), WRITTEN)
-    assert no_way_back(of_systemd_boot({1: OLD, 2: NEW}, 1), WRITTEN) == ""
+    assert "dropped the old system" in why_no_rollback(of_systemd_boot({2: REJECTED, 3: NEW}, 3), WRITTEN)
+    assert "not the old system" in why_no_rollback(of_systemd_boot({1: OLD, 2: NEW}, 2), WRITTEN)
+    assert why_no_rollback(of_systemd_boot({1: OLD, 2: NEW}, 1), WRITTEN) == ""
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def test_old_system_must_be_read_back_as_the_default():
     ],
 )
 def test_limit_of_one_is_foreseen(entries, systems, limit, is_one):
-    assert bool(no_way_back(of_systemd_boot(entries, max(entries)), BEFORE, history(*systems), limit)) is is_one
+    assert bool(why_no_rollback(of_systemd_boot(entries, max(entries)), BEFORE, history(*systems), limit)) is is_one
 
 
 @pytest.mark.parametrize(
@@ -119,16 +119,16 @@ def test_limit_of_one_is_foreseen(entries, systems, limit, is_one):
 )
 def test_both_systems_stay_among_the_newest_generations(systems, shown, is_new, added):
     loader = of_systemd_boot(dict(list(enumerate(systems, 1))[-shown:]), len(systems))
-    assert must_be_added(loader, history(*systems), OLD, NEW, is_new=is_new) == added
+    assert systems_to_add(loader, history(*systems), OLD, NEW, is_new=is_new) == added
 
 
 def test_environment_block_keeps_its_size_and_its_other_variables():
-    block = grub.choose_argv({"saved_entry": "a\\b\nc", "next_entry": "old"}, "ü>b")[-1]
+    block = grub.boot_once_argv({"saved_entry": "a\\b\nc", "next_entry": "old"}, "ü>b")[-1]
     assert len(block.encode()) == 1024
     assert grub.parse_environment(block) == {"saved_entry": "a\\b\nc", "next_entry": "ü>b"}
-    assert grub.parse_environment(grub.choose_argv({"next_entry": "x"}, "")[-1]) == {}
+    assert grub.parse_environment(grub.boot_once_argv({"next_entry": "x"}, "")[-1]) == {}
     with pytest.raises(ValueError, match="no room"):
-        grub.choose_argv({}, "x" * 1000)
+        grub.boot_once_argv({}, "x" * 1000)
 
 
 def test_choice_is_written_to_and_cleared_on_each_disk_of_a_mirror(tmp_path):
@@ -137,18 +137,18 @@ def test_choice_is_written_to_and_cleared_on_each_disk_of_a_mirror(tmp_path):
         return subprocess.run(argv, capture_output=True, text=True, check=False)
 
     def read():
-        return of_grub(menu(), run(grub.ENVIRONMENTS_ARGV).stdout)
+        return of_grub(menu(), run(grub.READ_ENVIRONMENTS_ARGV).stdout)
 
-    empty = grub.choose_argv({}, "")[-1]
+    empty = grub.boot_once_argv({}, "")[-1]
     for name in ("boot", "boot-1"):
         (tmp_path / name / "grub").mkdir(parents=True)
         (tmp_path / name / "grub/grubenv").write_text(empty)
-    assert run(read().once_argv("a>b")).returncode == 0
+    assert run(read().boot_once_argv("a>b")).returncode == 0
     assert read().next_entries == ("a>b", "a>b")
     (tmp_path / "boot/grub/grubenv").write_text(empty)  # as the GRUB that was started does
     assert read().next_entries == ("", "a>b")
-    assert run(read().once_argv("")).returncode == 0
+    assert run(read().boot_once_argv("")).returncode == 0
     assert read().next_entries == ("", "")
     (tmp_path / "boot/grub/grubenv").unlink()
     (tmp_path / "boot/grub/grubenv").mkdir()
-    assert run(read().once_argv("a>b")).returncode != 0
+    assert run(read().boot_once_argv("a>b")).returncode != 0

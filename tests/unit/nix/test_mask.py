@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.nix import job
-from plasmatui.nix.mask import STARS, Mask
+from plasmatui.nix.mask import STARS, OutputMasker
 
 KEY = "correct horse 'battery'"
 
@@ -26,7 +26,7 @@ def key(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @given(st.lists(st.integers(0, 60), max_size=6))
 def test_no_piece_tells_it(key: Path, cuts: list[int]) -> None:
     said = f"++ printf %s {KEY}\ncorrect\n".encode()
-    mask = Mask([str(key)])
+    mask = OutputMasker([str(key)])
     places = sorted({0, *(cut for cut in cuts if cut < len(said)), len(said)})
     pieces = [mask.feed(said[begin:end]) for begin, end in itertools.pairwise(places)]
     assert b"".join([*pieces, mask.finish()]) == b"++ printf %s " + STARS + b"\ncorrect\n"
@@ -34,9 +34,9 @@ def test_no_piece_tells_it(key: Path, cuts: list[int]) -> None:
 
 async def test_a_script_that_traces_itself(key: Path, tmp_path: Path) -> None:
     script = f'set -x; printf "%s" "$(cat {key})" > /dev/null; echo done'
-    made = await job.start(tmp_path / "job", ["bash", "-c", script], os.environ, mask=[key])
+    made = await job.start_job(tmp_path / "job", ["bash", "-c", script], os.environ, mask=[key])
     assert (await made.wait()).code == 0
-    kept = (tmp_path / "job" / job.LOG).read_text()
+    kept = (tmp_path / "job" / job.LOG_FILE).read_text()
     assert "horse" not in kept
     assert "battery" not in kept
     assert f"cat {key}" in kept
@@ -45,7 +45,7 @@ async def test_a_script_that_traces_itself(key: Path, tmp_path: Path) -> None:
 
 def test_short_lines_and_missing_files_mask_nothing(tmp_path: Path) -> None:
     (tmp_path / "short").write_text("abc\n\n")
-    mask = Mask([str(tmp_path / "short"), str(tmp_path / "missing")])
+    mask = OutputMasker([str(tmp_path / "short"), str(tmp_path / "missing")])
     assert mask.feed(b"abc def") + mask.finish() == b"abc def"
 
 
@@ -54,6 +54,6 @@ def test_a_secret_that_begins_like_another_is_masked_wherever_the_output_is_spli
     said = b"1 abcdEFGH 2 abcd 3 abcdEFGHxyz 4 abcdEFGH"
     for first in range(len(said)):
         for second in range(first, len(said)):
-            mask = Mask([str(tmp_path / "keys")])
+            mask = OutputMasker([str(tmp_path / "keys")])
             shown = mask.feed(said[:first]) + mask.feed(said[first:second]) + mask.feed(said[second:]) + mask.finish()
             assert shown == b"1 ******** 2 ******** 3 ********xyz 4 ********", (first, second)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.nix.raid_status import DiskNames, parse_btrfs, parse_md
-from plasmatui.storage.zfs import parse_pools, parse_zfs
+from plasmatui.nix.raid_status import DiskNames, parse_btrfs, parse_md_faults
+from plasmatui.storage.zfs import parse_imported_pools, parse_zfs_faults
 
 WHOLE = """\
 Personalities : [raid1]
@@ -54,8 +54,8 @@ def texts(reading):
 
 
 def test_whole_mirrors_say_nothing():
-    assert parse_md(WHOLE, NAMES).faults == ()
-    assert parse_zfs("all pools are healthy\n", NAMES).faults == ()
+    assert parse_md_faults(WHOLE, NAMES).faults == ()
+    assert parse_zfs_faults("all pools are healthy\n", NAMES).faults == ()
     assert parse_btrfs({"/": WHOLE}, NAMES, {})[0].faults == ()
 
 
@@ -80,28 +80,30 @@ def test_whole_mirrors_say_nothing():
     ],
 )
 def test_md(head, details, expected):
-    assert texts(parse_md(f"md1 : {head}\n      9 blocks {details}\n", NAMES)) == expected
+    assert texts(parse_md_faults(f"md1 : {head}\n      9 blocks {details}\n", NAMES)) == expected
 
 
 def test_a_failed_disk_has_its_serial_number_and_an_array_its_lasting_name():
     names = DiskNames(f"{WHOLE}/dev/disk/by-id/md-name-any:root\t../../md126\n")
-    (fault,) = parse_md(WHOLE.replace("sdb2[1]", "sdb2[1](F)"), names).faults
+    (fault,) = parse_md_faults(WHOLE.replace("sdb2[1]", "sdb2[1](F)"), names).faults
     assert (fault.part.short_name, fault.part.serial, fault.part.group) == ("sdb", "S2X4", "any:root")
     assert fault.text == "sdb2 (/dev/disk/by-id/ata-SAMSUNG_MZ_S2X4) failed in md126"
 
 
 def test_disks_of_a_pool():
-    (text,) = texts(parse_zfs(POOL.format(first="ONLINE       0     0     0"), NAMES))
+    (text,) = texts(parse_zfs_faults(POOL.format(first="ONLINE       0     0     0"), NAMES))
     assert text.endswith("disk-disk1-zfs of the pool rpool is UNAVAIL; zpool knows it as 12873918273918273")
-    with_errors = parse_zfs(POOL.format(first="ONLINE       3     0   1.2K"), NAMES).faults[0]
-    faulted = parse_zfs(POOL.format(first="FAULTED      3     0   1.2K"), NAMES).faults[0]
+    with_errors = parse_zfs_faults(POOL.format(first="ONLINE       3     0   1.2K"), NAMES).faults[0]
+    faulted = parse_zfs_faults(POOL.format(first="FAULTED      3     0   1.2K"), NAMES).faults[0]
     assert "had errors (3 read, 0 write" in with_errors.text
     assert faulted.part.name == with_errors.part.name
     assert faulted.part.level > with_errors.part.level
 
 
 def test_data_errors_of_a_pool_that_is_online():
-    (text,) = texts(parse_zfs("  pool: tank\n state: ONLINE\nerrors: 2 data errors, use '-v' for a list\n", NAMES))
+    (text,) = texts(
+        parse_zfs_faults("  pool: tank\n state: ONLINE\nerrors: 2 data errors, use '-v' for a list\n", NAMES)
+    )
     assert text.startswith("the pool tank has 2 data errors")
 
 
@@ -147,4 +149,4 @@ def test_a_missing_btrfs_disk_is_named_by_its_serial_number_and_never_by_an_old_
     ],
 )
 def test_a_list_of_pools_that_is_not_understood_does_not_say_that_a_pool_is_gone(done, pools):
-    assert parse_pools(done) == pools
+    assert parse_imported_pools(done) == pools

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.nix.packages import Changes, PackageChange, compare, parse_closure
+from plasmatui.nix.packages import ClosureDiff, PackageChange, compare_closures, parse_closure
 from plasmatui.nix.tools import OutputError
 
 HASH = "acij5qdh2s2psw82zr7k3p2l2yc1nkmz"
@@ -24,7 +24,7 @@ NEW = closure(**{"linux-6.18.1": 15_500_000, "openssl-3.0.14": 5_100_000, "opens
 
 
 def test_packages_are_compared_by_name_and_version() -> None:
-    found = compare(parse_closure(OLD), parse_closure(NEW))
+    found = compare_closures(parse_closure(OLD), parse_closure(NEW))
     assert [str(each) for each in found.packages] == [
         "linux 6.12.58 -> 6.18.1, +1.5 MB",
         "dbus-broker none -> 37, +900 kB",
@@ -36,8 +36,8 @@ def test_packages_are_compared_by_name_and_version() -> None:
 
 def test_equal_systems_and_one_change_are_told() -> None:
     same = parse_closure(OLD)
-    assert str(compare(same, same)) == "no packages change"
-    one = Changes((PackageChange("x", ("1",), ("2",), -5),), 2_050_000, 2_000_000)
+    assert str(compare_closures(same, same)) == "no packages change"
+    one = ClosureDiff((PackageChange("x", ("1",), ("2",), -5),), 2_050_000, 2_000_000)
     assert str(one) == "the system shrinks by 50 kB to 2 MB; 1 package changes"
 
 

@@ -13,10 +13,10 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from plasmatui.inventory.loader import load
-from plasmatui.nix.extra_files import SecretsError, build, inspect, with_host_key
-from plasmatui.nix.key_paths import read_places
-from plasmatui.nix.recipients import opens, recipients_of
-from plasmatui.nix.site_files import site_files
+from plasmatui.nix.extra_files import SecretsError, build_extra_files_tree, inspect_secrets, with_host_key
+from plasmatui.nix.key_paths import parse_key_locations
+from plasmatui.nix.recipients import can_decrypt, recipients_of
+from plasmatui.nix.site_files import read_install_files
 
 KEY = "/etc/ssh/ssh_host_ed25519_key"
 SSHD = {"services.openssh.hostKeys.*.path": [f"/persist{KEY}"], "services.openssh.hostKeys.*.type": ["ed25519"]}
@@ -63,7 +63,7 @@ def sops_file(recipient):
     ],
 )
 def test_recipients(key, file, expected):
-    assert opens(key, file) is expected
+    assert can_decrypt(key, file) is expected
 
 
 @pytest.fixture
@@ -95,24 +95,24 @@ def mode(path):
 @pytest.mark.parametrize("name", [f"persist{KEY}", "ssh_host_ed25519_key"])
 def test_host_key_goes_where_it_is_read(site, tmp_path, options, name):
     put(tmp_path, name, ssh_key())
-    source = inspect("n1", site(), places=read_places(options | TMPFS))
-    root = Path(build(source, tmp_path).path)
+    source = inspect_secrets("n1", site(), places=parse_key_locations(options | TMPFS))
+    root = Path(build_extra_files_tree(source, tmp_path).path)
     assert asyncssh.read_private_key(root / f"persist{KEY}").export_public_key().decode().strip() == source.host_key
     assert [mode(root / path) for path in ("persist", "persist/etc/ssh", f"persist{KEY}")] == [0o755, 0o755, 0o600]
     assert not (root / "etc/ssh").exists()
 
 
 def test_new_host_key_goes_there_too_and_is_kept(site):
-    places = read_places(SSHD)
-    made = with_host_key(inspect("n1", site(), places=places), places)
+    places = parse_key_locations(SSHD)
+    made = with_host_key(inspect_secrets("n1", site(), places=places), places)
     assert f"persist{KEY}" in [entry.path for entry in made.manifest]
-    assert inspect("n1", site(), places=places).host_key == made.host_key != ""
+    assert inspect_secrets("n1", site(), places=places).host_key == made.host_key != ""
 
 
 @pytest.mark.parametrize("options", [{}, IMPERMANENCE | {"environment.persistence.*.enable": {"/persist": False}}])
 def test_key_on_tmpfs_is_refused(site, options):
     with pytest.raises(SecretsError, match=f"{KEY}, which is in memory"):
-        inspect("n1", site(), places=read_places(TMPFS | options))
+        inspect_secrets("n1", site(), places=parse_key_locations(TMPFS | options))
 
 
 @pytest.mark.parametrize(
@@ -124,32 +124,34 @@ def test_key_on_tmpfs_is_refused(site, options):
 )
 def test_missing_and_wrong_keys_are_refused(site, tmp_path, keys, files, content):
     (tmp_path / "encrypted").write_bytes(content)
-    places = read_places({keys: [KEY], files: {"token": str(tmp_path / "encrypted")}})
+    places = parse_key_locations({keys: [KEY], files: {"token": str(tmp_path / "encrypted")}})
     with pytest.raises(SecretsError, match=r"that key is not available here.*\n.*check_keys"):
-        inspect("n1", site(), places=places)
+        inspect_secrets("n1", site(), places=places)
     put(tmp_path, "ssh_host_ed25519_key", OTHER)
     with pytest.raises(SecretsError, match="could not decrypt encrypted") as raised:
-        inspect("n1", site(), places=places)
+        inspect_secrets("n1", site(), places=places)
     assert any(name in str(raised.value) for name in recipients_of(OTHER))
-    inspect("n1", site("install: {check_keys: false}"), places=places)
+    inspect_secrets("n1", site("install: {check_keys: false}"), places=places)
     put(tmp_path, "ssh_host_ed25519_key", ssh_key())
-    inspect("n1", site(), places=places)
+    inspect_secrets("n1", site(), places=places)
 
 
 @pytest.mark.parametrize("has_secrets", [True, False])
 def test_first_refusal_names_the_recipient_of_a_key_that_every_installation_uses(site, tmp_path, has_secrets):
     (tmp_path / "encrypted").write_bytes(sops_file(AGE_RECIPIENT))
-    places = read_places({"sops.age.sshKeyPaths": [KEY], "sops.secrets.*.sopsFile": {"a": str(tmp_path / "encrypted")}})
+    places = parse_key_locations(
+        {"sops.age.sshKeyPaths": [KEY], "sops.secrets.*.sopsFile": {"a": str(tmp_path / "encrypted")}}
+    )
     inventory = site() if has_secrets else replace(site(), secrets="")
     recipients = set()
     for _ in range(2):
         with pytest.raises(SecretsError, match="sops updatekeys") as raised:
-            inspect("new", inventory, places=places, create_key=True)
+            inspect_secrets("new", inventory, places=places, create_key=True)
         recipients |= {word for word in str(raised.value).split() if word.startswith("age1")}
     (recipient,) = recipients
     (tmp_path / "encrypted").write_bytes(sops_file(recipient))
     for later in (inventory, site()):
-        source = with_host_key(inspect("new", later, places=places, create_key=True), places)
+        source = with_host_key(inspect_secrets("new", later, places=places, create_key=True), places)
         assert recipients_of(source.placed[KEY].content)[0] == recipient
 
 
@@ -163,10 +165,15 @@ async def test_command_writes_files_at_any_path(site, tmp_path, private_director
     (tmp_path / "encrypted").write_bytes(sops_file(AGE_RECIPIENT))
     sops = {"sops.age.keyFile": "/var/lib/n1/k", "sops.secrets.*.sopsFile": {"a": str(tmp_path / "encrypted")}}
     inventory = replace(site("install: {files: {command: [./decrypt, '{node}']}}"), secrets="")
-    source = inspect("n1", inventory, places=read_places(sops | IMPERMANENCE), extra=await site_files("n1", inventory))
+    source = inspect_secrets(
+        "n1",
+        inventory,
+        places=parse_key_locations(sops | IMPERMANENCE),
+        extra=await read_install_files("n1", inventory),
+    )
     assert list((private_directories / "run").iterdir()) == []
     assert "AGE-SECRET" not in repr(source)
-    key = Path(build(source, tmp_path).path) / "persist/var/lib/n1/k"
+    key = Path(build_extra_files_tree(source, tmp_path).path) / "persist/var/lib/n1/k"
     assert (key.read_bytes(), mode(key), mode(key.parent), mode(key.parent.parent)) == (AGE_KEY, 0o600, 0o700, 0o755)
 
 
@@ -182,4 +189,4 @@ async def test_command_writes_files_at_any_path(site, tmp_path, private_director
 async def test_unusable_files_are_refused(site, script, why):
     inventory = site(f"install: {{files: {{command: [sh, -c, '{script}']}}}}")
     with pytest.raises(SecretsError, match=why):
-        inspect("n1", inventory, extra=await site_files("n1", inventory))
+        inspect_secrets("n1", inventory, extra=await read_install_files("n1", inventory))

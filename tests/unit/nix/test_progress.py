@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.model.words import Stage
-from plasmatui.nix.lines import LONGEST, LineSplitter, is_noise
-from plasmatui.nix.progress import AnywhereProgress, AnywhereState
+from plasmatui.nix.lines import MAX_LINE_BYTES, LineSplitter, is_noise
+from plasmatui.nix.progress import NixosAnywhereParser, NixosAnywhereState
 from plasmatui.text import is_clean
 from tests.unit.nix import recorded
 
@@ -25,8 +25,8 @@ RUNS = [
 sizes = st.lists(st.integers(1, 200), min_size=1, max_size=8)
 
 
-def states(data: bytes) -> list[AnywhereState]:
-    progress = AnywhereProgress()
+def states(data: bytes) -> list[NixosAnywhereState]:
+    progress = NixosAnywhereParser()
     return [progress.feed(line) for line in data.splitlines(keepends=True)] + [progress.finish()]
 
 
@@ -74,7 +74,7 @@ def test_copied_paths_give_percent() -> None:
 @given(st.sampled_from(RUNS), sizes)
 def test_any_chunking_gives_the_same(run: tuple[str, str], sizes: list[int]) -> None:
     data = recorded.anywhere(*run)
-    progress = AnywhereProgress()
+    progress = NixosAnywhereParser()
     for chunk in recorded.cut(data, sizes):
         progress.feed(chunk)
     assert progress.finish() == states(data)[-1]
@@ -128,5 +128,5 @@ def test_a_line_that_never_ends_takes_no_memory() -> None:
     splitter = LineSplitter()
     for _ in range(100):
         assert splitter.feed(b"x" * 100_000) == []
-    assert len(splitter._rest) <= LONGEST
+    assert len(splitter._partial_line) <= MAX_LINE_BYTES
     assert len(splitter.feed(b"\nnext\n")) == 2

@@ -12,11 +12,16 @@ from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import flow
-from plasmatui.nix.reachability import Access, exposures, obstacles, why_not_triable
-from plasmatui.nix.reproduced_network import reproduce
+from plasmatui.nix.reachability import (
+    AccessSettings,
+    login_obstacles,
+    public_exposure_warnings,
+    why_trial_unrepresentative,
+)
+from plasmatui.nix.reproduced_network import reproduce_network
 from plasmatui.nix.running_network import parse_network
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.install.lockout_check import Connection, kexec_notes
+from plasmatui.operations.install.lockout_check import CurrentConnection, kexec_notes
 from tests.support.rented import unit_texts
 
 A, B = "52:54:00:12:34:56", "52:54:00:12:34:57"
@@ -172,17 +177,17 @@ NETWORKS = {
 
 def generated(tmp_path, network):
     """Return the system that the recorded interfaces give, through the inventory's text."""
-    interfaces = flow([as_value(each) for each in reproduce(network).interfaces])
+    interfaces = flow([as_value(each) for each in reproduce_network(network).interfaces])
     file = tmp_path / "inventory.yaml"
     file.write_text(f"version: 1\ncluster: {{name: c}}\nnodes:\n  n1: {{interfaces: {interfaces}}}\n")
-    return Access(unit_texts(load(file), "n1"))
+    return AccessSettings(unit_texts(load(file), "n1"))
 
 
 @pytest.mark.parametrize(("network", "interfaces"), NETWORKS.values(), ids=NETWORKS)
 def test_network_is_reproduced_and_the_generated_system_is_reachable(tmp_path, network, interfaces):
-    reproduced = reproduce(network)
+    reproduced = reproduce_network(network)
     assert ([as_value(each) for each in reproduced.interfaces], reproduced.omissions) == (interfaces, ())
-    assert obstacles(generated(tmp_path, network), network, "root") == []
+    assert login_obstacles(generated(tmp_path, network), network, "root") == []
 
 
 @pytest.mark.parametrize(
@@ -202,7 +207,7 @@ def test_network_is_reproduced_and_the_generated_system_is_reachable(tmp_path, n
     ],
 )
 def test_what_cannot_be_reproduced_is_named(changes, named):
-    assert named in " ".join(reproduce(running(**{"links": [DUAL]} | changes)).omissions)
+    assert named in " ".join(reproduce_network(running(**{"links": [DUAL]} | changes)).omissions)
 
 
 @pytest.mark.parametrize("output", [b"", b"==== links\nOption -json is unknown\n==== end\n", b"==== links\n[]\n"])
@@ -251,15 +256,18 @@ GOOD = unit(f"Address={V4}/32", *ON_LINK)
     ],
 )  # fmt: skip
 def test_obstacle_is_found_and_is_certain_only_if_nothing_else_could_help(network, access, text, is_certain):
-    found = obstacles(Access(**access), network, "root")
+    found = login_obstacles(AccessSettings(**access), network, "root")
     assert [(text in each.text, each.is_certain) for each in found] == ([(True, is_certain)] if text else []), found
 
 
 def test_passwords_and_a_missing_firewall_are_named_only_on_a_public_address(monkeypatch):
-    access = Access(passwords=True, firewall=False)
-    assert list(exposures(access, ROUTED)) == []
+    access = AccessSettings(passwords=True, firewall=False)
+    assert list(public_exposure_warnings(access, ROUTED)) == []
     monkeypatch.setattr(type(ip_address(V4)), "is_global", True)
-    assert (len(list(exposures(access, ROUTED))), list(exposures(Access(), ROUTED))) == (2, [])
+    assert (
+        len(list(public_exposure_warnings(access, ROUTED))),
+        list(public_exposure_warnings(AccessSettings(), ROUTED)),
+    ) == (2, [])
 
 
 def test_name_server_of_a_tunnel_and_routes_of_a_daemon_are_not_copied():
@@ -267,7 +275,7 @@ def test_name_server_of_a_tunnel_and_routes_of_a_daemon_are_not_copied():
     routes = [default(GATEWAY, protocol="bird"), {"dst": "100.100.100.100", "dev": "tailscale0", "table": "52"}]
     routes += [default(GATEWAY, protocol="bird") | {"dst": f"10.{number}.0.0/16"} for number in range(200)]
     routes += [{"type": "blackhole", "dst": f"172.16.{number}.0/24"} for number in range(200)]
-    reproduced = reproduce(running([STATIC, tunnel], routes, dns="100.100.100.100"))
+    reproduced = reproduce_network(running([STATIC, tunnel], routes, dns="100.100.100.100"))
     assert list(map(as_value, reproduced.interfaces)) == [{"mac": A, "addresses": [f"{V4}/26"], "gateways": [GATEWAY]}]
     assert len(reproduced.omissions) == 6
 
@@ -311,7 +319,7 @@ def with_tunnel(peer, network):
     ],
 )
 def test_network_is_tried_only_where_the_installer_can_stand_in(access, reason):
-    found = why_not_triable(Access(**access), ROUTED)
+    found = why_trial_unrepresentative(AccessSettings(**access), ROUTED)
     assert (reason in found, bool(found)) == (True, bool(reason))
 
 
@@ -322,5 +330,5 @@ def test_network_is_tried_only_where_the_installer_can_stand_in(access, reason):
 def test_plan_warns_if_the_installer_may_not_answer(bridge, kilobytes, warning):
     links = [link("eno1", master=bridge), link(bridge, address(f"{V4}/26"), kind="bridge")]
     network = running(links, more=f"==== memory\nMemTotal:  {kilobytes} kB\n")
-    notes = kexec_notes(Connection(network, "", "root", (), is_by_name=False, is_strict=True))
+    notes = kexec_notes(CurrentConnection(network, "", "root", (), uses_host_name=False, refuses_on_doubt=True))
     assert [warning in note for note in notes] == [True] * bool(warning)

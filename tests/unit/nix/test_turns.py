@@ -6,18 +6,18 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.nix import tools
-from plasmatui.nix.evaluation_queue import BYTES_EACH, Turns, free_memory
-from plasmatui.nix.programs import Ran
+from plasmatui.nix.evaluation_queue import EVALUATION_BYTES, EvaluationQueue, free_memory
+from plasmatui.nix.programs import ProgramResult
 
 pytestmark = pytest.mark.simulated_time
 
 
 @pytest.mark.parametrize(("cores", "gigabytes", "at_once"), [(2, 64, 2), (32, 4, 3), (32, 2.2, 2), (32, 0.2, 1)])
 async def test_cores_and_memory_limit_evaluations(cores, gigabytes, at_once):
-    turns, running, counts, shown = Turns(cores, lambda: int(gigabytes * BYTES_EACH)), set(), [], []
+    turns, running, counts, shown = EvaluationQueue(cores, lambda: int(gigabytes * EVALUATION_BYTES)), set(), [], []
 
     async def evaluate(number):
-        async with turns.take(shown.append):
+        async with turns.acquire(shown.append):
             running.add(number)
             counts.append(len(running))
             await asyncio.sleep(10)
@@ -37,10 +37,10 @@ def test_nix_gets_a_larger_heap_if_memory_allows_and_the_user_has_set_none(monke
 
 
 async def test_cancelled_evaluations_give_their_turns_back():
-    turns = Turns(1)
+    turns = EvaluationQueue(1)
 
     async def evaluate():
-        async with turns.take():
+        async with turns.acquire():
             await asyncio.sleep(10)
 
     tasks = [asyncio.create_task(evaluate()) for _ in range(3)]
@@ -68,7 +68,7 @@ def test_limit_of_a_cgroup_counts_without_its_caches(tmp_path):
 
 @pytest.mark.parametrize(("fitting", "code", "tries"), [(8, 0, 8), (2, 0, 24), (1, 0, 32), (0, -9, 32)])
 async def test_killed_evaluations_are_repeated_fewer_at_a_time_and_fail_only_alone(fitting, code, tries):
-    turns = Turns(8, lambda: 64 * BYTES_EACH)
+    turns = EvaluationQueue(8, lambda: 64 * EVALUATION_BYTES)
     running, log = [], []
 
     async def attempt():
@@ -76,7 +76,7 @@ async def test_killed_evaluations_are_repeated_fewer_at_a_time_and_fail_only_alo
         await asyncio.sleep(1)
         is_killed = len(running) > fitting
         running.pop()
-        return Ran(-9 if is_killed else 0, b"")
+        return ProgramResult(-9 if is_killed else 0, b"")
 
     results = await asyncio.gather(*(turns.run(attempt, log=log.append) for _ in range(8)))
     assert {ran.code for ran in results} == {code}
@@ -85,6 +85,8 @@ async def test_killed_evaluations_are_repeated_fewer_at_a_time_and_fail_only_alo
 
 
 async def test_error_of_an_evaluation_is_not_repeated():
-    turns, log = Turns(2, lambda: 64 * BYTES_EACH), []
-    await asyncio.gather(*(turns.run(lambda: asyncio.sleep(1, Ran(1, b"")), log=log.append) for _ in range(2)))
+    turns, log = EvaluationQueue(2, lambda: 64 * EVALUATION_BYTES), []
+    await asyncio.gather(
+        *(turns.run(lambda: asyncio.sleep(1, ProgramResult(1, b"")), log=log.append) for _ in range(2))
+    )
     assert log == []

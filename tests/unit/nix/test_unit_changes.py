@@ -3,7 +3,7 @@ import subprocess
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.operation import UpdateOrder
 from plasmatui.nix import unit_changes
-from plasmatui.operations.update.consequences import reboot_warnings, warnings
+from plasmatui.operations.update.consequences import configuration_warnings, reboot_warnings
 
 ACTIVE = ("same", "changed", "dropin", "gone", "reloads", "stays", "getty@tty1", "transient")
 
@@ -24,11 +24,11 @@ def test_only_running_services_whose_files_differ_are_named(tmp_path):
     new |= {"stays.service": "X-RestartIfChanged=false\n"}
     del new["gone.service"]
     running = system(tmp_path / "old", old)
-    script = unit_changes.RUNNING_ARGV[2].partition(";")[0].replace("/run/current-system", running)
+    script = unit_changes.READ_RUNNING_UNITS_ARGV[2].partition(";")[0].replace("/run/current-system", running)
     digests = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False).stdout
     listed = "".join(f"{name}.service loaded active running A service\n" for name in ACTIVE)
     output = digests.replace(running, "/run/current-system") + listed
-    assert unit_changes.unit_changes(output, unit_changes.read_units(system(tmp_path / "new", new))) == {
+    assert unit_changes.unit_changes(output, unit_changes.read_unit_files(system(tmp_path / "new", new))) == {
         "restart": ["changed.service", "dropin.service", "getty@tty1.service"],
         "stop": ["gone.service"],
         "reload": ["reloads.service"],
@@ -52,7 +52,7 @@ def test_reboot_warns_of_volatile_keys_and_of_disks_that_nothing_unlocks():
 
 def test_update_warns_of_a_node_that_upgrades_itself():
     def found(enabled):
-        return warnings(UpdateOrder(), {"system.autoUpgrade.enable": enabled}, Reboot.NO, 22)
+        return configuration_warnings(UpdateOrder(), {"system.autoUpgrade.enable": enabled}, Reboot.NO, 22)
 
     assert (found(False), found(None)) == ((), ())
     assert "system.autoUpgrade is on" in found(True)[0]

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.nix.disks.clearing import clear_arguments
+from plasmatui.nix.disks.clearing import clear_script_arguments
 from plasmatui.nix.disks.disks import Disk, parse_disks
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.disks.volume_groups import disks_in_arguments, group_clashes
@@ -101,9 +101,9 @@ def test_labels_and_devices_in_the_arguments_of_btrfs_count():
 def test_the_edges_of_new_partitions_are_cleared_on_wiped_disks_only(partitions, places):
     there = [Disk(name, f"/dev/{name}", size=100 * GIB) for name in ("vda", "vdb", "vdc")]
     own = layout({"partitions": partitions}, {"destroy": False})
-    path, _, _, text = clear_arguments(own, there)
+    path, _, _, text = clear_script_arguments(own, there)
     ranges = [tuple(map(int, each.split("+"))) for each in text.split(",")]
     assert path == "/dev/vda"
     assert all(any(start <= place < start + size for start, size in ranges) for place in places)
     assert sum(size for _, size in ranges) < GIB
-    assert not list(clear_arguments(own, there[1:]))
+    assert not list(clear_script_arguments(own, there[1:]))

@@ -10,13 +10,13 @@ import pytest
 from plasmatui.journal.released_steps import upgraded
 from plasmatui.model.operation import NodeRecord, StepRecord
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.health_gate.gate import remember_health
-from plasmatui.operations.health_gate.verdict import NodeHealth
-from plasmatui.operations.rollback.automatic_rollback import Reason
-from plasmatui.operations.rollback.rollback import Chosen
+from plasmatui.operations.health_gate.gate import record_baseline_health
+from plasmatui.operations.health_gate.verdict import HealthBaseline
+from plasmatui.operations.rollback.automatic_rollback import RollbackReason
+from plasmatui.operations.rollback.rollback import ChosenGeneration
 from plasmatui.operations.update.change_method import OldSystem
-from plasmatui.operations.update.change_system import Start
-from plasmatui.operations.update.trial_reboot import Need
+from plasmatui.operations.update.change_system import StartingState
+from plasmatui.operations.update.trial_reboot import RebootDecision
 
 OLD, NEW, GPU = "/nix/store/a-old", "/nix/store/b-new", "/nix/store/c-gpu"
 
@@ -27,13 +27,13 @@ OLD, NEW, GPU = "/nix/store/a-old", "/nix/store/b-new", "/nix/store/c-gpu"
         ("read-system", f"3 {OLD}", OldSystem(3, OLD, OLD)),
         ("read-system", f"3 {OLD} {GPU} gpu", OldSystem(3, OLD, GPU, "gpu")),
         ("read-system", OLD, OLD),  # of a reboot
-        ("read-running", f"{NEW} 3 {OLD} {OLD}", Start(OldSystem(3, OLD, OLD), NEW)),
-        ("read-generations", f"2 {OLD} good", Chosen(2, OLD, ran_healthy=True)),
-        ("read-generations", f"0 {OLD}", Chosen(0, OLD)),
+        ("read-running", f"{NEW} 3 {OLD} {OLD}", StartingState(OldSystem(3, OLD, OLD), NEW)),
+        ("read-generations", f"2 {OLD} good", ChosenGeneration(2, OLD, ran_healthy=True)),
+        ("read-generations", f"0 {OLD}", ChosenGeneration(0, OLD)),
         ("see-before", "2 services are healthy", "2 services are healthy"),
-        ("check-why", "ssh-lost it does not answer", Reason("ssh-lost", "it does not answer")),
-        ("check-reboot", "nothing that a reboot changes", Need(reboots=False)),
-        ("check-reboot", "needs a reboot: kernel", Need(reboots=True)),
+        ("check-why", "ssh-lost it does not answer", RollbackReason("ssh-lost", "it does not answer")),
+        ("check-reboot", "nothing that a reboot changes", RebootDecision(reboots=False)),
+        ("check-reboot", "needs a reboot: kernel", RebootDecision(reboots=True)),
         ("test", "it cannot be activated live: dbus", "it cannot be activated live: dbus"),
         ("test", "failed as before: smartd.service", ""),
     ],
@@ -44,7 +44,7 @@ def test_a_message_becomes_the_value_of_its_step(id_, message, value):
     assert msgspec.json.decode(read.value, type=type(value)) == value
 
 
-BEFORE = NodeHealth(services=("etcd", "sshd"), votes=("etcd",), failed=("a@b:c.service",), works=("yes",))
+BEFORE = HealthBaseline(services=("etcd", "sshd"), votes=("etcd",), failed=("a@b:c.service",), works=("yes",))
 AS_TEXT = (
     "services: etcd sshd; groups: -; votes: etcd; failed: a@b:c.service; checks: -; unwell: -; unseen: -; boot: -; "
     "works: yes"
@@ -57,4 +57,4 @@ async def test_the_health_before_an_update_is_read_back_as_a_value_and_from_the_
         return msgspec.json.decode(msgspec.json.encode(stored), type=kind)
 
     site = SimpleNamespace(inventory=lambda: SimpleNamespace(policy=SimpleNamespace(ignore_units=())))
-    assert await remember_health(SimpleNamespace(remember=remember, site=site)) == BEFORE
+    assert await record_baseline_health(SimpleNamespace(run_cached_read_step=remember, site=site)) == BEFORE

@@ -22,47 +22,53 @@ pytestmark = pytest.mark.simulated_time
 async def test_etcd_member_that_has_started_before_keeps_its_place_and_data(monkeypatch, status, is_added_again):
     group = Mock(leader="n2", member=lambda _: SimpleNamespace(status=status))
     remove, start = AsyncMock(), AsyncMock()
-    monkeypatch.setattr(joining, "_group", AsyncMock(return_value=group))
-    monkeypatch.setattr(joining, "_start", start)
+    monkeypatch.setattr(joining, "_read_group", AsyncMock(return_value=group))
+    monkeypatch.setattr(joining, "_start_as_joining_member", start)
     monkeypatch.setattr("plasmatui.cluster.etcd.changes.remove", remove)
     monkeypatch.setattr("plasmatui.cluster.etcd.changes.add_learner", AsyncMock())
-    await joining._join(Mock(node="n1"), SimpleNamespace(name="etcd"))
+    await joining._add_learner_and_start(Mock(node="n1"), SimpleNamespace(name="etcd"))
     assert (remove.called, start.called) == (is_added_again, is_added_again)
 
 
 async def test_backup_finds_consuls_data_where_nixos_keeps_it(monkeypatch):
     monkeypatch.setattr(node_data, "real_path", AsyncMock(side_effect=[None, "/var/lib/consul"]))
     monkeypatch.setattr(node_data, "directory_bytes", AsyncMock(return_value=1))
-    monkeypatch.setattr(node_data, "is_active", AsyncMock(return_value=True))
+    monkeypatch.setattr(node_data, "is_unit_active", AsyncMock(return_value=True))
     service = SimpleNamespace(name="consul", data=node_data.KINDS["consul"].data, unit_name="consul.service")
-    found = await node_data._service(Mock(node="n1"), service)
+    found = await node_data._read_service_data(Mock(node="n1"), service)
     assert found == node_data.ServiceData("consul", "/var/lib/consul", 1, True)
 
 
 async def test_service_that_needs_a_moment_is_waited_for():
     look = AsyncMock(side_effect=[Shown(False, "it starts"), Shown(True, "it is healthy")])
-    work = Mock(node="n1", left="")
-    await drain._until_shown(work, Mock(), look, 60)
+    work = Mock(node="n1", cancel_reason_in_effect="")
+    await drain._wait_until_cluster_confirms(work, Mock(), look, 60)
     work.log.assert_called_once_with("it is healthy")
 
 
 @pytest.mark.parametrize(("kind", "hands_over"), [("etcd", True), ("consul", False)])
 async def test_only_etcd_is_asked_to_move_its_leader_before_it_stops(monkeypatch, kind, hands_over):
-    monkeypatch.setattr(drain, "move_leader", move_leader := AsyncMock())
-    monkeypatch.setattr(drain, "_systemctl", AsyncMock(return_value=False))
+    monkeypatch.setattr(drain, "transfer_etcd_leadership", move_leader := AsyncMock())
+    monkeypatch.setattr(drain, "_run_systemctl", AsyncMock(return_value=False))
     work = Mock(node="n1")
     work.site.inventory().services = {"kv": SimpleNamespace(kind=kind)}
-    await drain._stop(work, SimpleNamespace(service="kv"))
+    await drain._stop_service(work, SimpleNamespace(service="kv"))
     assert move_leader.called == hands_over
 
 
 async def test_drain_of_work_that_never_ends_fails_at_its_time_limit():
     clock = asyncio.get_running_loop().time
     facts = SimpleNamespace(count=1, load="1 job", work=("job 7",))
-    loop = Mock(_now=clock, _change=AsyncMock(return_value=facts), _pause=lambda *_: asyncio.sleep(10))
+    loop = Mock(
+        _clock=clock,
+        _apply_and_read_facts=AsyncMock(return_value=facts),
+        _sleep_unless_cancelled=lambda *_: asyncio.sleep(10),
+    )
     step = Step("cordon", "", "", workloads.MARGIN + 60)
     with pytest.raises(NodeFailedError, match=r"timed out after 1m.* with 1 job left: job 7"):
-        await asyncio.wait_for(workloads._Loop.empty(loop, Mock(), step, Mock()), step.limit + 60)
+        await asyncio.wait_for(
+            workloads._WorkloadStepRunner.cordon_until_empty(loop, Mock(), step, Mock()), step.limit + 60
+        )
 
 
 def test_stopping_a_unit_that_is_no_service_of_the_inventory_disturbs_no_workload():
@@ -76,5 +82,5 @@ def test_drain_that_stops_services_plans_how_to_start_them_again(monkeypatch, st
         monkeypatch.setattr(drain, name, lambda *_: ())
     monkeypatch.setattr("plasmatui.cluster.services.stop_steps", lambda *_: stops)
     monkeypatch.setattr("plasmatui.cluster.services.start_steps", lambda *_: [])
-    monkeypatch.setattr(drain, "again_step", lambda *_: "start again")
+    monkeypatch.setattr(drain, "start_again_step", lambda *_: "start again")
     assert drain.drain_steps(Mock(), "n1", Mock()) == steps

@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.model.order import BaseOrder, settings
 from plasmatui.model.orders import ORDERS
-from plasmatui.operations.kind_registry import kind_for
+from plasmatui.operations.kind_registry import kind_of_order_type
 
 TAKEN = {"y", "n", "v", "L", "="}
 """Letters that mean something in every dialog of an order."""
@@ -20,7 +20,7 @@ PACE = {"a", "t", "k"}
 @pytest.mark.parametrize("kind", ORDERS, ids=lambda kind: str(kind.__name__))
 def test_an_order_says_what_it_is(kind: type[BaseOrder]) -> None:
     about = ORDERS[kind]
-    assert kind_for(kind), "a module below operations/ does it"
+    assert kind_of_order_type(kind), "a module below operations/ does it"
     assert inspect.getdoc(kind) != inspect.getdoc(BaseOrder), "its docstring is the command's help"
     assert about.level in (1, 2, 3)
     assert not about.act.note.endswith("."), "it stands in a line of the menu"

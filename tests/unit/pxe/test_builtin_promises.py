@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.base import cards, files
-from plasmatui.checks.host import dhcp_port_after_survey
+from plasmatui.checks.host import check_dhcp_port_after_scan
 from plasmatui.engine.router_addresses import with_router_addresses
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
@@ -258,7 +258,7 @@ async def test_a_plan_and_the_online_check_look_for_other_servers(network):
         assert ROUTER in left_out["node02"]
         assert ROUTER in notes
         network.routers = []
-        found = await dhcp_port_after_survey(type("Context", (), {"inventory": load(network.path)}))
+        found = await check_dhcp_port_after_scan(type("Context", (), {"inventory": load(network.path)}))
         assert "new ones get an address" in found.reason
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.engine.pxe import _drift
+from plasmatui.engine.pxe import _find_drift
 from plasmatui.flake.output import render
 from plasmatui.model.pxe import DriftState
 from plasmatui.pxe.render.output import Request
@@ -107,7 +107,7 @@ def test_deployed_files_count_when_the_output_directory_is_new_and_show_no_drift
     assert rendering(inventory, old / "new") == ALL_KEYS
     assert all(behaviour(old / "new", "kea").values())
     shutil.copytree(old / "new/server", server, dirs_exist_ok=True)
-    assert _drift(inventory).counts.keys() == {DriftState.SAME}
+    assert _find_drift(inventory).counts.keys() == {DriftState.SAME}
 
 
 def test_file_that_the_site_wrote_itself_decides_nothing(old, rendering):

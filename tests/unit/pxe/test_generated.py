@@ -14,7 +14,7 @@ from plasmatui.flake.generated import REPLACED, files_to_install, generate_again
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import ProvisionOrder, UpdateOrder
 from plasmatui.model.system import EditConflictError
-from plasmatui.operations.runner.flake_locking import locked
+from plasmatui.operations.runner.flake_locking import lock_flake_for_order
 from plasmatui.pxe.render.files import MANIFEST
 from tests.support.released_flakes import released_site, replace_in
 
@@ -51,13 +51,13 @@ def note_of_a_plan(inventory, monkeypatch, order=ProvisionOrder) -> str:
     monkeypatch.setenv("PATH", str(inventory.parent))  # without nix, the flake is not locked
     site = SimpleNamespace(
         inventory=lambda: load(inventory),
-        latest=None,
-        writing=asyncio.Lock(),
-        progress=None,
+        latest_inventory=None,
+        flake_write_lock=asyncio.Lock(),
+        show_plan_progress=None,
         read_only=False,
         memory={},
     )
-    return asyncio.run(locked(order(), ("n1",), site))[1]
+    return asyncio.run(lock_flake_for_order(order(), ("n1",), site))[1]
 
 
 def test_plan_of_an_installation_generates_the_flake_again(tmp_path, monkeypatch):

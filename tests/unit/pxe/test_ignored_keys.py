@@ -12,7 +12,7 @@ from plasmatui.flake.deployed import GENERATED
 from plasmatui.flake.ignored_keys import KEYS, IgnoredKeys
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
-from plasmatui.nix.disks.layout import Layout, Part
+from plasmatui.nix.disks.layout import Layout, LayoutPart
 from plasmatui.pxe.iso import IsoError, parts
 
 DEBIAN = 'install: {kernel: linux, initrd: initrd, args: "url={answers}", answers: preseed.cfg}'
@@ -125,5 +125,5 @@ def test_the_iso_of_a_node_without_a_bmc_follows_its_own_firmware(write, monkeyp
 
 @pytest.mark.parametrize("kind", ["luks", "filesystem"])
 def test_luks_is_found_anywhere_in_a_layout(kind):
-    table = Part("gpt", partitions={"root": Part(content=Part(kind))})
-    assert Layout(mdadm={"md": Part(content=table)}).has_luks is (kind == "luks")
+    table = LayoutPart("gpt", partitions={"root": LayoutPart(content=LayoutPart(kind))})
+    assert Layout(mdadm={"md": LayoutPart(content=table)}).has_luks is (kind == "luks")

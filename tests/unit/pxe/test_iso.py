@@ -19,7 +19,7 @@ from plasmatui.cli.main import run
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan
-from plasmatui.operations.power.iso_check import with_isos
+from plasmatui.operations.power.iso_check import skip_nodes_without_iso
 from plasmatui.pxe.iso import IsoError, location, parts
 from plasmatui.pxe.iso.script import iso_script
 from plasmatui.pxe.service import bmc_cards, isos
@@ -83,12 +83,12 @@ def test_the_iso_does_not_take_an_address_that_a_router_has_lent(site) -> None:
     ],
 )
 async def test_a_node_that_could_not_reach_the_server_is_left_out(site, change, remedy) -> None:
-    (plan,) = await with_isos([NodePlan("node01")], site(change))
+    (plan,) = await skip_nodes_without_iso([NodePlan("node01")], site(change))
     assert remedy in plan.skipped
 
 
 async def test_a_node_without_redfish_gets_its_iso_from_a_person(site) -> None:
-    (plan,) = await with_isos([NodePlan("node01")], site(("driver: redfish", "driver: ipmi")))
+    (plan,) = await skip_nodes_without_iso([NodePlan("node01")], site(("driver: redfish", "driver: ipmi")))
     assert not plan.skipped
     assert "plasmatui images iso node01" in plan.notes[0]
 

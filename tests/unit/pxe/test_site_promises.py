@@ -6,7 +6,7 @@ import pytest
 
 from plasmatui.flake.generated import files_of
 from plasmatui.inventory.loader import load
-from plasmatui.operations.power.address_learning import Learner
+from plasmatui.operations.power.address_learning import AddressLearner
 from plasmatui.pxe.rpc.store import GROUPS, StoreError, path_of
 
 SITE = """\
@@ -51,7 +51,9 @@ def test_what_a_generated_system_has(inventory):
 def test_address_from_the_pool_of_the_sites_own_server_is_not_written(inventory, host, is_written):
     learner = SimpleNamespace(_site=SimpleNamespace(inventory=lambda: inventory), _work=SimpleNamespace(node="n1"))
     address = f"10.0.100.{host}"
-    assert Learner._address(learner, SimpleNamespace(address=address)) == (address if is_written else "")
+    assert AddressLearner._address_to_write(learner, SimpleNamespace(address=address)) == (
+        address if is_written else ""
+    )
 
 
 @pytest.mark.parametrize("name", ["a/../../outside", "..", "a\nb"])

@@ -18,7 +18,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """No key and no settings of the developer's."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("PLASMATUI_SSH_CONFIG")
-    monkeypatch.setattr("plasmatui.remote.ssh_config._SYSTEM_FILE", "/dev/null")
+    monkeypatch.setattr("plasmatui.remote.ssh_config._SYSTEM_CONFIG_FILE", "/dev/null")
 
 
 @pytest.fixture

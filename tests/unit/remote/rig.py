@@ -59,7 +59,7 @@ class Rig:
 
     def made(self, of: Inventory | None = None, limit: float = 10) -> Hosts:
         found = of or self.inventory
-        return Hosts(found, self.directory / "own", known_hosts=[self.known_hosts], connect_limit=limit)
+        return Hosts(found, self.directory / "own", known_hosts=[self.known_hosts], connect_timeout=limit)
 
     def know(self, key: str = "") -> None:
         """Put a key, or the server's, into the system's known_hosts."""

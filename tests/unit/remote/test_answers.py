@@ -5,7 +5,14 @@ import subprocess
 import pytest
 
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.remote.answers import NoAnswerError, errors_of, has_gap, is_silent, is_unanswered, script
+from plasmatui.remote.answers import (
+    NoAnswerError,
+    failed_without_reason,
+    has_unexplained_failure,
+    is_unanswered,
+    multi_query_argv,
+    script_errors_of,
+)
 
 
 @pytest.mark.parametrize(
@@ -19,16 +26,16 @@ from plasmatui.remote.answers import NoAnswerError, errors_of, has_gap, is_silen
     ],
 )
 def test_failure_without_result_or_reason_is_silence(ran, silent):
-    assert is_silent(ran) is has_gap(ran) is silent
+    assert failed_without_reason(ran) is has_unexplained_failure(ran) is silent
 
 
 @pytest.mark.parametrize(
     ("question", "gap", "errors"), [("true", False, ""), ("false", True, ""), ("(echo why >&2; false)", False, "why")]
 )
 def test_one_silent_question_of_a_script_is_a_gap(question, gap, errors):
-    done = subprocess.run(script(question, "echo yes"), capture_output=True, check=True)
+    done = subprocess.run(multi_query_argv(question, "echo yes"), capture_output=True, check=True)
     ran = Completed(0, done.stdout, done.stderr)
-    assert (has_gap(ran), errors_of(ran)) == (gap, errors)
+    assert (has_unexplained_failure(ran), script_errors_of(ran)) == (gap, errors)
 
 
 def test_only_an_error_that_leaves_the_answer_open_is_asked_again():

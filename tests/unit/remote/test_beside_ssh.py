@@ -131,7 +131,7 @@ class Lab:
     async def refusal(self):
         """Why the engine does not log in; "" if it does."""
         try:
-            await self.hosts.system("n1").boot_id()
+            await self.hosts.system("n1").read_boot_id()
         except CommandError as error:
             return error.message
         return ""
@@ -179,7 +179,7 @@ async def test_the_key_of_the_inventory_is_offered_first(lab, script):
     [("cp ca.pub revoked", ""), ("cp host_key.pub revoked", "is revoked"), (f"{CERTIFIED}; touch revoked", "asyncssh")],
 )
 async def test_revoked_keys_are_refused_also_if_asyncssh_renames_its_check(lab, monkeypatch, script, why):
-    monkeypatch.setattr("plasmatui.remote.host_key_check._CHECK", "renamed")
+    monkeypatch.setattr("plasmatui.remote.host_key_check._ASYNCSSH_VALIDATE_METHOD", "renamed")
     await lab.start(script, REVOKED)
     refusal = await lab.refusal()
     assert (why in refusal, bool(refusal)) == (True, bool(why))
@@ -187,12 +187,12 @@ async def test_revoked_keys_are_refused_also_if_asyncssh_renames_its_check(lab, 
 
 async def test_another_key_for_the_ip_address_refuses_with_check_host_ip(lab, monkeypatch):
     """ssh cannot be asked here: it does not check loopback addresses."""
-    by_tcp = connecting.by_tcp
+    by_tcp = connecting.connect_tcp
 
     async def from_afar(*place):
-        return dataclasses.replace(await by_tcp(*place), peer="192.0.2.1")
+        return dataclasses.replace(await by_tcp(*place), peer_ip="192.0.2.1")
 
-    monkeypatch.setattr(connecting, "by_tcp", from_afar)
+    monkeypatch.setattr(connecting, "connect_tcp", from_afar)
     await lab.start(f'echo "[192.0.2.1]:{lab.server.port} $(cat ca.pub)" >>known', f"{KEY}\nCheckHostIP yes")
     assert "(CheckHostIP)" in await lab.refusal()
 
@@ -215,8 +215,8 @@ async def test_each_of_two_jump_hosts_is_logged_in_to_once(lab):
     await lab.start("ssh-add user_key", "ProxyJump a,b")
     for _ in range(2):
         assert await lab.refusal() == ""
-        await lab.hosts.system("n1").drop()
-    await lab.hosts.system("n1").wrapper(lab.directory / "front", os.environ["PATH"])
+        await lab.hosts.system("n1").abort_connection()
+    await lab.hosts.system("n1").write_ssh_wrapper(lab.directory / "front", os.environ["PATH"])
     assert (await lab.shell("SHELL=/bin/false front/ssh 127.0.0.1 true"))[0]
     assert lab.server.connections == 2 + 4
 

@@ -63,4 +63,4 @@ async def test_a_reason_cannot_pose_as_another_inhibitor_or_flood_the_screen(rea
     assert await read(busctl=Completed(0, b"a(ssssuu) 1 " + posing)) == ()
     many = b"".join(b' "shutdown" "%d" "%b" "block" 0 1' % (number, b"x" * 5000) for number in range(100))
     found = await read(busctl=Completed(0, b"a(ssssuu) 100" + many))
-    assert (len(found), len(found[0].why)) == (busy.MOST_BLOCKERS, busy.LONGEST_TEXT)
+    assert (len(found), len(found[0].why)) == (busy.MAX_BLOCKERS, busy.MAX_TEXT_CHARS)

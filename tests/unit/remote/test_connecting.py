@@ -15,37 +15,37 @@ import pytest
 from plasmatui.inventory.inventory import Ssh, SshEntry
 from plasmatui.model.command import CommandError
 from plasmatui.model.node import Node
-from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.connections import AT_ONCE
 from plasmatui.remote.console_fingerprints import Fingerprint, fingerprint_of
-from plasmatui.remote.host_key_policy import AcceptNew, Pinned, Trust
+from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, PinnedKeys
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.target import Role, target_of
 from tests.unit.remote.opensshd import SSHD, OpenSshd, free_port
 from tests.unit.remote.rig import Rig, another_key, inventory, public_key
 
 
-async def refused(hosts: Hosts, node: str = "node01", trust: Trust | None = None) -> ConnectError:
+async def refused(hosts: Hosts, node: str = "node01", trust: HostKeyPolicy | None = None) -> ConnectError:
     host = hosts.installer(node, trust) if trust is not None else hosts.system(node)
     with pytest.raises(ConnectError) as caught:
-        await host.run(["true"], limit=10)
-    assert caught.value.message.startswith(f"ssh to {node} (") or caught.value.why is Why.JUMP
+        await host.run(["true"], timeout=10)
+    assert caught.value.message.startswith(f"ssh to {node} (") or caught.value.why is ConnectFailure.JUMP
     assert caught.value.message.isprintable()
     return caught.value
 
 
-async def works(hosts: Hosts, trust: Trust | None = None) -> None:
+async def works(hosts: Hosts, trust: HostKeyPolicy | None = None) -> None:
     host = hosts.installer("node01", trust) if trust is not None else hosts.system("node01")
-    assert (await host.run(["echo", "here"], limit=10)).out == b"here\n"
+    assert (await host.run(["echo", "here"], timeout=10)).out == b"here\n"
 
 
-def pin(key: str) -> Pinned:
-    return Pinned(frozenset({fingerprint_of(key)}))
+def pin(key: str) -> PinnedKeys:
+    return PinnedKeys(frozenset({fingerprint_of(key)}))
 
 
 async def test_an_unknown_host_key_is_not_taken(inprocess: Rig) -> None:
     error = await refused(inprocess.hosts)
-    assert (error.id, error.why, error.lasting) == ("ssh-refused", Why.UNKNOWN_KEY, True)
+    assert (error.id, error.why, error.lasting) == ("ssh-refused", ConnectFailure.UNKNOWN_KEY, True)
     assert f"{fingerprint_of(public_key(inprocess.server)).sha256} (ssh-ed25519) is unknown" in error.message
     assert f"ssh -p {inprocess.server.port} root@127.0.0.1" in error.message
 
@@ -55,7 +55,7 @@ async def test_a_changed_host_key_is_not_taken(rig: Rig, kind: str) -> None:
     rig.known_hosts.unlink()
     rig.know(another_key(kind))
     error = await refused(rig.hosts)
-    assert (error.id, error.why, error.lasting) == ("ssh-hostkey-changed", Why.HOST_KEY, True)
+    assert (error.id, error.why, error.lasting) == ("ssh-hostkey-changed", ConnectFailure.HOST_KEY, True)
     assert f"ssh-keygen -R '[127.0.0.1]:{rig.server.port}'" in error.message
     rig.known_hosts.unlink()
     rig.know()
@@ -64,17 +64,17 @@ async def test_a_changed_host_key_is_not_taken(rig: Rig, kind: str) -> None:
 
 async def test_what_we_installed_we_know_better_than_known_hosts(inprocess: Rig) -> None:
     inprocess.know(another_key())
-    await inprocess.hosts.keys.replace("node01", [public_key(inprocess.server)])
+    await inprocess.hosts.host_key_file.replace("node01", [public_key(inprocess.server)])
     await works(inprocess.hosts)
-    await inprocess.hosts.system("node01").drop()
-    await inprocess.hosts.keys.replace("node01", [another_key()])
+    await inprocess.hosts.system("node01").abort_connection()
+    await inprocess.hosts.host_key_file.replace("node01", [another_key()])
     inprocess.know()
     assert (await refused(inprocess.hosts)).id == "ssh-hostkey-changed"
 
 
 async def test_a_revoked_key_is_refused_also_when_we_know_it(inprocess: Rig) -> None:
     inprocess.known_hosts.write_text(f"@revoked * {public_key(inprocess.server)}\n")
-    await inprocess.hosts.keys.replace("node01", [public_key(inprocess.server)])
+    await inprocess.hosts.host_key_file.replace("node01", [public_key(inprocess.server)])
     assert "is revoked" in (await refused(inprocess.hosts)).message
 
 
@@ -86,10 +86,10 @@ async def test_an_installer_is_known_by_what_its_console_showed(rig: Rig) -> Non
         pytest.skip(_AS_ROOT)
     wrong = pin(another_key())
     error = await refused(rig.hosts, trust=wrong)
-    assert (error.id, error.why) == ("ssh-hostkey-changed", Why.HOST_KEY)
+    assert (error.id, error.why) == ("ssh-hostkey-changed", ConnectFailure.HOST_KEY)
     assert "not one that its console showed in this boot" in error.message
-    assert (await refused(rig.hosts, trust=Pinned(frozenset()))).id == "ssh-hostkey-changed"
-    right = Pinned(wrong.fingerprints | {Fingerprint(fingerprint_of(public_key(rig.server)).sha256)})
+    assert (await refused(rig.hosts, trust=PinnedKeys(frozenset()))).id == "ssh-hostkey-changed"
+    right = PinnedKeys(wrong.fingerprints | {Fingerprint(fingerprint_of(public_key(rig.server)).sha256)})
     await works(rig.hosts, right)
 
 
@@ -117,7 +117,7 @@ async def test_accept_new_is_for_installers_whose_inventory_allows_it_and_for_on
     hosts = inprocess.hosts = inprocess.made()
     await works(hosts, AcceptNew("op1"))
     assert hosts.installer("node01", AcceptNew("op1")).host_key in public_key(inprocess.server)
-    await hosts.installer("node01", AcceptNew("op1")).drop()
+    await hosts.installer("node01", AcceptNew("op1")).abort_connection()
     await inprocess.server.close()
     inprocess.server.host_key = asyncssh.generate_private_key("ssh-ed25519")
     await inprocess.server.start()
@@ -125,11 +125,11 @@ async def test_accept_new_is_for_installers_whose_inventory_allows_it_and_for_on
     assert error.id == "ssh-hostkey-changed"
     assert "has changed since the last login" in error.message
     await works(hosts, AcceptNew("op2"))
-    assert (await refused(hosts)).why is Why.UNKNOWN_KEY  # the installed system is another thing
+    assert (await refused(hosts)).why is ConnectFailure.UNKNOWN_KEY  # the installed system is another thing
 
 
 async def test_installer_and_system_never_share_a_connection(inprocess: Rig) -> None:
-    await inprocess.hosts.keys.replace("node01", [public_key(inprocess.server)])
+    await inprocess.hosts.host_key_file.replace("node01", [public_key(inprocess.server)])
     trust = pin(public_key(inprocess.server))
     await works(inprocess.hosts)
     await works(inprocess.hosts, trust)
@@ -138,7 +138,7 @@ async def test_installer_and_system_never_share_a_connection(inprocess: Rig) -> 
     assert inprocess.hosts.installer("node01", pin(public_key(inprocess.server))) is installer
     inprocess.hosts.installer("node01", pin(another_key()))
     with pytest.raises(CommandError, match="was booted again since"):
-        await installer.run(["true"], limit=10)
+        await installer.run(["true"], timeout=10)
 
 
 @pytest.mark.slow
@@ -147,12 +147,12 @@ async def test_a_key_that_is_not_accepted_and_one_that_cannot_be_used(rig: Rig, 
     other.write_bytes(asyncssh.generate_private_key("ssh-ed25519").export_private_key())
     rig.ssh = replace(rig.ssh, key=str(other))
     error = await refused(rig.made())
-    assert (error.id, error.why, error.lasting) == ("ssh-refused", Why.DENIED, True)
+    assert (error.id, error.why, error.lasting) == ("ssh-refused", ConnectFailure.DENIED, True)
     assert f"key {other} for user {rig.ssh.user} is not accepted" in error.message
     for content in (b"no key", asyncssh.generate_private_key("ssh-ed25519").export_private_key(passphrase="p")):
         other.write_bytes(content)
         error = await refused(rig.made())
-        assert (error.why, error.lasting) == (Why.OWN_KEY, True)
+        assert (error.why, error.lasting) == (ConnectFailure.OWN_KEY, True)
     rig.ssh = replace(rig.ssh, key=str(tmp_path / "missing"))
     assert "cannot be used" in (await refused(rig.made())).message
 
@@ -167,7 +167,7 @@ async def test_a_renewed_certificate_of_the_key_is_used_at_once(inprocess: Rig, 
         if accepted:
             await works(inprocess.hosts)
         else:
-            assert (await refused(inprocess.hosts)).why is Why.DENIED
+            assert (await refused(inprocess.hosts)).why is ConnectFailure.DENIED
 
 
 @asynccontextmanager
@@ -191,26 +191,26 @@ async def listener(first: bytes | None) -> AsyncIterator[int]:
 @pytest.mark.parametrize(
     ("first", "why", "text"),
     [
-        (b"", Why.DROPPED, "PerSourcePenalties"),
-        (b"Not allowed at this time\r\n", Why.DROPPED, "Not allowed|ended the connection"),
-        (b"HTTP/1.1 400 Bad Request\r\n\r\n", Why.DROPPED, "ended the connection"),
-        (None, Why.SILENT, "no answer within 0.3 s"),
+        (b"", ConnectFailure.DROPPED, "PerSourcePenalties"),
+        (b"Not allowed at this time\r\n", ConnectFailure.DROPPED, "Not allowed|ended the connection"),
+        (b"HTTP/1.1 400 Bad Request\r\n\r\n", ConnectFailure.DROPPED, "ended the connection"),
+        (None, ConnectFailure.SILENT, "no answer within 0.3 s"),
     ],
 )
-async def test_a_port_that_turns_us_away(inprocess: Rig, first: bytes | None, why: Why, text: str) -> None:
+async def test_a_port_that_turns_us_away(inprocess: Rig, first: bytes | None, why: ConnectFailure, text: str) -> None:
     async with listener(first) as port:
         hosts = inprocess.made(inventory({"node01": SshEntry("127.0.0.1", port)}, inprocess.ssh), 0.3)
         error = await refused(hosts)
     assert (error.id, error.lasting) == ("ssh-refused", False)
-    assert error.why in (why, Why.PROTOCOL)
+    assert error.why in (why, ConnectFailure.PROTOCOL)
     assert any(part in error.message for part in text.split("|")), error.message
 
 
 async def test_nobody_listens_and_no_such_name(inprocess: Rig) -> None:
     nodes = {"node01": SshEntry("127.0.0.1", free_port()), "node02": SshEntry("nosuch.invalid")}
     hosts = inprocess.made(inventory(nodes, inprocess.ssh))
-    assert (await refused(hosts)).why is Why.REFUSED
-    assert (await refused(hosts, "node02")).why is Why.NAME
+    assert (await refused(hosts)).why is ConnectFailure.REFUSED
+    assert (await refused(hosts, "node02")).why is ConnectFailure.NAME
 
 
 async def test_hosts_that_say_nothing_do_not_delay_one_that_answers(inprocess: Rig) -> None:
@@ -218,7 +218,7 @@ async def test_hosts_that_say_nothing_do_not_delay_one_that_answers(inprocess: R
     async with listener(None) as port:
         silent = {f"dead{n}": SshEntry("127.0.0.1", port) for n in range(2 * AT_ONCE)}
         hosts = inprocess.made(inventory({**silent, "node01": inprocess.entry}, inprocess.ssh), 60)
-        waiting = [asyncio.create_task(hosts.system(name).run(["true"], limit=10), name=name) for name in silent]
+        waiting = [asyncio.create_task(hosts.system(name).run(["true"], timeout=10), name=name) for name in silent]
         await asyncio.sleep(0)
         await works(hosts)
         assert not any(task.done() for task in waiting)
@@ -238,19 +238,19 @@ async def test_through_a_jump_host(openssh: Rig, tmp_path: Path) -> None:
     nodes = {"node01": SshEntry("127.0.0.1", node.port), "node02": SshEntry("127.0.0.1", free_port())}
     ssh = replace(openssh.ssh, jump=f"{openssh.ssh.user}@127.0.0.1:{openssh.server.port}")
     hosts = openssh.made(inventory(nodes, ssh))
-    await hosts.keys.add("node01", node.public_key)
-    await hosts.keys.add("node02", node.public_key)
+    await hosts.host_key_file.add("node01", node.public_key)
+    await hosts.host_key_file.add("node02", node.public_key)
     try:
         error = await refused(hosts)
-        assert (error.why, error.id) == (Why.JUMP, "ssh-refused")
+        assert (error.why, error.id) == (ConnectFailure.JUMP, "ssh-refused")
         assert "No ED25519 host key is known" in error.message
         openssh.know()
         await works(hosts)
         assert openssh.server.connections == 1
         error = await refused(hosts, "node02")
-        assert error.why is Why.REFUSED
+        assert error.why is ConnectFailure.REFUSED
         assert "jump host" in error.message
-        await hosts.system("node01").drop()
+        await hosts.system("node01").abort_connection()
         openssh.server.drop()
         await works(hosts)
     finally:
@@ -271,20 +271,22 @@ async def test_another_inventory_moves_the_next_connection_only(inprocess: Rig, 
 
     go = tmp_path / "go"
     script = 'echo begun; while [ ! -e "$1" ]; do sleep 0.02; done; echo ended'
-    running = asyncio.create_task(host.stream(["sh", "-c", script, "sh", str(go)], take, limit=20), name="runs")
+    running = asyncio.create_task(
+        host.run_streaming(["sh", "-c", script, "sh", str(go)], take, timeout=20), name="runs"
+    )
     await begun.wait()
-    hosts.retarget(inprocess.inventory)
-    assert host.connected
-    hosts.retarget(inventory({"node01": SshEntry("127.0.0.1", free_port())}, inprocess.ssh))
-    assert (await refused(hosts)).why is Why.REFUSED
+    hosts.apply_inventory(inprocess.inventory)
+    assert host.is_connected
+    hosts.apply_inventory(inventory({"node01": SshEntry("127.0.0.1", free_port())}, inprocess.ssh))
+    assert (await refused(hosts)).why is ConnectFailure.REFUSED
     go.touch()
     assert (await running).err == b"begun\nended\n"
     assert inprocess.server.connections == 1
-    hosts.retarget(inventory({}, inprocess.ssh))
+    hosts.apply_inventory(inventory({}, inprocess.ssh))
     with pytest.raises(CommandError, match="node01 is not in the inventory"):
         hosts.system("node01")
     with pytest.raises(CommandError, match="node01 is not in the inventory"):
-        await host.run(["true"], limit=10)
+        await host.run(["true"], timeout=10)
 
 
 def test_which_address() -> None:

@@ -34,7 +34,7 @@ async def everything(stream: CommandStream) -> bytes:
 
 async def test_one_connection_for_many_programs(sshd: Sshd) -> None:
     connections = sshd.connections_to()
-    commands = connections.commands(sshd.host)
+    commands = connections.commands_for(sshd.host)
     streams = await asyncio.gather(*(commands.run(["echo", f"a '{n}' $HOME;ls"]) for n in range(5)))
     assert [await everything(stream) for stream in streams] == [f"a '{n}' $HOME;ls\n".encode() for n in range(5)]
     failed = await commands.run(["sh", "-c", "echo no >&2; exit 3"])
@@ -46,7 +46,7 @@ async def test_one_connection_for_many_programs(sshd: Sshd) -> None:
 
 async def test_much_output_is_held_back_and_complete(sshd: Sshd) -> None:
     connections = sshd.connections_to()
-    stream = await connections.commands(sshd.host).run(["head", "-c", "20000000", "/dev/zero"])
+    stream = await connections.commands_for(sshd.host).run(["head", "-c", "20000000", "/dev/zero"])
     await asyncio.sleep(0.2)  # nobody reads meanwhile
     first = await stream.read()
     assert len(first) < 6_000_000
@@ -56,7 +56,7 @@ async def test_much_output_is_held_back_and_complete(sshd: Sshd) -> None:
 
 async def test_a_lost_connection_is_said_and_opened_again(sshd: Sshd) -> None:
     connections = sshd.connections_to()
-    commands = connections.commands(sshd.host)
+    commands = connections.commands_for(sshd.host)
     stream = await commands.run(["sleep", "60"])
     reading = asyncio.create_task(stream.read(), name="read")
     await asyncio.sleep(0)
@@ -74,10 +74,10 @@ async def test_a_changed_host_key_is_never_accepted(sshd: Sshd) -> None:
     known = sshd.known_hosts(asyncssh.generate_private_key("ssh-ed25519"))
     connections = Connections(Ssh("root", str(sshd.directory / "id")), known_hosts=[known])
     with pytest.raises(CommandError, match=f"ssh-keygen -R '\\[127.0.0.1\\]:{sshd.port}'") as caught:
-        await connections.commands(sshd.host).run(["true"])
+        await connections.commands_for(sshd.host).run(["true"])
     assert (caught.value.id, caught.value.lasting) == ("ssh-hostkey-changed", True)
     sshd.known_hosts()  # the operator mends the file
-    await everything(await connections.commands(sshd.host).run(["true"]))
+    await everything(await connections.commands_for(sshd.host).run(["true"]))
     await connections.close()
 
 
@@ -85,24 +85,24 @@ async def test_an_unknown_host_key_is_never_accepted(sshd: Sshd) -> None:
     for known in ([], [sshd.directory / "missing"]):
         connections = Connections(Ssh("root", str(sshd.directory / "id")), known_hosts=known)
         with pytest.raises(CommandError, match="is unknown") as caught:
-            await connections.commands(sshd.host).run(["true"])
+            await connections.commands_for(sshd.host).run(["true"])
         assert (caught.value.id, caught.value.lasting) == ("ssh-refused", True)
 
 
 async def test_a_refused_key_and_a_missing_key(sshd: Sshd) -> None:
     (sshd.directory / "other").write_bytes(asyncssh.generate_private_key("ssh-ed25519").export_private_key())
     with pytest.raises(CommandError, match="is not accepted") as caught:
-        await sshd.connections_to("other").commands(sshd.host).run(["true"])
+        await sshd.connections_to("other").commands_for(sshd.host).run(["true"])
     assert caught.value.lasting
     with pytest.raises(CommandError, match="cannot be used"):
-        await sshd.connections_to("nokey").commands(sshd.host).run(["true"])
+        await sshd.connections_to("nokey").commands_for(sshd.host).run(["true"])
 
 
 async def test_nobody_listens(sshd: Sshd) -> None:
     connections = sshd.connections_to()
     await sshd.close()
     with pytest.raises(CommandError, match="Check that sshd runs there") as caught:
-        await connections.commands(sshd.host).run(["true"])
+        await connections.commands_for(sshd.host).run(["true"])
     assert (caught.value.id, caught.value.lasting) == ("ssh-refused", False)
 
 
@@ -110,9 +110,9 @@ async def test_a_host_that_says_nothing_has_a_limit(tmp_path: Path) -> None:
     kept: list[object] = []  # Python closes a connection that nobody has
     server = await asyncio.start_server(lambda *streams: kept.append(streams), "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1]
-    connections = Connections(Ssh(), known_hosts=[], connect_limit=0.2)
+    connections = Connections(Ssh(), known_hosts=[], connect_timeout=0.2)
     with pytest.raises(CommandError, match="no answer within"):
-        await connections.commands(f"127.0.0.1:{port}").run(["true"])
+        await connections.commands_for(f"127.0.0.1:{port}").run(["true"])
     server.close()
 
 
@@ -139,5 +139,5 @@ async def test_settings_that_ssh_reads_are_read(sshd: Sshd, line: str) -> None:
     settings.write_text(f"Host lab\n  HostName 127.0.0.1\n  {line.format(port=sshd.port)}\n")
     known = sshd.known_hosts()
     connections = Connections(Ssh("root", str(sshd.directory / "id")), known_hosts=[known])
-    assert await everything(await connections.commands("lab").run(["echo", "here"])) == b"here\n"
+    assert await everything(await connections.commands_for("lab").run(["echo", "here"])) == b"here\n"
     await connections.close()

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.remote.crash_traces import MAX_BYTES, MAX_RECORDS, ask_traces
+from plasmatui.remote.crash_traces import MAX_RECORD_BYTES, MAX_RECORDS, read_crash_traces
 
 pytestmark = pytest.mark.real_time
 
@@ -43,7 +43,7 @@ class Node:
 
     async def dump(self, known_dump=0.0):
         """Return the dump of a boot that still ran ten minutes ago."""
-        return (await ask_traces(self, BOOT_ID, 600, known_dump)).dump
+        return (await read_crash_traces(self, BOOT_ID, 600, known_dump)).dump
 
 
 @pytest.fixture
@@ -118,10 +118,10 @@ async def test_other_files_are_no_dump(node):
 async def test_huge_and_many_records_are_read_within_a_limit(node):
     node.write(f"{LIVE}/dmesg-erst-100", f"Panic#1 Part1\n{'x' * 5_000_000}\n<0>why\n", 100)
     for part in range(2, 3 * MAX_RECORDS):
-        node.write(f"{LIVE}/dmesg-erst-{100 + part}", f"Panic#1 Part{part}\n{'x' * 2 * MAX_BYTES}", 100)
+        node.write(f"{LIVE}/dmesg-erst-{100 + part}", f"Panic#1 Part{part}\n{'x' * 2 * MAX_RECORD_BYTES}", 100)
     dump = await node.dump()
     assert words(dump) == ["why"]
-    assert len(dump.log) <= MAX_RECORDS * (MAX_BYTES + 2)
+    assert len(dump.log) <= MAX_RECORDS * (MAX_RECORD_BYTES + 2)
 
 
 @pytest.mark.parametrize(
@@ -130,4 +130,4 @@ async def test_huge_and_many_records_are_read_within_a_limit(node):
 async def test_boot_status_of_any_watchdog_counts(node, statuses, was_reset):
     for number, status in enumerate(statuses):
         node.write(f"sys/class/watchdog/watchdog{number}/bootstatus", f"{status}\n")
-    assert (await ask_traces(node, BOOT_ID, 600, 0.0)).was_reset_by_watchdog is was_reset
+    assert (await read_crash_traces(node, BOOT_ID, 600, 0.0)).was_reset_by_watchdog is was_reset

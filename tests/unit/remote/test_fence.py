@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.remote.fence import OLD, SAID, fenced, guarded
+from plasmatui.remote.fence import STALE_TOKEN_MESSAGE, STALE_TOKEN_STATUS, with_fencing_token, wrap_in_fence
 from tests.support.processes import Program
 
 pytestmark = pytest.mark.needs("flock")
 
 
 def argv_of(place: Path, token: int, *argv: str) -> list[str]:
-    with fenced("node01", token):
-        words = guarded("node01", argv)
+    with with_fencing_token("node01", token):
+        words = wrap_in_fence("node01", argv)
     return [word.replace("/var/lib/plasmatui", str(place)) for word in words]
 
 
@@ -30,8 +30,8 @@ def test_an_older_token_is_refused(tmp_path: Path) -> None:
     assert run(place, 7, "true").returncode == 0
     assert run(place, 12, "true").returncode == 0
     late = run(place, 7, "touch", str(tmp_path / "done"))
-    assert late.returncode == OLD
-    assert SAID in late.stderr
+    assert late.returncode == STALE_TOKEN_STATUS
+    assert STALE_TOKEN_MESSAGE in late.stderr
     assert not (tmp_path / "done").exists()
 
 
@@ -57,6 +57,6 @@ def test_a_node_that_cannot_keep_tokens_does_what_it_is_told(tmp_path: Path) -> 
 
 
 def test_only_commands_on_the_claimed_node_are_guarded() -> None:
-    with fenced("node01", 7):
-        assert guarded("node02", ["ls"]) == ("ls",)
-    assert guarded("node01", ["ls"]) == ("ls",)
+    with with_fencing_token("node01", 7):
+        assert wrap_in_fence("node02", ["ls"]) == ("ls",)
+    assert wrap_in_fence("node01", ["ls"]) == ("ls",)

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.remote.console_fingerprints import MOST, Fingerprint, fingerprint_of, fingerprints
+from plasmatui.remote.console_fingerprints import MAX_FINGERPRINTS, Fingerprint, find_fingerprints, fingerprint_of
 from plasmatui.text import clean_line
 
 KEYS = [
@@ -30,9 +30,9 @@ prefixes = st.sampled_from(["", "  ", "[   12.345678] sshd-keygen[412]: ", "<14>
 
 @given(prefixes, st.sampled_from(["", " ", " |"]))
 def test_what_ssh_keygen_and_cloud_init_print(prefix: str, after: str) -> None:
-    assert fingerprints(f"{prefix}{line}{after}" for line in PRINTED) == EXPECTED
-    assert fingerprints(f"{prefix}{line}{after}" for line in PUBLIC) == EXPECTED
-    assert fingerprints([*PRINTED, "noise", *PUBLIC, *PRINTED]) == EXPECTED
+    assert find_fingerprints(f"{prefix}{line}{after}" for line in PRINTED) == EXPECTED
+    assert find_fingerprints(f"{prefix}{line}{after}" for line in PUBLIC) == EXPECTED
+    assert find_fingerprints([*PRINTED, "noise", *PUBLIC, *PRINTED]) == EXPECTED
 
 
 @pytest.mark.parametrize("key", PUBLIC)
@@ -68,7 +68,7 @@ def test_of_a_public_key(key: str) -> None:
     ],
 )
 def test_what_is_not_exactly_so_gives_nothing(line: str) -> None:
-    assert fingerprints([line]) == ()
+    assert find_fingerprints([line]) == ()
 
 
 @given(st.lists(st.text(max_size=80) | st.sampled_from(PRINTED + PUBLIC), max_size=30), st.data())
@@ -78,19 +78,19 @@ def test_whatever_a_console_says_only_whole_fingerprints_come_out(lines: list[st
         at = data.draw(st.integers(0, len(line)))
         change = data.draw(st.sampled_from(["", "A", "=", " ", "\x1b[1m", "\0", "é", "SHA256:"]))
         mangled.append(clean_line(line[:at] + change + line[at:]))
-    for found in fingerprints(mangled):
+    for found in find_fingerprints(mangled):
         digest = found.sha256.removeprefix("SHA256:")
         assert base64.b64encode(base64.b64decode(f"{digest}=", validate=True)).decode() == f"{digest}="
         assert found.algorithm in {key.get_algorithm() for key in KEYS}
     whole = {line for line in mangled if line in PRINTED or line in PUBLIC}
-    assert len(fingerprints(mangled)) >= len(fingerprints(sorted(whole)))
+    assert len(find_fingerprints(mangled)) >= len(find_fingerprints(sorted(whole)))
 
 
 @given(st.binary(max_size=200))
 def test_a_blob_of_anything_is_no_key(blob: bytes) -> None:
     text = base64.b64encode(len(b"ssh-ed25519").to_bytes(4) + b"ssh-ed25519" + blob).decode()
     right = len(blob) == 36 and blob[:4] == (32).to_bytes(4)
-    found = fingerprints([f"ssh-ed25519 {text}"])
+    found = find_fingerprints([f"ssh-ed25519 {text}"])
     assert bool(found) == right
     if found:
         digest = hashlib.sha256(base64.b64decode(text)).digest()
@@ -102,7 +102,7 @@ def test_a_flood_of_fingerprints_is_cut() -> None:
         f"256 SHA256:{base64.b64encode(hashlib.sha256(bytes([n])).digest()).decode()[:43]} x (ED25519)"
         for n in range(100)
     ]
-    assert len(fingerprints(lines)) == MOST
+    assert len(find_fingerprints(lines)) == MAX_FINGERPRINTS
 
 
 @pytest.mark.parametrize("digest", ["", "A" * 42, "A" * 42 + "B", "A" * 44, "A" * 42 + "\n"])

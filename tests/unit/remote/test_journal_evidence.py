@@ -6,36 +6,45 @@ import pytest
 
 from plasmatui.model.command import Completed
 from plasmatui.remote import shutdowns, unit_endings
-from plasmatui.remote.shutdowns import Shutdown, ask_shutdown, why_shutdown_is_not_recorded
-from plasmatui.remote.unit_endings import ENDED_BADLY, ENDED_WELL, Endings, ask_crash_loops, endings_of
-from plasmatui.remote.units import Unit, Units, parse_units
+from plasmatui.remote.shutdowns import ShutdownEvidence, read_shutdown_evidence, why_shutdown_is_not_recorded
+from plasmatui.remote.unit_endings import (
+    UNIT_FAILURE_MESSAGE_ID,
+    UNIT_SUCCESS_MESSAGE_ID,
+    RunOutcomes,
+    classify_runs,
+    find_crash_loops,
+)
+from plasmatui.remote.units import Unit, UnitsSnapshot, parse_units
 
 
 def journal(runs):
     """`runs`: + for one that has ended well, and - for one that has not."""
-    return "".join(json.dumps({"MESSAGE_ID": ENDED_WELL if run == "+" else ENDED_BADLY}) + "\n" for run in runs)
+    return "".join(
+        json.dumps({"MESSAGE_ID": UNIT_SUCCESS_MESSAGE_ID if run == "+" else UNIT_FAILURE_MESSAGE_ID}) + "\n"
+        for run in runs
+    )
 
 
 def answer(monkeypatch, module, *outputs):
-    async def ask_apart(host, programs):
+    async def run_isolated_queries(host, programs):
         return [Completed(0, output.encode()) for output, _ in zip(outputs, programs, strict=True)]
 
-    monkeypatch.setattr(module, "ask_apart", ask_apart)
+    monkeypatch.setattr(module, "run_isolated_queries", run_isolated_queries)
 
 
 @pytest.mark.parametrize(
     ("text", "policy", "expected"),
     [
-        (journal("---"), "always", Endings(crashes=3)),
-        (journal("--+"), "always", Endings(has_good_run=True)),
-        (journal("-+-"), "always", Endings(crashes=1, has_good_run=True)),
-        ("[]\n{}\nnonsense", "always", Endings()),
-        ("", "on-failure", Endings(crashes=3)),
-        ("", "on-success", Endings(has_good_run=True)),
+        (journal("---"), "always", RunOutcomes(crashes=3)),
+        (journal("--+"), "always", RunOutcomes(has_good_run=True)),
+        (journal("-+-"), "always", RunOutcomes(crashes=1, has_good_run=True)),
+        ("[]\n{}\nnonsense", "always", RunOutcomes()),
+        ("", "on-failure", RunOutcomes(crashes=3)),
+        ("", "on-success", RunOutcomes(has_good_run=True)),
     ],
 )
 def test_only_runs_that_end_badly_are_crashes(text, policy, expected):
-    assert endings_of(Unit("active", restart_policy=policy), 3, text) == expected
+    assert classify_runs(Unit("active", restart_policy=policy), 3, text) == expected
 
 
 @pytest.mark.parametrize(
@@ -48,24 +57,28 @@ def test_only_runs_that_end_badly_are_crashes(text, policy, expected):
     ],
 )
 def test_the_end_at_a_runtime_limit_is_no_crash(state, has_limit, result, crashes):
-    entry = json.dumps({"MESSAGE_ID": ENDED_BADLY, "UNIT_RESULT": result})
-    assert endings_of(Unit(state, has_runtime_limit=has_limit), 1, entry).crashes == crashes
+    entry = json.dumps({"MESSAGE_ID": UNIT_FAILURE_MESSAGE_ID, "UNIT_RESULT": result})
+    assert classify_runs(Unit(state, has_runtime_limit=has_limit), 1, entry).crashes == crashes
 
 
 @pytest.mark.parametrize(("runs", "loops"), [("---", {"app"}), ("-+-", set()), ("--", set()), ("", set())])
 async def test_an_older_crash_loop_needs_recent_crashes(monkeypatch, runs, loops):
     answer(monkeypatch, unit_endings, journal(runs))
-    units = Units(loaded={"app": Unit("active", restarts=40, restart_policy="on-failure")})
-    assert await ask_crash_loops(None, units) == loops
+    units = UnitsSnapshot(loaded={"app": Unit("active", restarts=40, restart_policy="on-failure")})
+    assert await find_crash_loops(None, units) == loops
 
 
 @pytest.mark.parametrize(
     ("informational", "shutdown", "expected"),
-    [("Started", "", Shutdown.MISSING), ("", "", Shutdown.UNKNOWN), ("", "System is rebooting.", Shutdown.CLEAN)],
+    [
+        ("Started", "", ShutdownEvidence.MISSING),
+        ("", "", ShutdownEvidence.UNKNOWN),
+        ("", "System is rebooting.", ShutdownEvidence.CLEAN),
+    ],
 )
 async def test_only_a_complete_journal_proves_a_crash(monkeypatch, informational, shutdown, expected):
     answer(monkeypatch, shutdowns, informational, shutdown)
-    assert await ask_shutdown(None, "a" * 32) is expected
+    assert await read_shutdown_evidence(None, "a" * 32) is expected
 
 
 @pytest.mark.parametrize(
@@ -83,10 +96,10 @@ async def test_a_journal_that_will_not_show_a_crash_is_named(monkeypatch, output
     assert await why_shutdown_is_not_recorded(None) == why
 
 
-@pytest.mark.parametrize(("statuses", "expected"), [("", Endings(crashes=3)), ("3 4", Endings())])
+@pytest.mark.parametrize(("statuses", "expected"), [("", RunOutcomes(crashes=3)), ("3 4", RunOutcomes())])
 def test_restart_on_failure_proves_no_crash_of_a_service_that_may_ask_for_its_restart(statuses, expected):
     shown = f"running\n--\n[]\n--\nId=syncthing.service\nRestart=on-failure\nRestartForceExitStatus={statuses}\n"
-    assert endings_of(parse_units(shown.encode()).get("syncthing"), 3, "") == expected
+    assert classify_runs(parse_units(shown.encode()).get("syncthing"), 3, "") == expected
 
 
 @pytest.mark.parametrize(
@@ -95,4 +108,4 @@ def test_restart_on_failure_proves_no_crash_of_a_service_that_may_ask_for_its_re
 def test_pause_after_the_runtime_limit_is_no_crash_but_that_after_a_start_that_timed_out_is(limit, forked, crashed):
     shown = f"""running -- [] -- Id=invidious.service ActiveState=activating SubState=auto-restart Result=timeout
         RuntimeMaxUSec={limit} ExecMainStartTimestampMonotonic={forked} ActiveEnterTimestampMonotonic=105"""
-    assert parse_units("\n".join(shown.split()).encode()).get("invidious").crashed is crashed
+    assert parse_units("\n".join(shown.split()).encode()).get("invidious").is_restarting_after_crash is crashed

@@ -20,7 +20,7 @@ A, B, C = another_key(), another_key("ecdsa-sha2-nistp256"), another_key()
 async def test_keys_are_added_replaced_removed_and_kept(tmp_path: Path) -> None:
     path = tmp_path / "state" / "known_hosts"
     keys = HostKeyFile(path)
-    assert keys.keys("node01") == ()
+    assert keys.keys_of("node01") == ()
     await keys.add("node01", f"{A} root@nixos")
     await keys.add("node01", B)
     await keys.add("node01", A)
@@ -28,13 +28,13 @@ async def test_keys_are_added_replaced_removed_and_kept(tmp_path: Path) -> None:
     assert path.stat().st_mode & 0o777 == 0o600
     assert os.listdir(path.parent) == ["known_hosts"]
     again = HostKeyFile(path)
-    assert again.keys("node01") == (A, B)
+    assert again.keys_of("node01") == (A, B)
     await again.replace("node01", [C, C])
-    assert keys.keys("node01") == (C,)
+    assert keys.keys_of("node01") == (C,)
     await keys.remove("node01")
     await keys.remove("node01")
-    assert again.keys("node01") == ()
-    assert again.keys("node04") == (C,)
+    assert again.keys_of("node01") == ()
+    assert again.keys_of("node04") == (C,)
 
 
 @pytest.mark.needs("ssh-keygen")
@@ -60,7 +60,7 @@ async def test_a_broken_file_is_said_and_left_alone(tmp_path: Path) -> None:
     keys = HostKeyFile(tmp_path / "known_hosts")
     keys.path.write_text("node01 nonsense\n")
     with pytest.raises(CommandError, match="known_hosts cannot be read"):
-        keys.keys("node01")
+        keys.keys_of("node01")
     with pytest.raises(CommandError, match="cannot be read"):
         await keys.add("node02", A)
     assert keys.path.read_text() == "node01 nonsense\n"
@@ -102,4 +102,4 @@ def test_one_odd_line_costs_no_other(tmp_path: Path, line: bytes, said: bool) ->
     path.write_bytes(b"\n".join([f"gate {A}".encode(), line, f"other {B}".encode(), b""]))
     known = KnownHosts([path])
     assert all(known.read().match(name, "", None)[0] for name in ("gate", "other"))
-    assert known.skipped == ((f"{path} line 2",) if said else ())
+    assert known.invalid_lines == ((f"{path} line 2",) if said else ())

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from plasmatui.model.switch_ports import SwitchPort
-from plasmatui.remote.lldp import parse_ports
+from plasmatui.remote.lldp import parse_switch_ports
 from plasmatui.text import is_clean
 
 CHASSIS = "02:00:00:00:00:01"
@@ -46,29 +46,29 @@ b - Bridge; r - Router; a - Station
 
 
 def test_table_of_systemd_252_has_cells_with_spaces_and_empty_ones():
-    first, second = parse_ports(output(TABLE))
+    first, second = parse_switch_ports(output(TABLE))
     assert first == SwitchPort("eno1", CHASSIS, "Gi 1/7", "core  sw", "to n1")
     assert second == SwitchPort("eno2", "02:00:00:00:00:02", "7")
 
 
 def test_port_that_both_daemons_know_is_listed_once():
-    assert parse_ports(output(of_networkd(PORT), of_lldpd(PORT))) == [PORT]
+    assert parse_switch_ports(output(of_networkd(PORT), of_lldpd(PORT))) == [PORT]
 
 
 def test_switch_need_not_send_its_capabilities():
-    assert parse_ports(output(of_networkd(PORT, capabilities=0))) == [PORT]
+    assert parse_switch_ports(output(of_networkd(PORT, capabilities=0))) == [PORT]
 
 
 def test_servers_guests_and_other_protocols_are_skipped():
-    assert parse_ports(output(of_networkd(PORT, capabilities=128), of_lldpd(PORT, "Station"))) == []
-    assert parse_ports(output(lldpd=of_lldpd(PORT, via="CDPv2"))) == []
+    assert parse_switch_ports(output(of_networkd(PORT, capabilities=128), of_lldpd(PORT, "Station"))) == []
+    assert parse_switch_ports(output(lldpd=of_lldpd(PORT, via="CDPv2"))) == []
     guest = SwitchPort("tap0", "02:00:00:00:00:09", "eth0", "router")
-    assert parse_ports(output(of_networkd(PORT, guest), devices="/sys/class/net/eno1/device")) == [PORT]
+    assert parse_switch_ports(output(of_networkd(PORT, guest), devices="/sys/class/net/eno1/device")) == [PORT]
 
 
 def test_flood_on_one_interface_is_cut_and_hides_no_other():
     flood = (SwitchPort("eno0", str(number), "\x1b]0;x\x07\u202e" + "p" * 255) for number in range(128))
-    *kept, last = parse_ports(output(of_networkd(*flood, PORT)))
+    *kept, last = parse_switch_ports(output(of_networkd(*flood, PORT)))
     assert (len(kept), last) == (2, PORT)
     assert all(is_clean(each.port) and len(each.port) <= 64 for each in kept)
 
@@ -79,6 +79,6 @@ def test_flood_on_one_interface_is_cut_and_hides_no_other():
     ids=lambda text: text[:20],
 )
 def test_damaged_answer_of_one_daemon_leaves_that_of_the_other(damaged):
-    assert parse_ports(output(damaged, of_lldpd(PORT))) == [PORT]
-    assert parse_ports(output(of_networkd(PORT), damaged)) == [PORT]
-    assert parse_ports(damaged) == []
+    assert parse_switch_ports(output(damaged, of_lldpd(PORT))) == [PORT]
+    assert parse_switch_ports(output(of_networkd(PORT), damaged)) == [PORT]
+    assert parse_switch_ports(damaged) == []

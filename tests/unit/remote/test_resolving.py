@@ -14,9 +14,9 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
 from plasmatui.remote import ssh_config, waiting
-from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.hosts import Hosts
-from plasmatui.remote.ssh_command import ssh_command
+from plasmatui.remote.ssh_command import build_ssh_argv
 from plasmatui.remote.target import Role
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 from tests.unit.remote.rig import another_key
@@ -35,7 +35,9 @@ async def site(tmp_path):
         (tmp_path / ".ssh/config").write_text(config)
         path = tmp_path / "inventory.yaml"
         path.write_text(f"version: 1\ncluster: {{name: c}}\nssh: {ssh}\nnodes:\n  n1: {node}\n{more}")
-        made.append(Hosts(load(path), tmp_path / "own", known_hosts=[tmp_path / "known"], offers=tmp_path / "offers"))
+        made.append(
+            Hosts(load(path), tmp_path / "own", known_hosts=[tmp_path / "known"], agent_offers_dir=tmp_path / "offers")
+        )
         return made[-1]
 
     yield make
@@ -83,39 +85,39 @@ IP = "{production_ip: 10.0.0.1}"
     ],
 )
 async def test_what_is_reached(site, config, node, ssh, expected):
-    target, words = await site(config, node, ssh).target("n1", Role.SYSTEM), []
+    target, words = await site(config, node, ssh).resolve_target("n1", Role.SYSTEM), []
     while target is not None:
         words += [f"{target.user}@{target.address}:{target.port}", *["sudo"] * target.sudo]
-        target = target.via
+        target = target.last_jump
     assert " ".join(words) == expected
 
 
 async def test_installer_is_root_on_port_22_behind_the_same_jump_host(site):
-    target = await site(BLOCK, "{provisioning_ip: 10.0.0.1}", "{user: ci}").target("n1", Role.INSTALLER)
-    assert (target.user, target.port, target.via.address) == ("root", 22, "gate")
+    target = await site(BLOCK, "{provisioning_ip: 10.0.0.1}", "{user: ci}").resolve_target("n1", Role.INSTALLER)
+    assert (target.user, target.port, target.last_jump.address) == ("root", 22, "gate")
 
 
 @pytest.mark.parametrize(("config", "why"), [("Host *\n User alice\n", "ssh n1"), ("Port what\n", "line 1")])
 async def test_node_that_nothing_names_is_not_looked_for(site, config, why):
     with pytest.raises(CommandError, match=f"no production_ip.*{why}"):
-        await site(config).system("n1").wait_up(30)
+        await site(config).system("n1").wait_until_up(30)
 
 
 async def test_jump_hosts_in_a_loop_are_refused(site):
     with pytest.raises(ConnectError, match="loop"):
-        await site("Host n1 b\n ProxyJump a\nHost a\n ProxyJump b\n").target("n1", Role.SYSTEM)
+        await site("Host n1 b\n ProxyJump a\nHost a\n ProxyJump b\n").resolve_target("n1", Role.SYSTEM)
 
 
 async def test_ssh_is_asked_once_and_again_after_an_included_file_changed(site, tmp_path, monkeypatch):
-    asked, ask = [], ssh_config._ask
-    monkeypatch.setattr(ssh_config, "_ask", lambda argv: asked.append(argv[-1]) or ask(argv))
+    asked, ask = [], ssh_config._query_ssh
+    monkeypatch.setattr(ssh_config, "_query_ssh", lambda argv: asked.append(argv[-1]) or ask(argv))
     (tmp_path / "more").write_text("Compression yes\n")
     hosts = site(f"Include {tmp_path}/more\n", "{ssh: {address: web}}")
-    assert (await hosts.target("n1", Role.SYSTEM)).port == 22
+    assert (await hosts.resolve_target("n1", Role.SYSTEM)).port == 22
     assert asked == []
     (tmp_path / "more").write_text("Host web\n Port 2201\n")
     for _ in range(3):
-        assert (await hosts.target("n1", Role.SYSTEM)).port == 2201
+        assert (await hosts.resolve_target("n1", Role.SYSTEM)).port == 2201
     assert asked.count("web") == 1
 
 
@@ -135,8 +137,8 @@ async def test_engine_and_wrapper_go_the_same_way(site, servers, tmp_path, way):
     )
     host = hosts.system("n1")
     front = tmp_path / "a front"
-    await host.wrapper(front, f"{front}:{os.environ['PATH']}")
-    assert host.target.settings.keys == (str(key),)
+    await host.write_ssh_wrapper(front, f"{front}:{os.environ['PATH']}")
+    assert host.target.settings.identity_files == (str(key),)
     theirs = ("-o", "UserKnownHostsFile=/dev/null", "-o", "StrictHostKeyChecking=no")  # as nixos-anywhere
     argv = ("env", f"PATH={front}:{os.environ['PATH']}", "ssh", *theirs, f"{ME}@127.0.0.1", "echo", "here")
     assert await run(*argv) == "here\n"
@@ -151,9 +153,9 @@ async def test_key_of_the_inventory_opens_the_jump_host_for_wrapper_and_shell(si
     (gate.directory / "authorized_keys").write_bytes(node.user_key.export_public_key())
     ssh = f"{{user: {ME}, key: {node.key_file}, jump: '127.0.0.1:{gate.port}'}}"
     hosts = site(f"UserKnownHostsFile {tmp_path}/known\n", f"{{ssh: {{address: 127.0.0.1, port: {node.port}}}}}", ssh)
-    await hosts.system("n1").wrapper(tmp_path / "front", os.environ["PATH"])
+    await hosts.system("n1").write_ssh_wrapper(tmp_path / "front", os.environ["PATH"])
     assert await run(tmp_path / "front/ssh", f"{ME}@127.0.0.1", "echo", "here") == "here\n"
-    shell = ssh_command(await hosts.target("n1", Role.SYSTEM), config=f"{tmp_path}/.ssh/config")
+    shell = build_ssh_argv(await hosts.resolve_target("n1", Role.SYSTEM), config=f"{tmp_path}/.ssh/config")
     assert await run(*shell, "echo", "here") == "here\n"
 
 
@@ -163,9 +165,11 @@ async def test_host_key_is_found_by_its_alias_in_the_users_own_file(site, server
     (tmp_path / "fleet").write_text(f"web {node.public_key}\n")
     block = f"Host n1\n HostName 127.0.0.1\n Port {node.port}\n IdentityFile {node.key_file}\n"
     with pytest.raises(ConnectError, match="is unknown"):
-        await site(f"{block} StrictHostKeyChecking no\n").system("n1").boot_id()
+        await site(f"{block} StrictHostKeyChecking no\n").system("n1").read_boot_id()
     assert (
-        await site(f"{block} HostKeyAlias web\n UserKnownHostsFile ~/fleet {tmp_path}/fleet\n").system("n1").boot_id()
+        await site(f"{block} HostKeyAlias web\n UserKnownHostsFile ~/fleet {tmp_path}/fleet\n")
+        .system("n1")
+        .read_boot_id()
     )
 
 
@@ -191,14 +195,14 @@ async def agent(private_directories, servers, monkeypatch):
 
 @pytest.mark.needs("ssh-agent")
 async def test_agent_that_is_gone_is_named_and_a_wait_takes_the_next(site, servers, agent, tmp_path, monkeypatch):
-    monkeypatch.setattr(waiting, "_KIND_PAUSE", 0.05)
+    monkeypatch.setattr(waiting, "_DENIED_RETRY_DELAY", 0.05)
     (first, old), (_, new) = await agent(), await agent()
     monkeypatch.setenv("SSH_AUTH_SOCK", old)
     host = site(f"Host n1\n HostName 127.0.0.1\n Port {servers[1].port}\n").system("n1")
-    await host.boot_id()
+    await host.read_boot_id()
     first.terminate()
     await first.wait()
-    await host.drop()
+    await host.abort_connection()
     tries = []
 
     def log_in_again(attempt):
@@ -207,9 +211,9 @@ async def test_agent_that_is_gone_is_named_and_a_wait_takes_the_next(site, serve
             login.setenv("SSH_AUTH_SOCK", new)
             agents.offer(tmp_path / "offers")
 
-    await host.wait_up(60, on_try=log_in_again)
-    assert [(each.why, "SSH agent" in each.reason and "is gone" in each.reason) for each in tries] == [
-        (Why.DENIED, True)
+    await host.wait_until_up(60, on_try=log_in_again)
+    assert [(each.connect_failure, "SSH agent" in each.reason and "is gone" in each.reason) for each in tries] == [
+        (ConnectFailure.DENIED, True)
     ]
     assert os.environ["SSH_AUTH_SOCK"] == new
 
@@ -223,10 +227,10 @@ async def test_running_agent_is_kept_and_does_not_help_a_key_that_is_tested(
     agents.offer(tmp_path / "offers")
     monkeypatch.setenv("SSH_AUTH_SOCK", own)
     hosts = site(f"Host n1\n HostName 127.0.0.1\n Port {servers[1].port}\n")
-    await hosts.system("n1").boot_id()
+    await hosts.system("n1").read_boot_id()
     assert os.environ["SSH_AUTH_SOCK"] == own
     with pytest.raises(ConnectError, match="is not accepted"):
-        await hosts.by_key("n1", str(servers[0].key_file)).boot_id()
+        await hosts.system_with_key("n1", str(servers[0].key_file)).read_boot_id()
 
 
 @pytest.mark.needs("ssh-agent")

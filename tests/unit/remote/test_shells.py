@@ -14,7 +14,7 @@ import pytest
 
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
-from plasmatui.remote.device_shells import Login, open_shell
+from plasmatui.remote.device_shells import DeviceLogin, open_shell
 
 
 class _Server(asyncssh.SSHServer):
@@ -34,13 +34,13 @@ async def _echo(process: asyncssh.SSHServerProcess[bytes]) -> None:
 
 
 @asynccontextmanager
-async def serving(**more: Any) -> AsyncIterator[Login]:
+async def serving(**more: Any) -> AsyncIterator[DeviceLogin]:
     key = asyncssh.generate_private_key("ecdsa-sha2-nistp256")
     server = await asyncssh.listen(
         "127.0.0.1", 0, server_host_keys=[key], server_factory=_Server, process_factory=_echo, encoding=None, **more
     )
     async with server:
-        yield Login("127.0.0.1", server.get_port(), "admin", key.get_fingerprint("sha256"))
+        yield DeviceLogin("127.0.0.1", server.get_port(), "admin", key.get_fingerprint("sha256"))
 
 
 async def test_a_shell_by_password() -> None:
@@ -57,7 +57,7 @@ async def test_a_shell_by_password() -> None:
 
 
 async def test_whom_it_trusts(tmp_path: Path) -> None:
-    async def refused(login: Login, password: str = "secret", ssh: Ssh | None = None) -> str:
+    async def refused(login: DeviceLogin, password: str = "secret", ssh: Ssh | None = None) -> str:
         with pytest.raises(CommandError) as caught:
             await open_shell(login, ssh or Ssh(), password, lambda _: None, lambda _: None)
         return caught.value.message
@@ -76,5 +76,5 @@ async def test_old_algorithms_only_where_the_inventory_allows_them() -> None:
     async with serving(kex_algs=["diffie-hellman-group1-sha1"], encryption_algs=["aes128-cbc"]) as login:
         with pytest.raises(CommandError, match="with `legacy: true`"):
             await open_shell(login, Ssh(), "secret", lambda _: None, lambda _: None)
-        old = replace(login, legacy=True)
+        old = replace(login, allows_legacy_algorithms=True)
         await (await open_shell(old, Ssh(), "secret", lambda _: None, lambda _: None)).close()

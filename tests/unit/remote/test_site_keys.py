@@ -31,10 +31,10 @@ def copy_site(source, target):
 async def test_keys_of_an_earlier_version_go_into_the_folder_without_those_of_installers(tmp_path):
     (tmp_path / "alice/state").mkdir(parents=True)
     (tmp_path / "alice/state/known_hosts").write_text(f"# Host keys\na {A}\na.installer {B}\n")
-    await keys_of(tmp_path / "alice").store()
+    await keys_of(tmp_path / "alice").sync_files()
     copy_site(tmp_path / "alice", tmp_path / "bob")
     bob = keys_of(tmp_path / "bob", f"renamed: {FIRST}")
-    assert (bob.names(), bob.keys("renamed")) == ({"renamed"}, (A,))
+    assert (bob.names_with_keys(), bob.keys_of("renamed")) == ({"renamed"}, (A,))
 
 
 async def test_a_colleague_s_installation_and_removal_arrive_with_the_folder(tmp_path):
@@ -45,9 +45,9 @@ async def test_a_colleague_s_installation_and_removal_arrive_with_the_folder(tmp
     await bob.replace("a", [B])
     await bob.remove("b")
     copy_site(tmp_path / "bob", tmp_path / "alice")
-    assert (alice.keys("a"), alice.keys("b")) == ((B,), ())
-    await alice.store()
-    assert HostKeyFile(alice.path).keys("a") == (B,)
+    assert (alice.keys_of("a"), alice.keys_of("b")) == ((B,), ())
+    await alice.sync_files()
+    assert HostKeyFile(alice.path).keys_of("a") == (B,)
 
 
 async def test_changes_hold_although_the_folder_is_read_only(tmp_path, monkeypatch):
@@ -62,7 +62,7 @@ async def test_changes_hold_although_the_folder_is_read_only(tmp_path, monkeypat
     monkeypatch.setattr(installed_keys, "write_atomic", write)
     await keys.replace("a", [B])
     await keys.remove("b")
-    assert (keys_of(tmp_path).keys("a"), keys_of(tmp_path).keys("b")) == ((B,), ())
+    assert (keys_of(tmp_path).keys_of("a"), keys_of(tmp_path).keys_of("b")) == ((B,), ())
 
 
 async def test_a_lost_file_comes_back_and_the_user_s_known_hosts_is_not_touched(tmp_path):
@@ -70,7 +70,7 @@ async def test_a_lost_file_comes_back_and_the_user_s_known_hosts_is_not_touched(
     (tmp_path / "site/known_hosts").write_text("mine\n")
     await keys.replace("a", [A])
     (tmp_path / "site/inventory.known_hosts").unlink()
-    await keys.store()
+    await keys.sync_files()
     assert A in (tmp_path / "site/inventory.known_hosts").read_text()
     assert (tmp_path / "site/known_hosts").read_text() == "mine\n"
 
@@ -91,8 +91,8 @@ async def test_a_key_follows_its_machine(tmp_path, nodes, expected):
     await before.replace("b", [B])
     for _ in range(2):
         after = keys_of(tmp_path, nodes)
-        assert {name: after.keys(name)[0] for name in after.names()} == expected
-        await after.store()
+        assert {name: after.keys_of(name)[0] for name in after.names_with_keys()} == expected
+        await after.sync_files()
 
 
 @pytest.mark.parametrize("dated", [True, False], ids=["dated", "of version 0.6.0"])
@@ -107,10 +107,10 @@ async def test_an_older_copy_of_the_folder_changes_no_key(tmp_path, dated):
     await keys.remove("c")
     newer = file.read_text()
     file.write_text(older)
-    assert "lacks the host key of a" in keys.problem()
-    await keys_of(tmp_path, nodes).store()
-    assert (file.read_text(), keys.problem()) == (newer, "")
-    assert [keys.keys(name) for name in "abc"] == [(B,), (B,), ()]
+    assert "lacks the host key of a" in keys.site_file_problem()
+    await keys_of(tmp_path, nodes).sync_files()
+    assert (file.read_text(), keys.site_file_problem()) == (newer, "")
+    assert [keys.keys_of(name) for name in "abc"] == [(B,), (B,), ()]
 
 
 async def test_a_person_can_change_and_remove_a_key_in_the_file(tmp_path):
@@ -119,8 +119,8 @@ async def test_a_person_can_change_and_remove_a_key_in_the_file(tmp_path):
     await keys.replace("b", [A])
     lines = file.read_text().replace(f"a {A}", f"a {B}").splitlines(keepends=True)
     file.write_text("".join(line for line in lines if not line.startswith("b ")))
-    await keys.store()
-    assert (keys.keys("a"), keys.keys("b")) == ((B,), ())
+    await keys.sync_files()
+    assert (keys.keys_of("a"), keys.keys_of("b")) == ((B,), ())
     assert f"#former b {A}" in file.read_text()
 
 
@@ -129,9 +129,9 @@ async def test_a_merge_conflict_is_reported_with_its_line_and_stops_no_login(tmp
     keys, file = keys_of(tmp_path), tmp_path / "site/inventory.known_hosts"
     text = f"b {A}\n<<<<<<< HEAD\n#changed a {ours}\na {A}\n=======\n#changed a {theirs}\na {B}\n>>>>>>> other\n"
     file.write_text(text)
-    await keys.store()
-    assert (keys.keys("a"), keys.keys("b"), file.read_text()) == ((expected,), (A,), text)
-    assert "known_hosts:2 has a conflict marker" in keys.problem()
+    await keys.sync_files()
+    assert (keys.keys_of("a"), keys.keys_of("b"), file.read_text()) == ((expected,), (A,), text)
+    assert "known_hosts:2 has a conflict marker" in keys.site_file_problem()
 
 
 async def test_key_of_a_machine_that_has_lost_its_name_is_set_aside_with_its_date(tmp_path):
@@ -139,7 +139,7 @@ async def test_key_of_a_machine_that_has_lost_its_name_is_set_aside_with_its_dat
     await keys.replace("a", [A])
     file = tmp_path / "site/inventory.known_hosts"
     (dated,) = (line for line in file.read_text().splitlines() if line.startswith("#changed a "))
-    await keys.follow({"a": "a.former"}, machines_of(keys_of(tmp_path, f"a: {SECOND}").inventory))
+    await keys.apply_renames({"a": "a.former"}, machines_of(keys_of(tmp_path, f"a: {SECOND}").inventory))
     restarted = HostKeyFile(keys.path)
-    assert (restarted.keys("a"), restarted.keys("a.former")) == ((), (A,))
+    assert (restarted.keys_of("a"), restarted.keys_of("a.former")) == ((), (A,))
     assert dated.replace(" a ", " a.former ") in keys.path.read_text().splitlines()

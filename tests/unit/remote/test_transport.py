@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from plasmatui.remote.transport import by_tcp
+from plasmatui.remote.transport import connect_tcp
 
 
 @pytest.fixture
@@ -28,14 +28,14 @@ async def first_address(monkeypatch):
 
 
 async def test_address_that_refuses_is_followed_by_the_next(first_address):
-    transport = await by_tcp("node.invalid", 22)
+    transport = await connect_tcp("node.invalid", 22)
     with transport.sock:
         assert transport.sock.recv(4) == b"SSH-"
 
 
 async def test_cancelled_attempt_tries_no_further_address(first_address):
     first_address.listen()
-    attempt = asyncio.create_task(by_tcp("node.invalid", 22))
+    attempt = asyncio.create_task(connect_tcp("node.invalid", 22))
     accepted, _ = await asyncio.get_running_loop().sock_accept(first_address)
     with accepted:
         attempt.cancel()

@@ -12,8 +12,8 @@ from plasmatui.model.access import role_of_request
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Role
 from plasmatui.remote.failed_runs import read_failed_runs
-from plasmatui.remote.unit_endings import ENDED_BADLY, ENDED_WELL
-from plasmatui.remote.unit_journal import MAX_LINE_LENGTH, MAX_LINES, NOT_ALLOWED, read_journal
+from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
+from plasmatui.remote.unit_journal import MAX_LINE_LENGTH, MAX_LINES, NO_PERMISSION_MESSAGE, read_journal
 from plasmatui.remote.units import parse_units
 from plasmatui.text import is_clean
 from plasmatui.trace import traced
@@ -30,8 +30,8 @@ def host(*results):
     ("result", "problem"),
     [
         (Completed(0, b"-- No entries --\n"), ""),
-        (Completed(0, b"-- No entries --\n", HINT), NOT_ALLOWED),
-        (Completed(1, b"", b"No journal files were opened due to insufficient permissions.\n"), NOT_ALLOWED),
+        (Completed(0, b"-- No entries --\n", HINT), NO_PERMISSION_MESSAGE),
+        (Completed(1, b"", b"No journal files were opened due to insufficient permissions.\n"), NO_PERMISSION_MESSAGE),
         (Completed(0, b"", b"no persistent journal was found.\n"), "journalctl: no persistent journal was found."),
         (Completed(127), "journalctl exited with status 127."),
     ],
@@ -130,8 +130,12 @@ def journal_host(entries):
     return AsyncMock(**{"run.side_effect": run})
 
 
-GOOD_RUN = [of_systemd("a", "Starting"), output("a", "no errors"), of_systemd("a", "Deactivated", ENDED_WELL)]
-START, FAILURE = of_systemd("b", "Starting"), of_systemd("b", "Failed", ENDED_BADLY)
+GOOD_RUN = [
+    of_systemd("a", "Starting"),
+    output("a", "no errors"),
+    of_systemd("a", "Deactivated", UNIT_SUCCESS_MESSAGE_ID),
+]
+START, FAILURE = of_systemd("b", "Starting"), of_systemd("b", "Failed", UNIT_FAILURE_MESSAGE_ID)
 
 
 @pytest.mark.parametrize(
@@ -182,4 +186,4 @@ def test_viewer_may_read_only_the_newest_lines_of_a_service(fields, role):
 )
 def test_ending_of_a_unit(result, code, status, ending):
     shown = f"running\n--\n[]\n--\nId=a.service\nResult={result}\nExecMainCode={code}\nExecMainStatus={status}\n"
-    assert parse_units(shown.encode()).loaded["a.service"].ending == ending
+    assert parse_units(shown.encode()).loaded["a.service"].failure_description == ending

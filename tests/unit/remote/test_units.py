@@ -3,7 +3,7 @@ from unittest.mock import Mock
 import pytest
 
 from plasmatui.operations.recover import service_units
-from plasmatui.remote.units import Unit, Units, is_ignored, parse_units
+from plasmatui.remote.units import Unit, UnitsSnapshot, is_ignored, parse_units
 
 SHOWN = b"""starting
 --
@@ -32,14 +32,14 @@ ActiveState=inactive
 
 def test_units_are_found_by_alias_and_without_suffix():
     units = parse_units(SHOWN)
-    assert (units.booting, units.failed) == (True, ("data.mount",))
+    assert (units.is_booting, units.failed) == (True, ("data.mount",))
     assert units.get("web") == units.get("app.service")
     assert (units.get("app").restarts, units.get("gone")) == (3, None)
 
 
 def test_job_that_ends_well_and_runs_again_has_not_crashed():
     units = parse_units(SHOWN)
-    assert (units.get("app").crashed, units.get("poll").crashed) == (True, False)
+    assert (units.get("app").is_restarting_after_crash, units.get("poll").is_restarting_after_crash) == (True, False)
 
 
 STOP = "InactiveExit ExecMainStart ActiveEnter ActiveExit ExecMainExit"
@@ -64,15 +64,15 @@ STOP = "InactiveExit ExecMainStart ActiveEnter ActiveExit ExecMainExit"
 def test_failed_unit_counts_as_stopped_only_after_a_stop(monkeypatch, properties, events, is_stopped):
     times = [f"{name}TimestampMonotonic={time}" for time, name in enumerate(events.split(), 1)]
     lines = ["degraded", "--", "[]", "--", "Id=app.service", "ActiveState=failed", *properties.split(), *times]
-    monkeypatch.setattr(service_units, "service_units", lambda *_: ("app",))
-    down = service_units.units_down(parse_units("\n".join(lines).encode()), Mock(), "n1")
+    monkeypatch.setattr(service_units, "service_unit_names", lambda *_: ("app",))
+    down = service_units.find_down_units(parse_units("\n".join(lines).encode()), Mock(), "n1")
     assert (bool(down.stopped), bool(down.failed)) == (is_stopped, not is_stopped)
 
 
 def test_a_boot_waits_only_for_a_passphrase_once_its_services_have_started():
     asking = {"systemd-cryptsetup@data.service": Unit("activating")}
     started = {"multi-user.target": Unit("active")}
-    waits = [Units(loaded=loaded).waits_for_passphrase for loaded in (asking, started, asking | started)]
+    waits = [UnitsSnapshot(loaded=loaded).waits_for_passphrase for loaded in (asking, started, asking | started)]
     assert waits == [False, False, True]
 
 
@@ -84,4 +84,4 @@ def test_single_connections_and_probes_are_ignored_but_other_instances_are_not()
 
 def test_output_without_systemd_says_nothing():
     units = parse_units(b"")
-    assert (units.booting, units.failed, units.loaded) == (False, (), {})
+    assert (units.is_booting, units.failed, units.loaded) == (False, (), {})

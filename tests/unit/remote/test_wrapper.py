@@ -8,10 +8,10 @@ import pytest
 from plasmatui.model.command import CommandError
 from plasmatui.remote.connecting import Route
 from plasmatui.remote.ssh_wrapper import write_wrapper
-from plasmatui.remote.target import Role, Target
+from plasmatui.remote.target import Role, SshTarget
 
 KEY = "ssh-ed25519 AAAAnode"
-ROUTE = Route(Target("n1", Role.INSTALLER, "127.0.0.1", 2222, "root"), KEY, None)
+ROUTE = Route(SshTarget("n1", Role.INSTALLER, "127.0.0.1", 2222, "root"), KEY, None)
 
 
 class Programs:

@@ -8,10 +8,10 @@ from plasmatui.model.judgement import judge
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node import PowerState
 from plasmatui.model.words import Power
-from plasmatui.report.alert_message import Subject, problem_lines
-from plasmatui.report.failure_cause import aftermaths
-from plasmatui.report.next_steps import Situation
-from plasmatui.report.problems import Source, problems
+from plasmatui.report.alert_message import AlertSubject, problem_lines
+from plasmatui.report.failure_cause import aftermaths_of_finding
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.problems import ProblemSource, list_problems
 from tests.support.states import failure, finding, node
 
 END = 100.0
@@ -41,9 +41,12 @@ def down(*, silent_since, last_login=0.0):
     ],
 )
 def test_operation_keeps_its_entry_unless_the_nodes_fault_has_caused_its_failure(state, failed, is_explained):
-    found = problems({"n1": state}, (), (), (failed,), (), END + 900)
-    assert [each.source for each in found] == [Source.NODE, *([] if is_explained else [Source.FAILED])]
-    assert bool(aftermaths(state, (failed,), found[0].finding.id)) is is_explained
+    found = list_problems({"n1": state}, (), (), (failed,), (), END + 900)
+    assert [each.source for each in found] == [
+        ProblemSource.NODE,
+        *([] if is_explained else [ProblemSource.FAILED_OPERATION]),
+    ]
+    assert bool(aftermaths_of_finding(state, (failed,), found[0].finding.id)) is is_explained
 
 
 @pytest.mark.parametrize(
@@ -54,14 +57,17 @@ def test_operation_keeps_its_entry_unless_the_nodes_fault_has_caused_its_failure
     ],
 )
 def test_fault_says_what_became_of_the_operation(failed, text):
-    assert aftermaths(off_since(END - 5), (failed,), "power-lost") == [text]
+    assert aftermaths_of_finding(off_since(END - 5), (failed,), "power-lost") == [text]
 
 
 def test_entry_of_an_operation_names_only_the_nodes_without_a_fault_of_their_own():
     failed = failure("reboot")
     failed = replace(failed, nodes=(*failed.nodes, replace(failed.nodes[0], node="n2")))
-    found = problems({"n1": off_since(END - 5), "n2": node("n2")}, (), (), (failed,), (), END)
-    assert [(each.source, each.nodes) for each in found] == [(Source.NODE, ("n1",)), (Source.FAILED, ("n2",))]
+    found = list_problems({"n1": off_since(END - 5), "n2": node("n2")}, (), (), (failed,), (), END)
+    assert [(each.source, each.nodes) for each in found] == [
+        (ProblemSource.NODE, ("n1",)),
+        (ProblemSource.FAILED_OPERATION, ("n2",)),
+    ]
 
 
 @pytest.mark.parametrize("has_fault", [True, False])
@@ -69,10 +75,10 @@ def test_alert_of_an_operation_has_a_step_unless_its_message_also_reports_the_fa
     state = off_since(END - 5)
     fault = judge(state).worst
     faults = {
-        Subject("n1", "failed", operation=7): fault,
-        **({Subject("n1", "power-lost"): fault} if has_fault else {}),
+        AlertSubject("n1", "failed", operation=7): fault,
+        **({AlertSubject("n1", "power-lost"): fault} if has_fault else {}),
     }
-    situation = Situation({"n1": state}, (), {}, (failure("reboot"),), END + 900)
+    situation = NextStepAdvisor({"n1": state}, (), {}, (failure("reboot"),), END + 900)
     text = "\n".join(problem_lines(faults, END, situation))
     assert (text.count("PROBLEM n1: operation 7 failed"), text.count("Next:")) == (1, 1)
     assert ("For the cause, see power-lost" in text) is has_fault

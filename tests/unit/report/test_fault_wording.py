@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.cluster.result import ServiceHealth
-from plasmatui.engine.health.disk_faults import SMART, reading_of
-from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, findings_of, with_reading
+from plasmatui.engine.health.disk_faults import SMART_SOURCE, build_smart_reading
+from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, findings_by_id, with_reading
 from plasmatui.engine.health.service_states import service_findings
 from plasmatui.model.consequences import Consequences, Reboot
 from plasmatui.model.diagnosis import Cause
@@ -20,16 +20,16 @@ from plasmatui.model.operation import NodePlan, Pace, Plan, RecoverOrder
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.repairs import DOWN
 from plasmatui.model.words import Health
-from plasmatui.nix.raid_status import DiskNames, parse_btrfs, parse_md
-from plasmatui.report.fault_text import below_fault, fault_text
-from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.merged_steps import merged
-from plasmatui.report.operation_steps import basis_of
-from plasmatui.report.plan_summary import brief_lines
-from plasmatui.report.problems import problems
-from plasmatui.report.repair_steps import treatment_of
-from plasmatui.storage.disk_contents import Contents
-from plasmatui.storage.zfs import parse_zfs
+from plasmatui.nix.raid_status import DiskNames, parse_btrfs, parse_md_faults
+from plasmatui.report.fault_text import build_fault_text, without_shown_facts
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.merged_steps import merge_steps
+from plasmatui.report.operation_steps import failure_evidence_of
+from plasmatui.report.plan_summary import plan_summary_lines
+from plasmatui.report.problems import list_problems
+from plasmatui.report.repair_steps import step_for_cause
+from plasmatui.storage.disk_contents import DiskContents
+from plasmatui.storage.zfs import parse_zfs_faults
 from tests.support.states import STOPPED, failure, node
 from tests.unit.report.test_next_steps import site, stuck
 
@@ -45,22 +45,24 @@ from tests.unit.report.test_next_steps import site, stuck
     ],
 )
 def test_step_for_several_nodes_is_grammatical(text, shared):
-    (step,) = merged(ByHand(text.format(name), DOWN, (name,)) for name in ("n1", "n2"))
+    (step,) = merge_steps(ByHand(text.format(name), DOWN, (name,)) for name in ("n1", "n2"))
     assert step.what == shared
 
 
 def state_with(faults):
-    return NodeState("n1", findings=tuple(findings_of(faults, ()).values()))
+    return NodeState("n1", findings=tuple(findings_by_id(faults, ()).values()))
 
 
 def text_of(state):
-    return fault_text(state, judge(state).faults)
+    return build_fault_text(state, judge(state).faults)
 
 
 def worn_disks(*serials):
     disks = [DiskHealth("sdb", DiskCondition.FAILING, "ACME (X)", serial, ("it is worn",)) for serial in serials]
     known = NodeParts(disks=dict.fromkeys(serials, KnownDisk(0.0)))
-    return reading_of(disks, known, lambda _: Contents("", "it holds /"), (), has_sleepers=False).faults
+    return build_smart_reading(
+        disks, known, lambda _: DiskContents("", "it holds /"), (), has_sleeping_disks=False
+    ).faults
 
 
 LINK = "/dev/disk/by-id/ata-ACME_S123"
@@ -73,9 +75,9 @@ BTRFS = f"Total devices 2\n devid 1 size 9 path /dev/sda\n devid 2 size 0 path {
     ("faults", "fact", "evidence"),
     [
         (worn_disks("S123"), "sdb failing", "ACME (X): it is worn; it holds /"),
-        (parse_md(MDSTAT, NAMES).faults, "sdb mirror fault", "sdb2 failed in md0"),
+        (parse_md_faults(MDSTAT, NAMES).faults, "sdb mirror fault", "sdb2 failed in md0"),
         (
-            parse_zfs(" pool: tank\n\t  /dev/sdb1 FAULTED 0 0 0\n", NAMES).faults,
+            parse_zfs_faults(" pool: tank\n\t  /dev/sdb1 FAULTED 0 0 0\n", NAMES).faults,
             "sdb fault",
             "/dev/sdb1 of the pool tank is FAULTED",
         ),
@@ -116,8 +118,8 @@ def test_fault_stored_by_an_earlier_version_keeps_its_whole_line():
 
 
 def test_disk_that_has_vanished_does_not_show_its_last_reading():
-    known = with_reading(NodeParts(), Reading(SMART, worn_disks("S1")), 0.0)
-    gone = reading_of((), known, Contents, (), has_sleepers=False).faults
+    known = with_reading(NodeParts(), Reading(SMART_SOURCE, worn_disks("S1")), 0.0)
+    gone = build_smart_reading((), known, DiskContents, (), has_sleeping_disks=False).faults
     assert "no longer answers" in text_of(state_with(gone)).evidence[0]
 
 
@@ -130,7 +132,7 @@ def test_every_step_by_hand_says_what_to_do():
 
 def test_general_step_is_omitted_below_a_specific_fix():
     step = site(node("n1", "clock-skew")).next_step("n1")
-    assert below_fault(step, ("clock-skew",)).what == ""
+    assert without_shown_facts(step, ("clock-skew",)).what == ""
 
 
 def with_finding(state, **fields):
@@ -140,7 +142,7 @@ def with_finding(state, **fields):
 @pytest.mark.parametrize("id_", ["certificate-expired", "clock-skew"])
 def test_cause_is_shown_only_if_it_was_concluded_from_logs(id_):
     answer = ServiceHealth("n1", "iam", Health.OK, ends=1.0, skew=240.0)
-    polled = service_findings((answer,), 2.0, silence_wrong=True)[id_]
+    polled = service_findings((answer,), 2.0, should_answer=True)[id_]
     assert text_of(NodeState("n1", findings=(polled,))).cause == ""
     logged = with_finding(node("n1", id_, stage=STOPPED), cause="The download has failed.")
     assert text_of(logged).cause == "The download has failed."
@@ -151,14 +153,14 @@ def test_step_does_not_repeat_a_refused_login():
     state = with_finding(node("n1", "login-lost", signs=LifeSigns(answers=True)), subjects=(login,), evidence=("no",))
     step = site(state).next_step("n1")
     assert "SSH login fails" in step.fact
-    assert below_fault(step, ("login-lost",)).fact == ""
+    assert without_shown_facts(step, ("login-lost",)).fact == ""
 
 
 @pytest.mark.parametrize(("error", "is_quoted"), [("run-failed", True), ("activation-failed", False)])
 def test_step_quotes_the_output_of_a_command_but_no_journal(error, is_quoted):
     failed = failure("reboot", error, runs_command=True)
     failed = replace(failed, nodes=(replace(failed.nodes[0], evidence=("last words",)),))
-    assert ("last words" in basis_of("n1", failed).evidence) is is_quoted
+    assert ("last words" in failure_evidence_of("n1", failed).evidence) is is_quoted
 
 
 @pytest.mark.parametrize(
@@ -167,16 +169,16 @@ def test_step_quotes_the_output_of_a_command_but_no_journal(error, is_quoted):
 def test_general_remedy_is_omitted_after_a_rollback(went_back, own_remedy, has_remedy):
     failed = failure("update", "activation-failed", went_back=went_back)
     failed = replace(failed, nodes=(replace(failed.nodes[0], remedy=own_remedy),))
-    (problem,) = problems({"n1": node("n1")}, (), (), (failed,), (), 200.0)
+    (problem,) = list_problems({"n1": node("n1")}, (), (), (failed,), (), 200.0)
     assert bool(problem.finding.remedy) is has_remedy
 
 
 def test_recovery_does_not_promise_a_reboot():
     plan = Plan(RecoverOrder(), (NodePlan("n1", consequences=Consequences(reboots=Reboot.YES)),), Pace(), "", 2)
-    assert brief_lines(PLAIN, plan)[1].plain == "It will reboot only if needed."
+    assert plan_summary_lines(PLAIN_GLYPHS, plan)[1].plain == "It will reboot only if needed."
 
 
 def test_node_that_is_shown_as_down_is_not_called_up():
     signs = LifeSigns(is_silent=True, console_moves=True)
-    step = treatment_of(node("n1", "node-down", "login-lost", signs=signs), Cause.LOGIN, None, is_rented=False)
+    step = step_for_cause(node("n1", "node-down", "login-lost", signs=signs), Cause.LOGIN, None, is_rented=False)
     assert step.fact == "The console of n1 is still active, so only its network may have failed."

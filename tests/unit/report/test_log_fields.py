@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.report.finding import gist
-from plasmatui.report.log_fields import field_parts
+from plasmatui.report.finding import log_name_and_message
+from plasmatui.report.log_fields import colour_log_fields
 
 
 def roles(text: str) -> dict[str, str]:
-    parts = field_parts(text)
+    parts = colour_log_fields(text)
     assert "".join(part for part, _ in parts) == text, "nothing is lost or changed"
     return {part.strip(): role.removeprefix("role-") for part, role in parts if role}
 
@@ -90,10 +90,13 @@ def test_lines_without_fields(line: str) -> None:
 
 
 def test_the_gist_of_evidence_keeps_words_before_a_colon() -> None:
-    assert gist("error: /dev/disk/by-id/nvme-3: not found") == ("error", "/dev/disk/by-id/nvme-3: not found")
+    assert log_name_and_message("error: /dev/disk/by-id/nvme-3: not found") == (
+        "error",
+        "/dev/disk/by-id/nvme-3: not found",
+    )
     stamped = "/l/tftp.log:4: Dec 24 11:58:19 pxe01 in.tftpd[32]: sending NAK (1, File not found)"
-    assert gist(stamped) == ("tftp.log", "sending NAK (1, File not found)")
+    assert log_name_and_message(stamped) == ("tftp.log", "sending NAK (1, File not found)")
     asked = (
         '{"ts":1.5,"msg":"handled request","request":{"remote_ip":"10.0.0.9","method":"GET","uri":"/k"},"status":404}'
     )
-    assert gist(f"caddy.log:2: {asked}") == ("caddy.log", "GET /k 404, asked by 10.0.0.9")
+    assert log_name_and_message(f"caddy.log:2: {asked}") == ("caddy.log", "GET /k 404, asked by 10.0.0.9")

@@ -14,4 +14,4 @@ def fault(id_, part):
 def test_parts_of_another_fault_are_not_named(monkeypatch):
     monkeypatch.setattr(repair_steps, "recipe_of", lambda *_: None)
     faults = [fault("storage-missing", "/srv"), fault("disk-failing", "sdb"), fault("storage-missing", "/data")]
-    assert repair_steps.by_finding(NodeState("n1"), faults).parts == ("/srv", "/data")
+    assert repair_steps.manual_step_for_finding(NodeState("n1"), faults).parts == ("/srv", "/data")

@@ -31,9 +31,9 @@ from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
-from plasmatui.report.next_step_text import step_json, step_text
-from plasmatui.report.next_steps import Situation
-from plasmatui.report.operation_steps import error_on, while_running
+from plasmatui.report.next_step_text import describe_next_step, next_step_json
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.operation_steps import error_id_on_node, step_while_running
 from tests.support.states import BOOTED, DEAD_BMC, FAILED_IAM, IN_INSTALLER, LOST_MAINS, OFF, STOPPED, group, node
 
 NOW = 10_000.0
@@ -42,7 +42,7 @@ GUARDED = (PlanCheck("recover", "etcd would be left with 1 of 3 voters.", ("--ov
 
 
 def site(*states, failed=()):
-    return Situation({state.name: state for state in states}, (), {}, failed, NOW, cluster="lab")
+    return NextStepAdvisor({state.name: state for state in states}, (), {}, failed, NOW, cluster_name="lab")
 
 
 def failure(kind, error="refused", **fields):
@@ -78,7 +78,7 @@ def test_step_of_a_machine_that_is_off_waits_for_its_bmc_and_then_has_its_word()
     off = node("n1", "power-lost", power=PowerState(Power.OFF, since=NOW - 5))
     assert gist(site(off).next_step("n1")) == "wait"
     for reasons, words in (((), "does not say why"), ((OffReason.HEAT,), "it overheated")):
-        assert words in step_text(site(replace(off, why_off=WhyOff(reasons))).next_step("n1"))
+        assert words in describe_next_step(site(replace(off, why_off=WhyOff(reasons))).next_step("n1"))
 
 
 def test_printed_command_for_a_silent_service_names_its_evidence(capfd):
@@ -87,15 +87,15 @@ def test_printed_command_for_a_silent_service_names_its_evidence(capfd):
 
 
 def test_node_without_a_problem_has_no_step():
-    assert site(node("n1"), node("n2", power=OFF)).steps() == []
+    assert site(node("n1"), node("n2", power=OFF)).next_steps() == []
 
 
 def test_nodes_that_need_the_same_share_one_step():
     off = [node(f"n{number}", "power-lost", **LOST_MAINS) for number in (1, 2, 3)]
     dead = [node(name, "node-down", bmc=BmcState(finding="bmc-unreachable")) for name in ("n4", "n5")]
-    power_on, by_hand = site(*off, *dead).steps()
-    assert step_json(power_on)["command"] == "plasmatui power on 'n[1-3]'"
-    assert step_text(by_hand).startswith("Each of n[4-5] is not responding")
+    power_on, by_hand = site(*off, *dead).next_steps()
+    assert next_step_json(power_on)["command"] == "plasmatui power on 'n[1-3]'"
+    assert describe_next_step(by_hand).startswith("Each of n[4-5] is not responding")
 
 
 def test_repair_that_has_not_helped_is_followed_by_a_person_and_never_by_a_power_cycle():
@@ -103,7 +103,7 @@ def test_repair_that_has_not_helped_is_followed_by_a_person_and_never_by_a_power
     declined = Attempt("recover", 200.0, False, Cause.BOOT, "it runs", operation=7)
     step = site(stuck(attempts=(declined,))).next_step("n1")
     assert (step.recipe, step.then.line) == (repairs.RESCUE, "recover n1")
-    assert "`plasmatui ops show 7` says why" in step_text(step)
+    assert "`plasmatui ops show 7` says why" in describe_next_step(step)
 
 
 def test_attempt_counts_only_against_its_own_cause():
@@ -133,15 +133,18 @@ def test_time_from_before_the_clock_was_set_back_delays_no_step():
 def test_nodes_that_fell_silent_together_have_one_step_that_names_what_they_share():
     states = {name: node(name, "node-down", signs=LifeSigns(outage=1)) for name in ("n1", "n2")} | {"n3": node("n3")}
     entries = {name: Node(name, rack="r1", production_ip=f"10.0.1.{name[1]}") for name in states}
-    (step,) = Situation(states, (), {}, (), NOW, entries).steps()
+    (step,) = NextStepAdvisor(states, (), {}, (), NOW, entries).next_steps()
     assert (step.nodes, step.recipe, step.then) == (("n1", "n2"), repairs.TOGETHER, None)
-    assert "They share the rack r1 and the address range 10.0.1.0/24. Their BMCs are responding. Check" in step_text(
-        step
+    assert (
+        "They share the rack r1 and the address range 10.0.1.0/24. Their BMCs are responding. Check"
+        in describe_next_step(step)
     )
-    assert "NODE" not in step_text(step)
-    assert "power cycle" not in step_text(step)
+    assert "NODE" not in describe_next_step(step)
+    assert "power cycle" not in describe_next_step(step)
     del states["n3"]
-    assert "this host's own link" in step_text(Situation(states, (), {}, (), NOW, entries).steps()[0])
+    assert "this host's own link" in describe_next_step(
+        NextStepAdvisor(states, (), {}, (), NOW, entries).next_steps()[0]
+    )
 
 
 def test_lost_disk_comes_before_the_service_and_the_unit_above_it():
@@ -176,20 +179,20 @@ def test_what_a_person_may_have_meant_is_left_to_a_person(state, then):
 def test_held_operation_is_released_by_a_person():
     rows = (NodeRecord("n1", OperationState.WAITING),)
     record = OperationRecord(7, UpdateOrder(), "ada", "", 100.0, OperationState.HELD, rows, Pace(), held="held by ada")
-    step = Situation({"n1": node("n1", operation=7)}, (), {7: record}, (), NOW).next_step("n1")
+    step = NextStepAdvisor({"n1": node("n1", operation=7)}, (), {7: record}, (), NOW).next_step("n1")
     assert (type(step), step.then.line) == (ByHand, "ops release 7")
 
 
 def test_node_that_was_switched_off_on_purpose_has_no_step():
     off = [node(name, "quorum-lost", power=OFF, expected=Expected.OFF) for name in ("n1", "n2", "n3")]
-    assert site(*off, failed=[failure("update")]).steps() == []
+    assert site(*off, failed=[failure("update")]).next_steps() == []
     step = site(*off[:2], node("n3", "quorum-lost", "service-unhealthy")).next_step("n3")
     assert (type(step), step.then.line) == (ByHand, "power on 'n[1-2]'")
 
 
 def test_retry_names_all_its_nodes_and_is_left_to_a_person_if_one_was_switched_off_or_locked():
     failed = [failure("update", retried=("n1", "n2"))]
-    step = step_json(site(node("n1"), node("n2"), failed=failed).next_step("n1"))
+    step = next_step_json(site(node("n1"), node("n2"), failed=failed).next_step("n1"))
     assert (step["command"], step["nodes"]) == ("plasmatui ops retry 7", ["n1", "n2"])
     for other in (node("n2", power=OFF, expected=Expected.OFF), node("n2", lock=NodeLock("anna", 1, "", 0.0))):
         assert isinstance(site(node("n1"), other, failed=failed).next_step("n1"), ByHand)
@@ -198,7 +201,7 @@ def test_retry_names_all_its_nodes_and_is_left_to_a_person_if_one_was_switched_o
 def test_command_is_shown_only_once_the_planner_has_accepted_it():
     unchecked = site(stuck(plan_checks=()))
     assert (type(unchecked.next_step("n1")), unchecked.awaits_planner()) == (Wait, True)
-    assert [step.line for step in unchecked.commands()] == ["recover n1"]
+    assert [step.line for step in unchecked.candidate_commands()] == ["recover n1"]
     checked = site(stuck(plan_checks=(PlanCheck("recover"),)))
     assert (checked.next_step("n1").line, checked.awaits_planner()) == ("recover n1", False)
 
@@ -227,14 +230,14 @@ def test_lost_majority_is_brought_back_by_the_voter_that_is_only_off(why, step):
     dead = node("n1", "quorum-lost", "node-down", bmc=BmcState(finding="bmc-unreachable"))
     off = node("n2", "quorum-lost", "power-lost", **why)
     situation = site(dead, off, node("n3", "quorum-lost", "service-unhealthy"))
-    assert gist(situation.next_step("n3")) == gist(situation.steps()[0]) == step
+    assert gist(situation.next_step("n3")) == gist(situation.next_steps()[0]) == step
 
 
 def test_voter_that_still_votes_is_not_restarted_for_another_service_while_one_is_missing():
     missing = node("n1", "quorum-at-risk", "node-down", bmc=BmcState(finding="bmc-unreachable"))
     members = tuple(MemberState(str(number), node=f"n{number}", healthy=number > 1) for number in (1, 2, 3))
     states = {"n1": missing, "n3": node("n3", "quorum-at-risk", "service-silent", plan_checks=GUARDED)}
-    situation = Situation(states, (GroupState("etcd", leader="n2", members=members),), {}, (), NOW)
+    situation = NextStepAdvisor(states, (GroupState("etcd", leader="n2", members=members),), {}, (), NOW)
     assert situation.next_step("n3").nodes == ("n1",)
 
 
@@ -252,31 +255,31 @@ def test_only_a_persons_rescue_is_called_one():
 @pytest.mark.parametrize("finding", ["node-down", "service-silent"])
 def test_voters_that_the_guard_protects_have_one_step_whose_override_is_a_persons(finding):
     needed = [node(name, "quorum-lost", finding, plan_checks=GUARDED) for name in ("n1", "n2")]
-    (step,) = site(*needed, node("n3", "quorum-lost")).steps()
+    (step,) = site(*needed, node("n3", "quorum-lost")).next_steps()
     assert step.then.line == "recover 'n[1-2]' --override-quorum lab"
-    assert "etcd would be left with 1 of 3 voters" in step_text(step)
+    assert "etcd would be left with 1 of 3 voters" in describe_next_step(step)
 
 
 def test_restart_after_work_by_hand_has_the_override_that_it_needs():
     checks = (PlanCheck("boot --disk", "the API server does not answer", ("--override", "kubernetes")),)
     state = node("n1", "login-lost", signs=LifeSigns(last_screen=LastScreen.SETUP), plan_checks=checks)
-    assert [step.line for step in site(state).commands()] == ["boot n1 --disk"]
+    assert [step.line for step in site(state).candidate_commands()] == ["boot n1 --disk"]
     step = site(state).next_step("n1")
     assert step.then.line == "boot n1 --disk --override kubernetes"
-    assert "the API server does not answer" in step_text(step)
+    assert "the API server does not answer" in describe_next_step(step)
 
 
 def test_voter_needs_no_override_if_another_one_is_only_off():
     hung = node("n1", "quorum-lost", "node-down", plan_checks=GUARDED)
     off = node("n2", "quorum-lost", "power-lost", **LOST_MAINS)
-    assert [step.line for step in site(hung, off, node("n3", "quorum-lost")).steps()] == ["power on n2"]
+    assert [step.line for step in site(hung, off, node("n3", "quorum-lost")).next_steps()] == ["power on n2"]
 
 
 @pytest.mark.parametrize("kind", ["replace", "reprovision", "install"])
 def test_wipe_is_never_retried_on_a_node_that_still_holds_its_system(kind):
     step = site(node("n1"), failed=(failure(kind),)).next_step("n1")
     assert (type(step), step.then) == (ByHand, None)
-    assert "Retry only if" in step_text(step)
+    assert "Retry only if" in describe_next_step(step)
     blank = node("n1", "kernel-missing", holds_system=False, stage=STOPPED)
     assert site(blank, failed=(failure(kind),)).next_step("n1").line == "ops retry 7"
 
@@ -284,13 +287,13 @@ def test_wipe_is_never_retried_on_a_node_that_still_holds_its_system(kind):
 def test_rented_server_that_a_failed_installation_has_left_in_the_installer_is_reset_at_its_hoster():
     state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
     entries = {"n1": Node("n1", outside_address="203.0.113.7")}
-    step = Situation({"n1": state}, (), {}, (failure("install"),), NOW, entries).next_step("n1")
+    step = NextStepAdvisor({"n1": state}, (), {}, (failure("install"),), NOW, entries).next_step("n1")
     assert (step.what.endswith("reset it in the provider's control panel."), step.then) == (True, None)
 
 
 def test_installer_that_a_failed_installation_has_left_is_not_taken_for_a_persons():
     state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
-    step = site(state, failed=(failure("install", "install-unreachable"),)).step_after(7)
+    step = site(state, failed=(failure("install", "install-unreachable"),)).step_after_operation(7)
     assert (step.fact.startswith("Operation 7 (install) has failed"), step.then.line) == (True, "recover n1")
 
 
@@ -301,9 +304,9 @@ def test_cause_that_a_retry_would_meet_again_is_removed_by_hand_first():
         (node("n1", holds_system=False), "install", "disk-label-taken"),
         (node("n1"), "backup", "no-space"),
     ):
-        step = site(state, failed=(failure(kind, error),)).step_after(7)
+        step = site(state, failed=(failure(kind, error),)).step_after_operation(7)
         assert isinstance(step, ByHand)
-        assert ("Fix the cause." in step_text(step), step.then.line) == (True, "ops retry 7")
+        assert ("Fix the cause." in describe_next_step(step), step.then.line) == (True, "ops retry 7")
 
 
 @pytest.mark.parametrize(
@@ -328,7 +331,7 @@ def test_failed_operation_has_the_recipe_of_its_kind(kind, heading):
 
 def test_step_after_a_failed_operation_follows_from_where_the_node_is():
     def step(state, *arguments, **fields):
-        return site(state, failed=(failure("update", *arguments, **fields),)).step_after(7)
+        return site(state, failed=(failure("update", *arguments, **fields),)).step_after_operation(7)
 
     assert step(node("n1"), went_back=("n1",)).recipe == repairs.FAILED_UPDATE
     assert step(node("n1", "generation-drift"), went_back=("n1",)).line == "rollback n1"
@@ -353,8 +356,8 @@ def test_blank_node_need_not_wait_for_the_others_of_its_failed_provisioning(wipe
     )
     order = ProvisionOrder(image="http://files/a.iso")
     record = OperationRecord(7, order, "ada", "", 100.0, OperationState.RUNNING, rows, Pace())
-    situation = Situation({"n1": node("n1", holds_system=holds_system)}, (), {7: record}, (), NOW)
-    assert step_text(situation.next_step("n1")).endswith(expected)
+    situation = NextStepAdvisor({"n1": node("n1", holds_system=holds_system)}, (), {7: record}, (), NOW)
+    assert describe_next_step(situation.next_step("n1")).endswith(expected)
 
 
 def test_node_that_has_lost_its_storage_in_a_reboot_is_not_simply_undrained():
@@ -367,14 +370,14 @@ def test_node_that_has_lost_its_storage_in_a_reboot_is_not_simply_undrained():
 def test_step_says_both_why_a_machine_is_off_and_that_switching_it_on_has_failed():
     tried = Attempt("power on", 200.0, False, Cause.POWER, operation=7)
     off = node("n1", "power-lost", power=OFF, why_off=WhyOff((OffReason.HEAT,)), attempts=(tried,))
-    what = step_text(site(off).next_step("n1"))
+    what = describe_next_step(site(off).next_step("n1"))
     assert (what.count("overheated"), "`power on` has not helped" in what) == (1, True)
 
 
 @pytest.mark.parametrize("kind", ["update", "rollback"])
 def test_change_that_has_failed_on_both_systems_is_not_retried_once_the_node_serves_again(kind):
     step = site(node("n1"), failed=[failure(kind, not_back=("n1",))]).next_step("n1")
-    assert (gist(step), "rollback of n1 failed too" in step_text(step)) == ("by hand", True)
+    assert (gist(step), "rollback of n1 failed too" in describe_next_step(step)) == ("by hand", True)
     assert site(node("n1"), failed=[failure(kind)]).next_step("n1").name == "ops retry"
 
 
@@ -457,8 +460,8 @@ def test_retry_is_a_command_only_if_it_finishes_work_whose_cause_was_seen_to_be_
 def test_undrain_is_a_command_only_if_the_cause_is_gone_or_undrain_checks_it(failed, known, is_proposed):
     step = site(node("n1", flags=("cordoned",), **known), failed=failed).next_step("n1")
     assert gist(step) == ("undrain n1" if is_proposed else "by hand, undrain n1")
-    assert ("Fix the cause." in step_text(step)) is not is_proposed
-    assert ("a.service" in step_text(step)) is ("units_down" in known)
+    assert ("Fix the cause." in describe_next_step(step)) is not is_proposed
+    assert ("a.service" in describe_next_step(step)) is ("units_down" in known)
 
 
 @pytest.mark.parametrize("state", ["done", "failed"])
@@ -469,17 +472,17 @@ def test_node_in_an_install_loop_runs_the_installer_only_once_that_is_up(state):
 
 def test_retry_for_afterwards_names_what_speaks_against_it():
     failed = [failure("update", "timeout")]
-    assert "has staged a system" in step_text(site(node("n1", is_staged=True), failed=failed).next_step("n1"))
+    assert "has staged a system" in describe_next_step(site(node("n1", is_staged=True), failed=failed).next_step("n1"))
     guarded = site(node("n1", plan_checks=(replace(GUARDED[0], command="ops retry 7"),)), failed=failed)
-    assert [each.line for each in guarded.commands()] == ["ops retry 7"]
-    assert "would be refused: etcd would be left" in step_text(guarded.next_step("n1"))
+    assert [each.line for each in guarded.candidate_commands()] == ["ops retry 7"]
+    assert "would be refused: etcd would be left" in describe_next_step(guarded.next_step("n1"))
 
 
 def test_step_for_a_missing_voter_is_the_same_on_each_node():
     off = node("n1", "quorum-lost", "power-lost", "storage-missing", **LOST_MAINS)
     situation = site(off, node("n2", "quorum-lost"))
     assert situation.next_step("n2") == situation.next_step("n1")
-    assert step_text(situation.next_step("n2")).count("has lost a file system") == 1
+    assert describe_next_step(situation.next_step("n2")).count("has lost a file system") == 1
 
 
 def test_node_that_an_operation_could_not_reach_is_brought_back_before_its_parts():
@@ -497,7 +500,7 @@ def test_failed_reboot_is_not_retried_while_another_system_would_boot():
 
 def test_locked_node_needs_its_owner_first():
     step = site(node("n1", "power-lost", **LOST_MAINS, lock=NodeLock("anna", 1, "", 0.0))).next_step("n1")
-    assert "anna has locked n1" in step_text(step)
+    assert "anna has locked n1" in describe_next_step(step)
     assert step.then.line == "power on n1"
 
 
@@ -578,22 +581,26 @@ def test_node_is_repaired_while_it_waits_for_its_turn_and_not_while_an_operation
     record = OperationRecord(
         7, UpdateOrder(), "ada", "", 100.0, OperationState.RUNNING, (NodeRecord("n1", row),), Pace()
     )
-    situation = Situation({"n1": stuck(operation=7)}, (), {7: record}, (), NOW)
-    assert (gist(situation.next_step("n1")), gist(situation.step_after(7))) == (expected, "wait")
+    situation = NextStepAdvisor({"n1": stuck(operation=7)}, (), {7: record}, (), NOW)
+    assert (gist(situation.next_step("n1")), gist(situation.step_after_operation(7))) == (expected, "wait")
 
 
 def test_retry_is_no_step_of_a_node_that_needs_another_one_first():
     rows = (NodeRecord("n1", OperationState.FAILED, error="disko-device-busy"), NodeRecord("n2", OperationState.FAILED))
     blank = [node(name, holds_system=False) for name in ("n1", "n2")]
-    steps = site(*blank, failed=[replace(failure("provision"), nodes=rows)]).steps()
+    steps = site(*blank, failed=[replace(failure("provision"), nodes=rows)]).next_steps()
     assert [(step.nodes, gist(step)) for step in steps] == [((name,), "by hand, ops retry 7") for name in ("n1", "n2")]
-    assert "also includes n1" in step_text(steps[1])
+    assert "also includes n1" in describe_next_step(steps[1])
 
 
 def test_step_after_an_operation_is_not_that_of_another():
     other = replace(failure("update"), number=8, nodes=(NodeRecord("n2", OperationState.FAILED, error="refused"),))
     situation = site(node("n1"), node("n2"), failed=(failure("update"), other))
-    assert [gist(situation.step_after(number)) for number in (7, 8, 9)] == ["ops retry 7", "ops retry 8", None]
+    assert [gist(situation.step_after_operation(number)) for number in (7, 8, 9)] == [
+        "ops retry 7",
+        "ops retry 8",
+        None,
+    ]
 
 
 @pytest.mark.parametrize("obstacle", [{"lock": NodeLock("anna", 1, "", 0.0)}, {"plan_checks": ()}])
@@ -616,7 +623,7 @@ def test_part_and_warning_keep_their_own_steps_beside_an_outage():
 
 @pytest.mark.parametrize(("name", "expected"), [("n1", "wait"), ("n4", "by hand, recover n4")])
 def test_only_a_member_gets_time_after_an_election(name, expected):
-    situation = Situation({name: node(name, "service-unhealthy")}, (group("n2", "n3", since=NOW),), {}, (), NOW)
+    situation = NextStepAdvisor({name: node(name, "service-unhealthy")}, (group("n2", "n3", since=NOW),), {}, (), NOW)
     assert gist(situation.next_step(name)) == expected
 
 
@@ -632,16 +639,16 @@ def running(*rows, order=None, held=""):
 def test_question_and_hold_name_only_the_nodes_that_wait():
     done, waiting = NodeRecord("n1", OperationState.DONE), NodeRecord("n2", OperationState.WAITING)
     asking = NodeRecord("n3", OperationState.HELD, question="Go on?", answers=("stop",))
-    assert while_running(running(done, waiting, asking)).nodes == ("n3",)
-    assert while_running(running(done, waiting, held="by ada")).nodes == ("n2",)
-    assert Situation({"n1": node("n1")}, (), {9: running(done, waiting)}, (), NOW).next_step("n1") is None
+    assert step_while_running(running(done, waiting, asking)).nodes == ("n3",)
+    assert step_while_running(running(done, waiting, held="by ada")).nodes == ("n2",)
+    assert NextStepAdvisor({"n1": node("n1")}, (), {9: running(done, waiting)}, (), NOW).next_step("n1") is None
 
 
 def test_failed_command_shows_its_own_last_lines_and_is_never_repeated_by_itself():
     rows = tuple(NodeRecord(name, OperationState.FAILED, error=name, evidence=(f"of {name}",)) for name in ("n2", "n1"))
     failed = replace(failure("reboot", runs_command=True), nodes=rows)
-    assert "of n1)." in step_text(site(node("n1"), failed=(failed,)).next_step("n1"))
-    assert error_on("n1", failed) == "n1"
+    assert "of n1)." in describe_next_step(site(node("n1"), failed=(failed,)).next_step("n1"))
+    assert error_id_on_node("n1", failed) == "n1"
 
 
 @pytest.mark.parametrize(

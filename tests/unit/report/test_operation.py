@@ -7,8 +7,8 @@ import pytest
 from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
-from plasmatui.report.operation import foremost
-from plasmatui.report.overdue import slow
+from plasmatui.report.operation import representative_node
+from plasmatui.report.overdue import describe_if_slow
 
 
 def at(node: str, effect: Effect) -> NodeRecord:
@@ -26,10 +26,10 @@ def at(node: str, effect: Effect) -> NodeRecord:
 )
 def test_a_node_that_works_stands_for_its_operation(nodes: tuple[NodeRecord, ...], shown: str | None) -> None:
     record = OperationRecord(1, DrainOrder(), "anna", "", 0.0, OperationState.RUNNING, nodes, Pace())
-    found = foremost(record)
+    found = representative_node(record)
     assert (found and found.node) == shown
 
 
 def test_a_multiple_of_next_to_nothing_is_not_counted_out() -> None:
-    assert slow(30.0, 20.0) == "1.5x usual"
-    assert slow(60.0, 0.04) == "over 100x usual"
+    assert describe_if_slow(30.0, 20.0) == "1.5x usual"
+    assert describe_if_slow(60.0, 0.04) == "over 100x usual"

@@ -11,11 +11,11 @@ from plasmatui.model.operation import InstallOrder, NodeRecord, Pace, UpdateOrde
 from plasmatui.model.progress import DEFAULTS, estimate
 from plasmatui.model.step import Phase
 from plasmatui.model.words import StepResult
-from plasmatui.report.conditions import works
+from plasmatui.report.conditions import activity_by_node
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.node import system_words
-from plasmatui.report.node_summary import standing
-from plasmatui.report.pipeline import time_left
+from plasmatui.report.node import system_label
+from plasmatui.report.node_summary import node_status
+from plasmatui.report.pipeline import progress_and_time_left
 from tests.ui.fake import NOW
 from tests.ui.pipelines import INSTALL, UPDATE, in_waves, operation, row, with_phases
 
@@ -59,7 +59,7 @@ def test_progress_only_grows_and_is_full_only_at_the_end() -> None:
 )
 def test_an_overdue_phase_shows_its_length_and_no_time_left(usual: float, later: int, words: str) -> None:
     record = operation(7, InstallOrder(), [row("n1", INSTALL, NOW - 150, usual=usual)])
-    assert time_left(record, NOW + later)[1] == words
+    assert progress_and_time_left(record, NOW + later)[1] == words
 
 
 def done_without(name: str, *phases: Phase) -> NodeRecord:
@@ -81,16 +81,16 @@ def test_no_reboot_is_expected_if_the_canary_needed_none() -> None:
 
 def test_a_node_s_card_is_overdue_when_its_operation_is() -> None:
     record = operation(7, UpdateOrder(), [done_without("n1"), row("n2", UPDATE, NOW - 54 - 60, wave=2)])
-    work, later = works({7: record})["n2"], NOW + 150
-    assert time_left(record, later)[1] == "n2: reboot, 2m50s (usually 2m10s)"
-    card = standing(NodeState("n2", operation=7), Glyphs(), later, work)
+    work, later = activity_by_node({7: record})["n2"], NOW + 150
+    assert progress_and_time_left(record, later)[1] == "n2: reboot, 2m50s (usually 2m10s)"
+    card = node_status(NodeState("n2", operation=7), Glyphs(), later, work)
     assert card.detail.text.startswith("reboot, 2m50s (usually 2m10s)")
 
 
 @pytest.mark.parametrize(("number", "words"), [(0, "abc reboot"), (7, "abc")])
 def test_a_system_on_trial_asks_for_no_reboot(number: int, words: str) -> None:
     facts = NodeFacts(system=SystemFacts(at=NOW, kind=SystemKind.NIXOS, revision="abc", reboot_needed=True))
-    assert system_words(NodeState("n1", facts=facts, operation=number)) == words
+    assert system_label(NodeState("n1", facts=facts, operation=number)) == words
 
 
 def test_waves_take_what_the_canary_took() -> None:

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.engine.health.sensors import Sensors
+from plasmatui.engine.health.sensors import SensorSample
 from plasmatui.model.bmc import SensorReading
 from plasmatui.model.catalogue import entries
 from plasmatui.model.health import LOGIN_REFUSED
@@ -12,11 +12,11 @@ from plasmatui.model.life_signs import LifeSigns, Passphrase
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import ZFS, Defect, Part, PartKind
 from plasmatui.model.words import Severity
-from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, Why, login_defect
-from plasmatui.report.faults import explained, fault_words, faults_to_show, headlines
+from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, ConnectFailure, login_defect
+from plasmatui.report.faults import fault_headlines, fault_label, faults_to_show, standalone_finding_lines
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.next_steps import Situation
-from plasmatui.report.problems import problems
+from plasmatui.report.next_steps import NextStepAdvisor
+from plasmatui.report.problems import list_problems
 from tests.support.states import finding, node
 
 LOGIN = Part("", PartKind.LOGIN, LOGIN_REFUSED, "login")
@@ -53,38 +53,38 @@ def test_every_finding_has_its_own_short_title():
 )
 def test_tile_and_problems_show_the_same_cause(found, signs, title):
     state = node("n1", found, signs=signs)
-    assert fault_words(state, faults_to_show(state)) == title
-    assert [each.state for each in problems({"n1": state}, (), (), (), (), 200.0)] == [title]
+    assert fault_label(state, faults_to_show(state)) == title
+    assert [each.state for each in list_problems({"n1": state}, (), (), (), (), 200.0)] == [title]
 
 
 @pytest.mark.parametrize(("source", "title"), [(ZFS, "pool vault"), ("md", "array vault")])
 def test_missing_pool_is_not_called_an_array(source, title):
     state = node("n1", finding("storage-missing", Part("vault", PartKind.ARRAY, source=source)))
-    (headline,) = headlines(Glyphs(), state, faults_to_show(state), 200.0)
+    (headline,) = fault_headlines(Glyphs(), state, faults_to_show(state), 200.0)
     assert title in headline.plain
 
 
 @pytest.mark.parametrize(("found", "blames_network"), [(REFUSED_KEY, False), (finding("login-lost", LOGIN), True)])
 def test_refused_key_gets_no_advice_about_the_network(found, blames_network):
-    step = Situation({"n1": node("n1", found)}, (), {}, (), 1000.0).next_step("n1")
+    step = NextStepAdvisor({"n1": node("n1", found)}, (), {}, (), 1000.0).next_step("n1")
     assert ("network" in step.what, "authorized_keys" in step.what) == (blames_network, not blames_network)
 
 
 def test_only_the_node_can_refuse_a_key():
-    assert login_defect(ConnectError("ssh-refused", "", Why.DENIED)) is Defect.KEY_REFUSED
-    assert login_defect(ConnectError("ssh-refused", "", Why.OWN_KEY)) is None
+    assert login_defect(ConnectError("ssh-refused", "", ConnectFailure.DENIED)) is Defect.KEY_REFUSED
+    assert login_defect(ConnectError("ssh-refused", "", ConnectFailure.OWN_KEY)) is None
     assert login_defect(AgentGoneError("n1", "/run/agent")) is None
 
 
 @pytest.mark.parametrize(("severity", "has_remedy"), [(Severity.ERROR, True), (Severity.INFO, False)])
 def test_consequence_of_another_boot_error_has_no_remedy(severity, has_remedy):
     panic = Finding("kernel-panic-rootfs", severity, "No root file system.", "Check the initrd.", 100.0)
-    text = " ".join(line.plain for line in explained(Glyphs(), panic, 200.0))
+    text = " ".join(line.plain for line in standalone_finding_lines(Glyphs(), panic, 200.0))
     assert ("Check the initrd." in text) is has_remedy
 
 
 @pytest.mark.parametrize(("state", "defect"), [("Power input lost", Defect.NO_INPUT_POWER), ("Failure", None)])
 def test_power_supply_without_input_is_not_called_broken(state, defect):
     sensor = SensorReading("PSU2 Status", "Power Supply", None, "", "critical", ("Present", state), present=True)
-    (fault,) = Sensors([sensor], NodeParts()).reading().faults
+    (fault,) = SensorSample([sensor], NodeParts()).to_reading().faults
     assert fault.part.defect is defect

@@ -47,8 +47,8 @@ async def test_a_service_without_tls_is_not_taken_for_an_https_url(monkeypatch):
     async def silent(*_):
         return False
 
-    monkeypatch.setattr(protocol_detection, "redfish", plain)
-    monkeypatch.setattr(protocol_detection, "ipmi", silent)
+    monkeypatch.setattr(protocol_detection, "probe_redfish", plain)
+    monkeypatch.setattr(protocol_detection, "probe_ipmi", silent)
     places = read_places(["https://127.0.0.1:8001", "http://127.0.0.1:8002", "127.0.0.1:8002", "127.0.0.1:8003"])
     assert [each.port for each in await search(places, 500, lambda *_: None)] == [8002, 8003]
 

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.bmc.power_programs import read_state
+from plasmatui.bmc.power_programs import parse_power_state
 from plasmatui.inventory.inventory import Pxe
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import Power
@@ -58,7 +58,7 @@ def test_only_the_picked_domains_become_nodes_and_commands_name_them_by_uuid(hos
     assert inventory.consoles["vm1"].command == ("virsh", "-c", URI, "console", uuid(1))
     assert inventory.consoles["My-VM-2"].kind == "none"
     outputs = ((0, "12\n\n"), (0, "-\n\n"), (1, "error: failed to get domain '1'\n"))
-    assert [read_state(power, *output) for output in outputs] == [Power.ON, Power.OFF, Power.UNKNOWN]
+    assert [parse_power_state(power, *output) for output in outputs] == [Power.ON, Power.OFF, Power.UNKNOWN]
     assert [line.split()[1:4] for line in host.output.splitlines() if line.startswith("warning")] == [
         ["My-VM-2", "has", "no"]
     ]

@@ -21,7 +21,7 @@ from plasmatui.model.facts import SystemFacts
 from plasmatui.model.words import PowerAction
 from plasmatui.nix import boot_entries, generations, switching, trials
 from plasmatui.nix.disks import disks
-from plasmatui.nix.nixos_anywhere import parse_installer
+from plasmatui.nix.nixos_anywhere import is_nixos_installer
 from plasmatui.remote.facts import FACTS_ARGV, parse_facts
 from plasmatui.remote.hosts import Hosts
 from plasmatui.setup import servers
@@ -143,33 +143,35 @@ async def test_a_loop_runs_alike_the_second_time(node: Remote) -> None:
 
 
 async def test_the_installer_says_what_it_is(rack: Rack, node: Remote, installer: Remote) -> None:
-    assert parse_installer((await installer("cat", "/etc/os-release")).out)
-    assert not parse_installer((await node("cat", "/etc/os-release")).out)
+    assert is_nixos_installer((await installer("cat", "/etc/os-release")).out)
+    assert not is_nixos_installer((await node("cat", "/etc/os-release")).out)
     assert (await node("hostname")).out == "node01\n"
     assert (await installer("hostname")).out == "nixos\n"
     await rack.set_fault("node02", "not-an-installer")
-    assert not parse_installer((await installer("cat", "/etc/os-release")).out)
+    assert not is_nixos_installer((await installer("cat", "/etc/os-release")).out)
 
 
 async def test_disks_are_listed_as_the_product_reads_them(rack: Rack, installer: Remote) -> None:
     identity = rack.machines["node02"].identity
     listing = await installer(*disks.LSBLK_ARGV)
-    links = await installer(*disks.LINKS_ARGV)
+    links = await installer(*disks.DISK_LINKS_ARGV)
     found = disks.parse_disks(listing.out.encode(), links.out)
     assert len(found) == 2
-    matched = disks.match([identity.disk], found)
+    matched = disks.match_disks([identity.disk], found)
     assert [disk.contents for disk in matched.disks] == ["empty"]
     assert matched.problems == ()
     plain = [disk.path for disk in found]
     await rack.set_fault("node02", "disko-device-busy")
-    busy = disks.match([identity.disk], disks.parse_disks((await installer(*disks.LSBLK_ARGV)).out.encode(), links.out))
+    busy = disks.match_disks(
+        [identity.disk], disks.parse_disks((await installer(*disks.LSBLK_ARGV)).out.encode(), links.out)
+    )
     assert [problem.finding for problem in busy.problems] == ["disko-device-busy"]
     await rack.clear_faults("node02")
     await rack.set_fault("node02", "disko-device-missing")
     gone = disks.parse_disks(
-        (await installer(*disks.LSBLK_ARGV)).out.encode(), (await installer(*disks.LINKS_ARGV)).out
+        (await installer(*disks.LSBLK_ARGV)).out.encode(), (await installer(*disks.DISK_LINKS_ARGV)).out
     )
-    assert [problem.reason for problem in disks.match([identity.disk], gone).problems] == ["missing"]
+    assert [problem.reason for problem in disks.match_disks([identity.disk], gone).problems] == ["missing"]
     assert [disk.path for disk in gone] == plain[1:]
 
 
@@ -184,13 +186,13 @@ async def test_disks_that_the_installer_finds_in_another_order(rack: Rack) -> No
 
 
 async def test_generations_as_the_product_reads_them(node: Remote) -> None:
-    listed = generations.parse_list((await node(*generations.LIST_ARGV)).out.encode())
+    listed = generations.parse_generation_list((await node(*generations.LIST_GENERATIONS_ARGV)).out.encode())
     assert [(entry.number, entry.current) for entry in listed] == [(3, True), (2, False), (1, False)]
-    table = generations.parse_list((await node("nixos-rebuild", "list-generations")).out.encode())
+    table = generations.parse_generation_list((await node("nixos-rebuild", "list-generations")).out.encode())
     assert [(entry.number, entry.version, entry.kernel) for entry in table] == [
         (entry.number, entry.version, entry.kernel) for entry in listed
     ]
-    linked = generations.parse_links((await node(*generations.LINKS_ARGV)).out)
+    linked = generations.parse_profile_links((await node(*generations.PROFILE_LINKS_ARGV)).out)
     assert [(entry.number, entry.current, entry.version) for entry in linked] == [
         (entry.number, entry.current, entry.version) for entry in listed
     ]
@@ -208,28 +210,28 @@ async def facts_of(node: Remote) -> SystemFacts:
 async def test_a_generation_is_chosen_activated_and_booted(rack: Rack, node: Remote) -> None:
     system = rack.machines["node01"].system
     assert system is not None
-    chosen = await node(*generations.choose_argv(2))
+    chosen = await node(*generations.switch_generation_argv(2))
     assert chosen.err == "switching profile from version 3 to 2\n"
     assert system.default == 3  # the profile alone changes nothing
     unit = "plasmatui-activate.service"
     assert (await node(*trials.activate_argv(unit, system.generations[2].build.path, "switch"))).code == 0
 
-    async def state() -> generations.UnitState:
-        return generations.parse_unit((await node(*generations.unit_argv(unit))).out)
+    async def state() -> generations.ActivationUnitState:
+        return generations.parse_unit_state((await node(*generations.unit_state_argv(unit))).out)
 
     assert (await state()).running
     again = await node(*trials.activate_argv(unit, system.generations[2].build.path, "switch"))
     assert (again.code, "was already loaded" in again.err) == (1, True)
     await until(lambda: system.units[unit].state is UnitState.ACTIVE)
-    assert await state() == generations.UnitState(known=True, running=False, code=0)
+    assert await state() == generations.ActivationUnitState(known=True, running=False, code=0)
     log = await node(*generations.unit_log_argv(unit))
     assert "activating the configuration..." in log.out
-    await node(*generations.release_argv(unit))
+    await node(*generations.remove_unit_argv(unit))
     assert not (await state()).known
     assert (system.default, system.current) == (2, system.generations[2].build)
     compared = await facts_of(node)
     assert (compared.running, compared.reboot_needed) == (compared.next, True)
-    assert (await node(*generations.choose_argv(99))).err == "error: profile version 99 does not exist\n"
+    assert (await node(*generations.switch_generation_argv(99))).err == "error: profile version 99 does not exist\n"
 
 
 @pytest.mark.parametrize("code", [1, 2, 4, 100])
@@ -238,12 +240,12 @@ async def test_activations_that_fail(rack: Rack, node: Remote, code: int) -> Non
     assert system is not None
     before = system.current
     await rack.set_fault("node01", f"switch-fails={code}")
-    await node(*generations.choose_argv(1))
+    await node(*generations.switch_generation_argv(1))
     done = await node(f"{PROFILE}/bin/switch-to-configuration", "switch")
     assert done.code == code
     assert (system.current is not before) is (code == 4)
     if code == 4:
-        assert switching.read_outcome(code, done.err).units == ("plasmavmc.service",)
+        assert switching.parse_switch_outcome(code, done.err).units == ("plasmavmc.service",)
         assert (await node("systemctl", "is-system-running")).out == "degraded\n"
 
 
@@ -251,7 +253,7 @@ async def test_a_boot_partition_without_room_is_no_failure(rack: Rack, node: Rem
     system = rack.machines["node01"].system
     assert system is not None
     await rack.set_fault("node01", "boot-full")
-    await node(*generations.choose_argv(1))
+    await node(*generations.switch_generation_argv(1))
     done = await node(f"{PROFILE}/bin/switch-to-configuration", "boot")
     assert (done.code, system.default) == (0, 3)
     assert "No space left on device" in done.err
@@ -276,7 +278,7 @@ async def test_a_one_shot_entry_of_the_boot_menu(rack: Rack, node: Remote) -> No
     machine = rack.machines["node01"]
     system = machine.system
     assert system is not None
-    done = await node(*boot_entries.once_argv("nixos-generation-2.conf"))
+    done = await node(*boot_entries.boot_once_argv("nixos-generation-2.conf"))
     assert (done.code, system.oneshot) == ((0, 2) if machine.identity.uefi else (1, None))
 
 
@@ -327,7 +329,7 @@ async def test_a_new_system_is_set_and_tried(rack: Rack, node: Remote) -> None:
     assert (await node(*generations.set_profile_argv(build.path))).code == 0
     assert (await node(f"{PROFILE}/bin/switch-to-configuration", "boot")).code == 0
     assert (system.profile, system.default) == (4, 4)
-    newest = generations.parse_list((await node(*generations.LIST_ARGV)).out.encode())[0]
+    newest = generations.parse_generation_list((await node(*generations.LIST_GENERATIONS_ARGV)).out.encode())[0]
     assert (newest.number, newest.current, newest.version) == (4, True, build.version)
 
 
@@ -482,13 +484,13 @@ async def test_the_product_puts_and_gets_files_and_ends_programs(rack: Rack, tmp
     system = rack.machines["node01"].system
     assert system is not None
     try:
-        await host.put(b"secret", "/etc/nixos/secrets/new.key", mode=0o600, limit=5)
+        await host.write_file(b"secret", "/etc/nixos/secrets/new.key", mode=0o600, timeout=5)
         assert system.secrets["new.key"] == (b"secret", 0o600)
-        assert await host.get("/etc/nixos/secrets/new.key", limit=5) == b"secret"
+        assert await host.read_file("/etc/nixos/secrets/new.key", timeout=5) == b"secret"
         running = rack.machines["node01"].host
         assert running is not None
         with pytest.raises(CommandError, match="it was ended there"):
-            await host.run(["sleep", "100000"], limit=0.3)
+            await host.run(["sleep", "100000"], timeout=0.3)
         await until(lambda: not running.tasks)
     finally:
         await hosts.close()

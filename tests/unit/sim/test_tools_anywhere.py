@@ -15,11 +15,11 @@ from plasmatui.model.bmc import Device
 from plasmatui.model.words import PowerAction, Stage
 from plasmatui.nix import extra_files, failures
 from plasmatui.nix import flake as questions
-from plasmatui.nix.nixos_anywhere import Features, Installation, Phase, parse_help, phase_argv
-from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.nix.nixos_anywhere import InstallPhase, InstallSettings, SupportedOptions, parse_help, phase_argv
+from plasmatui.nix.progress import NixosAnywhereParser
 from plasmatui.remote.connecting import Route
 from plasmatui.remote.ssh_wrapper import write_wrapper
-from plasmatui.remote.target import Role, Target
+from plasmatui.remote.target import Role, SshTarget
 from plasmatui.sim import toyflake
 from plasmatui.sim.machine.machine import Machine
 from plasmatui.sim.rack import Rack, RackOptions
@@ -45,8 +45,8 @@ def call(rack: Rack, *more: str, node: str = "node02") -> tuple[str, ...]:
     return ("nixos-anywhere", "--flake", flake(rack, node), *site_arguments(rack, node), *more, host(rack, node))
 
 
-def followed(ran: Ran) -> AnywhereProgress:
-    progress = AnywhereProgress()
+def followed(ran: Ran) -> NixosAnywhereParser:
+    progress = NixosAnywhereParser()
     progress.feed(ran.out)
     progress.finish()
     return progress
@@ -72,29 +72,29 @@ async def test_an_installation_in_one_run(rack: Rack, machine: Machine) -> None:
 async def test_an_installation_by_phases_as_the_product_calls_it(rack: Rack, machine: Machine, tmp_path: Path) -> None:
     """Host keys pinned by what the console shows, secrets as extra files, each phase a call."""
     inventory = load(rack.inventory_path)
-    built = questions.parse_built(
+    built = questions.parse_build_result(
         (
             await run(
                 rack,
-                *questions.parts_argv(
+                *questions.build_attributes_argv(
                     "nix",
-                    questions.Location(flake(rack), ("nixosConfigurations", "node02")),
-                    questions.installed_parts(wipe=True),
+                    questions.ConfigurationLocation(flake(rack), ("nixosConfigurations", "node02")),
+                    questions.install_build_attributes(wipe=True),
                 ),
             )
         ).out
     )
     features = parse_help((await run(rack, "nixos-anywhere", "--help")).out.decode())
-    assert features == Features(phases=True, target_host=True, build_on=True, no_substitute=True)
+    assert features == SupportedOptions(phases=True, target_host=True, build_on=True, no_substitute=True)
     sshd = rack.nodes["node02"].sshd
-    installation = Installation(
+    installation = InstallSettings(
         "nixos-anywhere", features, sshd.address, built.script, built.toplevel, key=inventory.ssh.key, port=sshd.port,
         json_log=str(tmp_path / "log.json"),
     )  # fmt: skip
-    tree = extra_files.build(extra_files.inspect("node02", inventory), tmp_path)
+    tree = extra_files.build_extra_files_tree(extra_files.inspect_secrets("node02", inventory), tmp_path)
     assert tree is not None
     reached = []
-    for phase, files in ((Phase.DISKO, ""), (Phase.INSTALL, str(tree.path)), (Phase.REBOOT, "")):
+    for phase, files in ((InstallPhase.DISKO, ""), (InstallPhase.INSTALL, str(tree.path)), (InstallPhase.REBOOT, "")):
         done = await run(rack, *phase_argv(installation, phase, files))
         assert (done.code, done.marks[-1]) == (0, "Done!"), done.err
         reached.append(followed(done).state.stage)
@@ -134,7 +134,7 @@ async def test_failures(rack: Rack, machine: Machine, fault: str, code: int, fin
     assert "Done!" not in done.marks
     assert machine.disks[0].wipes == wipes
     assert not machine.installed
-    assert failures.explain(done.code, done.text, followed(done).state.stage).id == finding
+    assert failures.explain_failure(done.code, done.text, followed(done).state.stage).id == finding
     if fault == "power-lost":
         await until(lambda: not machine.powered)
 
@@ -161,7 +161,7 @@ async def test_what_the_real_programs_refuse_after_the_wipe(
     done = await run(rack, *call(rack))
     assert said.encode() in done.text
     assert (done.code != 0, machine.disks[0].wipes, machine.installed) == (True, 1, False)
-    failure = failures.explain(done.code, done.text, followed(done).state.stage)
+    failure = failures.explain_failure(done.code, done.text, followed(done).state.stage)
     assert failure.id == finding
     assert any(said in line for line in failure.evidence)
 
@@ -277,11 +277,11 @@ async def test_a_pinned_host_key(rack: Rack, machine: Machine, tmp_path: Path, m
         public = " ".join(key.export_public_key().decode().split()[:2])
         answer = await Remote(connection)("true")
         assert answer.code == 0
-    target = Target("node02", Role.INSTALLER, sshd.address, sshd.port, "root")
+    target = SshTarget("node02", Role.INSTALLER, sshd.address, sshd.port, "root")
     write_wrapper(tmp_path / "front", Route(target, public, None), str(rack.provisioning.tools))
     done = await run(rack, *call(rack, "--phases", "disko"))
     assert done.code == 0
-    assert not AnywhereProgress().feed(done.text).unpinned
+    assert not NixosAnywhereParser().feed(done.text).unpinned
     await rack.set_fault("node02", "ssh-hostkey-changed")
     ran = Ran()
     task = asyncio.create_task(run(rack, *call(rack), into=ran))

@@ -11,7 +11,7 @@ import pytest
 from plasmatui.nix import derivations, switching
 from plasmatui.nix import flake as questions
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
-from plasmatui.nix.flake import Location
+from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.tools import parse_version
 from plasmatui.sim import toyflake
@@ -29,27 +29,31 @@ async def rack() -> AsyncIterator[Rack]:
 
 
 def build_argv(rack: Rack, node: str, *scripts: str) -> tuple[str, ...]:
-    at = questions.Location(flake(rack), ("nixosConfigurations", node))
-    return questions.parts_argv("nix", at, ("toplevel", *scripts))
+    at = questions.ConfigurationLocation(flake(rack), ("nixosConfigurations", node))
+    return questions.build_attributes_argv("nix", at, ("toplevel", *scripts))
 
 
 async def test_what_is_asked_of_a_flake(rack: Rack) -> None:
     where = flake(rack)
     assert parse_version((await run(rack, "nix", "--version")).out.decode()) == (2, 34, 8)
-    assert questions.parse_names((await run(rack, *questions.names_argv("nix", where))).out) == (
+    assert questions.parse_names((await run(rack, *questions.list_configurations_argv("nix", where))).out) == (
         *sorted({f"netboot-{node.profile}" for node in toyflake.load(Path(where)).nodes.values()}),
         "node01",
         "node02",
         "node03",
     )
     told = parse_configuration(
-        (await run(rack, *configuration_argv("nix", Location(where, ("nixosConfigurations", "node02")), ()))).out
+        (
+            await run(
+                rack, *configuration_argv("nix", ConfigurationLocation(where, ("nixosConfigurations", "node02")), ())
+            )
+        ).out
     )
     assert [(disk.name, disk.device, disk.destroy) for disk in told.layout.devices] == [
         ("main", rack.machines["node02"].identity.disk, True)
     ]
-    assert "node02-key.pem" in told.secrets
-    assert rack.provisioning.public_key in str(told.lets_in("root"))
+    assert "node02-key.pem" in told.required_secrets
+    assert rack.provisioning.public_key in str(told.authorized_keys_for("root"))
     metadata = questions.parse_metadata((await run(rack, *questions.metadata_argv("nix", where))).out)
     assert metadata.path.endswith("-source")
     assert not metadata.dirty
@@ -57,16 +61,16 @@ async def test_what_is_asked_of_a_flake(rack: Rack) -> None:
 
 async def test_a_build_tells_its_progress_and_is_made_once(rack: Rack) -> None:
     first = await run(rack, *build_argv(rack, "node02", "diskoScript"))
-    built = questions.parse_built(first.out)
+    built = questions.parse_build_result(first.out)
     log = BuildLog()
     for line in first.err.splitlines():
         log.feed(line.encode() + b"\n")
     log.finish()
     assert (log.progress.builds, log.progress.builds_expected, log.progress.errors) == (5, 5, ())
     again = await run(rack, *build_argv(rack, "node02", "diskoScript"))
-    assert questions.parse_built(again.out) == built
+    assert questions.parse_build_result(again.out) == built
     assert "building '" not in again.err
-    mount = questions.parse_built(
+    mount = questions.parse_build_result(
         (
             await run(
                 rack,
@@ -79,11 +83,11 @@ async def test_a_build_tells_its_progress_and_is_made_once(rack: Rack) -> None:
 
 async def test_an_edited_flake_makes_another_build(rack: Rack) -> None:
     argv = build_argv(rack, "node01")
-    before = questions.parse_built((await run(rack, *argv)).out).toplevel
+    before = questions.parse_build_result((await run(rack, *argv)).out).toplevel
     edited = toyflake.load(rack.provisioning.flake)
     edited.version = "25.11.20251201.fedcba9"
     toyflake.save(rack.provisioning.flake, edited)
-    after = questions.parse_built((await run(rack, *argv)).out).toplevel
+    after = questions.parse_build_result((await run(rack, *argv)).out).toplevel
     assert after != before
     assert after.endswith("-nixos-system-node01-25.11.20251201.fedcba9")
     info = json.loads((await run(rack, "nix", "path-info", "--json", "-S", after)).out)
@@ -99,20 +103,24 @@ async def test_faults_of_the_flake(rack: Rack) -> None:
     assert "Reason: builder failed with exit code 3." in failed.err
     await rack.clear_faults("node02")
     await rack.set_fault("node02", "install-flake-missing")
-    missing = await run(rack, *configuration_argv("nix", Location(flake(rack), ("nixosConfigurations", "node02")), ()))
+    missing = await run(
+        rack, *configuration_argv("nix", ConfigurationLocation(flake(rack), ("nixosConfigurations", "node02")), ())
+    )
     assert missing.code == 1
     assert "does not provide attribute" in missing.err
     assert "Did you mean" in missing.err
     await rack.clear_faults("node02")
     assert (
-        await run(rack, *configuration_argv("nix", Location(flake(rack), ("nixosConfigurations", "node02")), ()))
+        await run(
+            rack, *configuration_argv("nix", ConfigurationLocation(flake(rack), ("nixosConfigurations", "node02")), ())
+        )
     ).code == 0
     nowhere = await run(rack, "nix", "build", "--no-link", "/nonexistent#x")
     assert (nowhere.code, nowhere.err) == (1, 'error: getting status of "/nonexistent": No such file or directory\n')
 
 
 async def test_a_copy_is_followed_in_bytes(rack: Rack, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    built = questions.parse_built((await run(rack, *build_argv(rack, "node01"))).out)
+    built = questions.parse_build_result((await run(rack, *build_argv(rack, "node01"))).out)
     monkeypatch.setenv("NIX_SSHOPTS", f"-i {rack.provisioning.ssh_key} -p {rack.nodes['node01'].sshd.port}")
     log_path = tmp_path / "log.json"
     argv = questions.copy_argv("nix", [built.toplevel], host(rack, "node01"))
@@ -143,9 +151,9 @@ async def test_a_node_builds_its_own_system(rack: Rack, monkeypatch: pytest.Monk
     built = await run(
         rack,
         *build_argv(rack, "node01"),
-        *derivations.store_arguments(host(rack, "node01")),
+        *derivations.remote_store_arguments(host(rack, "node01")),
     )
-    path = questions.parse_built(built.out).toplevel
+    path = questions.parse_build_result(built.out).toplevel
     system = rack.machines["node01"].system
     assert system is not None
     assert path in system.store
@@ -180,4 +188,4 @@ async def test_both_families_of_exit_codes(rack: Rack, monkeypatch: pytest.Monke
         rack, "nixos-rebuild", "switch", "--flake", flake(rack, "node01"), "--target-host", host(rack, "node01")
     )
     assert done.code == code
-    assert switching.read_outcome(4, done.err).units == ("plasmavmc.service",)
+    assert switching.parse_switch_outcome(4, done.err).units == ("plasmavmc.service",)

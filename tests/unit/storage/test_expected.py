@@ -4,10 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from plasmatui.storage.expected import Holdings, expected_storage, kept_mounts, lost, units_of_optional_storage
+from plasmatui.storage.expected import (
+    Holdings,
+    expected_storage,
+    lost,
+    manual_mounts_to_keep,
+    units_of_optional_storage,
+)
 from plasmatui.storage.fstab import parse_fstab
-from plasmatui.storage.mount_origin import Boot, ByHand, Mount, is_mounted_by_hand, parse_crypttab
-from plasmatui.storage.presence import Presence
+from plasmatui.storage.mount_origin import CurrentBoot, ManualMount, Mount, is_mounted_by_hand, parse_crypttab
+from plasmatui.storage.presence import StoragePresence
 from tests.support.tables import table
 
 CRYPTTAB = """# name device key options
@@ -17,7 +23,9 @@ asks UUID=3 none nofail
 short UUID=4
 later UUID=5 /root/data.key noauto
 """
-BOOT = Boot(services_started=20, finished=90, crypttab=parse_crypttab(CRYPTTAB), fstab_paths={"/data"})
+BOOT = CurrentBoot(
+    services_started_at=20, finished_at=90, auto_unlock_by_device=parse_crypttab(CRYPTTAB), fstab_paths={"/data"}
+)
 
 
 def encrypted(name, active, opened=0):
@@ -47,14 +55,14 @@ def test_a_mount_by_hand_is_told_from_one_by_the_boot(mount, is_by_hand):
 
 def presence(fstab, *mounted, by_hand=(), arrays=None):
     sources = dict.fromkeys(("/", *mounted), "/dev/sda")
-    return Presence(
+    return StoragePresence(
         sources,
         tuple(parse_fstab(fstab)),
         arrays or {},
         frozenset(),
         frozenset(),
         False,
-        dict.fromkeys(by_hand, ByHand()),
+        dict.fromkeys(by_hand, ManualMount()),
     )
 
 
@@ -90,7 +98,7 @@ CAME_UP = Holdings(DATA, came_up=DATA)
 POOL = Holdings(pools=("tank",))
 EVERYTHING = Holdings(DATA, MD0, ("tank",), DATA)
 UNREADABLE = reading(mounted=None, arrays=None, pools=None)
-UNLOCKED = {"/data": ByHand(needs_person=True)}
+UNLOCKED = {"/data": ManualMount(needs_person=True)}
 
 EXPECTATIONS = {
     "required, and never mounted": (NOTHING, reading(REQUIRED), Holdings(DATA)),
@@ -154,7 +162,12 @@ def test_only_storage_that_was_seen_counts_as_present():
 
 ON_SDB = {"/data": ("sdb",)}
 BY_HAND = {
-    "on a built-in disk": ({}, reading(mounted_by_hand={"/data": ByHand(built_in_disks=("sdb",))}), "sda sdb", ON_SDB),
+    "on a built-in disk": (
+        {},
+        reading(mounted_by_hand={"/data": ManualMount(built_in_disks=("sdb",))}),
+        "sda sdb",
+        ON_SDB,
+    ),
     "on a USB disk": ({}, presence("", by_hand=DATA), "sda sdb", {}),
     "unmounted again": (ON_SDB, reading(), "sda sdb", {}),
     "vanished with its disk": (ON_SDB, reading(), "sda", ON_SDB),
@@ -166,7 +179,7 @@ BY_HAND = {
 
 @table(BY_HAND)
 def test_manual_mount_may_be_unmounted_but_must_not_vanish(earlier, now, disks, expected):
-    assert kept_mounts(now, earlier, disks.split()) == expected
+    assert manual_mounts_to_keep(now, earlier, disks.split()) == expected
 
 
 def test_a_reboot_does_not_lose_what_was_missing_before():

@@ -6,4 +6,4 @@ from plasmatui.storage import smart
 def test_uncorrected_errors_of_reading_writing_and_verifying_are_added():
     errors = {"read": 3, "write": 2, "verify": 1}
     log = {way: {"total_uncorrected_errors": count, "total_errors_corrected": 900} for way, count in errors.items()}
-    assert dict(smart._counts({"scsi_error_counter_log": log})) == {smart.UNCORRECTED: 6}
+    assert dict(smart._damage_counts({"scsi_error_counter_log": log})) == {smart.UNCORRECTABLE_ERRORS: 6}

@@ -8,9 +8,17 @@ import pytest
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskHealth
-from plasmatui.nix.raid_status import md_without
+from plasmatui.nix.raid_status import md_array_without
 from plasmatui.storage import disk_contents
-from plasmatui.storage.smart import Answer, Device, ask_disks, parse_scan, report_of, why_unreadable, why_unusable
+from plasmatui.storage.smart import (
+    SmartAnswer,
+    SmartDevice,
+    parse_report,
+    parse_scan,
+    read_disk_reports,
+    why_smartctl_unusable,
+    why_unreadable,
+)
 from plasmatui.storage.zfs import pool_survives
 from plasmatui.text import is_clean
 
@@ -31,7 +39,7 @@ def scsi(asc, ascq):
 
 
 def read(body, status=0):
-    return report_of(Device("/dev/sda"), Completed(status, json.dumps(body).encode()))
+    return parse_report(SmartDevice("/dev/sda"), Completed(status, json.dumps(body).encode()))
 
 
 @pytest.mark.parametrize(
@@ -65,33 +73,33 @@ def test_verdict(body, condition):
 
 def test_a_disk_that_sleeps_is_not_woken():
     report = read({"smartctl": {"messages": [{"string": "Device is in STANDBY mode, exit(2)"}]}}, status=2)
-    assert report.answer is Answer.ASLEEP
-    assert "-n standby" in " ".join(Device("/dev/sda").argv)
+    assert report.answer is SmartAnswer.ASLEEP
+    assert "-n standby" in " ".join(SmartDevice("/dev/sda").smartctl_argv)
 
 
 @pytest.mark.parametrize("output", [b"", b"[]", b'{"smart_status": 7, "smartctl": {"messages": [1]}}', b"[" * 10**5])
 def test_output_that_is_not_understood_is_no_verdict(output):
-    assert report_of(Device("/dev/sda"), Completed(0, output)).answer is Answer.NO_STATUS
+    assert parse_report(SmartDevice("/dev/sda"), Completed(0, output)).answer is SmartAnswer.NO_STATUS
 
 
 def test_a_firmware_s_text_stays_text():
     output = b'{"model_name": "A\\u001b[31m\\nB\xff", "smart_status": {"passed": true}}'
-    health = report_of(Device("/dev/sda"), Completed(0, output)).health
+    health = parse_report(SmartDevice("/dev/sda"), Completed(0, output)).health
     assert (health.condition, is_clean(health.model)) == ("ok", True)
 
 
 def test_the_scan_gives_disks_behind_controllers_and_no_options():
     found = [("/dev/sda", "scsi"), ("/dev/bus/0", "megaraid,3"), ("--smart=off", "sat"), ("/dev/sdb", "-t")]
     devices = parse_scan(json.dumps({"devices": [{"name": name, "type": kind} for name, kind in found]}).encode())
-    assert devices == [Device("/dev/sda"), Device("/dev/bus/0", "megaraid,3")]
+    assert devices == [SmartDevice("/dev/sda"), SmartDevice("/dev/bus/0", "megaraid,3")]
     assert parse_scan(b'{"smartctl": {}}') == []
     assert parse_scan(b"UNRECOGNIZED OPTION: json") is None
 
 
 def test_smartctl_needs_root():
-    assert why_unusable(Completed(0, b"/bin/smartctl\n0\n")) is None
-    assert "root" in why_unusable(Completed(0, b"/bin/smartctl\n1000\n"))
-    assert "pkgs.smartmontools" in why_unusable(Completed(1, b""))
+    assert why_smartctl_unusable(Completed(0, b"/bin/smartctl\n0\n")) is None
+    assert "root" in why_smartctl_unusable(Completed(0, b"/bin/smartctl\n1000\n"))
+    assert "pkgs.smartmontools" in why_smartctl_unusable(Completed(1, b""))
 
 
 @pytest.mark.parametrize(
@@ -106,7 +114,7 @@ def test_smartctl_needs_root():
     ],
 )
 def test_whether_an_array_outlives_a_member(array, count, survives):
-    assert md_without(f"md0 : active {array}\n      100 blocks {count}\n", "sda1").survives is survives
+    assert md_array_without(f"md0 : active {array}\n      100 blocks {count}\n", "sda1").survives is survives
 
 
 POOL = """\
@@ -137,15 +145,15 @@ def test_what_a_disk_holds():
         {"name": "sda4", "fstype": "btrfs", "uuid": "u"},
     ]
     listed = [{"name": "sda", "serial": "S1", "children": parts}, {"name": "sdb", "uuid": "u", "mountpoint": "/srv"}]
-    layout = disk_contents.Layout(
-        msgspec.convert(listed, tuple[disk_contents._Block, ...]),
+    layout = disk_contents.StorageLayout(
+        msgspec.convert(listed, tuple[disk_contents._LsblkDevice, ...]),
         "md0 : active raid1 sda3[0] sdc3[1]\n  9 blocks [2/2] [UU]\n",
         POOL,
         {"/srv": "Data, RAID0: total=1GiB\nMetadata, RAID1: total=1GiB\n"},
     )
-    text = layout.contents(DiskHealth("sda", serial="S1")).text
+    text = layout.contents_of(DiskHealth("sda", serial="S1")).description
     assert text == "it holds the pool tank, / (a mirror covers it) and /boot, /srv (no mirror covers it)"
-    assert "only its controller knows" in layout.contents(DiskHealth("bus/0 megaraid,1", serial="S2")).text
+    assert "only its controller knows" in layout.contents_of(DiskHealth("bus/0 megaraid,1", serial="S2")).description
 
 
 @pytest.mark.parametrize(("bits", "wear", "expected"), [(0x04, 100, True), (0x04, 99, False), (0x05, 100, False)])
@@ -158,8 +166,10 @@ def test_reallocated_sectors_count_only_on_a_hard_disk(rate, reallocated):
     sata = ata(
         (5, "Reallocated_Sector_Ct", 9, ""), (197, "Current_Pending_Sector", 1, ""), (9, "Power_On_Hours", 5, "")
     )
-    assert read({**sata, "rotation_rate": rate}).counts == {"pending sectors": 1, **reallocated}
-    assert read({**nvme(media_errors=-1), "scsi_grown_defect_list": 9, "rotation_rate": rate}).counts == reallocated
+    assert read({**sata, "rotation_rate": rate}).damage_counts == {"pending sectors": 1, **reallocated}
+    assert (
+        read({**nvme(media_errors=-1), "scsi_grown_defect_list": 9, "rotation_rate": rate}).damage_counts == reallocated
+    )
 
 
 def test_failed_status_names_only_the_attributes_that_fail_now():
@@ -169,10 +179,10 @@ def test_failed_status_names_only_the_attributes_that_fail_now():
 
 async def test_disk_that_hangs_costs_only_its_answer_and_a_lost_login_is_an_error():
     host = AsyncMock(**{"run.side_effect": [CommandError("ssh-timeout", ""), CommandError("ssh-lost", "")]})
-    (hung,) = await ask_disks(host, [Device("/dev/sda")])
-    assert (hung.answer, why_unreadable([hung])) == (Answer.NONE, None)
+    (hung,) = await read_disk_reports(host, [SmartDevice("/dev/sda")])
+    assert (hung.answer, why_unreadable([hung])) == (SmartAnswer.TIMED_OUT, None)
     with pytest.raises(CommandError):
-        await ask_disks(host, [Device("/dev/sda")])
+        await read_disk_reports(host, [SmartDevice("/dev/sda")])
 
 
 def test_disk_without_a_status_is_a_problem_only_if_no_other_has_one():

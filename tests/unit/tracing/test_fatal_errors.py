@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from plasmatui.engine.bundle.stacks import stack_traces
+from plasmatui.engine.bundle.stacks import collect_stack_traces
 
 FATAL_ERROR = """\
 Fatal Python error: Segmentation fault
@@ -24,6 +24,6 @@ def entry(days_ago, text):
 def test_fatal_error_is_dated_by_the_next_entry_and_has_only_its_stack(tmp_path, next_start, is_recent):
     log = tmp_path / "engine.log"
     log.write_text(entry(3, "private") + FATAL_ERROR + ("" if next_start is None else entry(next_start, "private")))
-    stacks = stack_traces(log, time.time() - 3600)
+    stacks = collect_stack_traces(log, time.time() - 3600)
     assert ("Segmentation fault" in stacks, "line 57 in read_record" in stacks) == (is_recent, is_recent)
     assert "private" not in stacks

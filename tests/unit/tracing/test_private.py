@@ -9,9 +9,9 @@ import pytest
 from plasmatui.base import masking
 from plasmatui.engine.bundle.diagnostics import _without_unknown_arguments
 from plasmatui.engine.bundle.public_fields import public_json, unlisted_fields
-from plasmatui.engine.bundle.user_output import OUTPUT_WITHHELD, without_arguments, without_own_lines
+from plasmatui.engine.bundle.user_output import OUTPUT_WITHHELD_TEXT, without_command_arguments, without_user_log_lines
 from plasmatui.engine.trace import private_texts
-from plasmatui.engine.trace.recent_exchanges import TraceKeeper
+from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
 from plasmatui.model.exchange import Exchange
@@ -84,34 +84,34 @@ def test_only_secret_options_of_nix_are_withheld():
 async def test_quotations_outlive_the_engine(tmp_path, monkeypatch):
     paths = engine_paths(tmp_path / "inventory.yaml")
     paths.state.mkdir(parents=True)
-    keeper = TraceKeeper(paths, lambda *_: None)
+    keeper = RecentExchanges(paths, lambda *_: None)
     keeper.start()
     masking.add("known-one")
     line = private.command(("plug", "known-one", *PLUG))
     await keeper.close()
     assert "known-one" not in (paths.state / private_texts.QUOTATIONS_FILE).read_text()
     monkeypatch.setattr(private, "_known", private._Known())
-    assert private_texts.load(paths.state) == keeper.known_since
+    assert private_texts.load_quotations(paths.state) == keeper.user_commands_known_since
     assert "hunter2" not in private.withhold(line)
 
 
 async def test_forgetting_quotations_moves_the_time_since_which_they_are_known(tmp_path, monkeypatch):
     monkeypatch.setattr(private, "MAX_QUOTATIONS", 4)
-    keeper = TraceKeeper(engine_paths(tmp_path / "inventory.yaml"), lambda *_: None)
+    keeper = RecentExchanges(engine_paths(tmp_path / "inventory.yaml"), lambda *_: None)
     keeper.start()
-    keeper.known_since = 1.0
+    keeper.user_commands_known_since = 1.0
     for number in range(4):
         private.command(("plug", str(number)))
-    assert keeper.known_since == 1.0
+    assert keeper.user_commands_known_since == 1.0
     private.command(("plug", "more"))
     await keeper.close()
-    assert keeper.known_since > 1.0
+    assert keeper.user_commands_known_since > 1.0
     assert len(private.quotations()) == 2
 
 
 def test_record_of_an_older_version_keeps_only_its_programs():
     _, row = operation(step("plug", 1, 2))
-    assert without_arguments(row).steps[0].command == "plug (withheld)"
+    assert without_command_arguments(row).steps[0].command == "plug (withheld)"
 
 
 NIX = "/bin/nix --extra-experimental-features 'nix-command flakes'"
@@ -174,9 +174,9 @@ def test_released_keys_stay_where_their_values_are_withheld():
 )
 def test_log_loses_only_what_a_hook_may_have_printed(steps, kept):
     log = "".join(f"{second}.500 line {second}\n" for second in range(1, 8))
-    lines = without_own_lines(log, *operation(*steps)).splitlines()
+    lines = without_user_log_lines(log, *operation(*steps)).splitlines()
     assert [int(line[-1]) for line in lines if " line " in line] == kept
-    assert any(line.endswith(OUTPUT_WITHHELD) for line in lines)
+    assert any(line.endswith(OUTPUT_WITHHELD_TEXT) for line in lines)
 
 
 def test_versions_of_programs(tmp_path):

@@ -2,13 +2,13 @@
 
 import pytest
 
-from plasmatui.remote.channel import Collected
+from plasmatui.remote.channel import OutputCollector
 from plasmatui.remote.tracing import traced_program
 
 
 @pytest.mark.parametrize(("has_input", "recorded"), [(True, b""), (False, b"printed")])
 async def test_output_is_recorded_only_without_input(has_input, recorded):
-    output = Collected(100)
+    output = OutputCollector(100)
     async with traced_program("n1", ("tee",), output, has_input=has_input) as record:
         output(b"printed", False)
     assert record.output == recorded

@@ -7,17 +7,17 @@ import logging
 import pytest
 
 from plasmatui.base import masking
-from plasmatui.engine.bundle.stacks import stack_traces
-from plasmatui.engine.trace.buffer import Buffer, size_of
-from plasmatui.engine.trace.masking import exchange_of
-from plasmatui.engine.trace.recent_exchanges import TraceKeeper
+from plasmatui.engine.bundle.stacks import collect_stack_traces
+from plasmatui.engine.trace.buffer import ExchangeBuffer, estimate_bytes
+from plasmatui.engine.trace.masking import to_masked_exchange
+from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.model.access import role_of_request
 from plasmatui.model.exchange import AskTrace, FollowTrace
 from plasmatui.model.words import Role
 from plasmatui.nix.disks.disks import LSBLK_ARGV
-from plasmatui.nix.hardware import HARDWARE_ARGV
-from plasmatui.nix.raid_status import MD_ARGV
-from plasmatui.nix.running_network import NETWORK_ARGV
+from plasmatui.nix.hardware import READ_HARDWARE_ARGV
+from plasmatui.nix.raid_status import MDSTAT_ARGV
+from plasmatui.nix.running_network import READ_NETWORK_ARGV
 from plasmatui.paths import engine_paths
 from plasmatui.remote.facts import FACTS_ARGV
 from plasmatui.trace import files, recording, surprises, traced
@@ -55,11 +55,12 @@ def answered(record, output, status=0):
 )
 def test_output_that_may_hold_unknown_secrets_is_not_recorded(record):
     assert "private" not in repr(answered(record, b"private"))
-    assert exchange_of(record).omitted == len("private")
+    assert to_masked_exchange(record).omitted == len("private")
 
 
 @pytest.mark.parametrize(
-    "argv", [LSBLK_ARGV, FACTS_ARGV, NETWORK_ARGV, MD_ARGV, HARDWARE_ARGV, ("systemctl", "is-active", "sshd")]
+    "argv",
+    [LSBLK_ARGV, FACTS_ARGV, READ_NETWORK_ARGV, MDSTAT_ARGV, READ_HARDWARE_ARGV, ("systemctl", "is-active", "sshd")],
 )
 def test_facts_about_a_machine_are_recorded(argv):
     assert answered(traced.ssh("n1", argv), b"fact").output == b"fact"
@@ -74,7 +75,7 @@ def test_withheld_command_leaves_only_its_label():
 def test_masked_json_stays_valid():
     masking.add('known "one"')
     body = {"Password": None, "SNMP": {"CommunityStrings": ["unknown"]}, "Name": 'a known "one"', "Odd": "\ud800"}
-    exchange = exchange_of(answered(traced.redfish("n1", "GET", "/", None), json.dumps(body).encode()))
+    exchange = to_masked_exchange(answered(traced.redfish("n1", "GET", "/", None), json.dumps(body).encode()))
     stars = masking.STARS
     expected = {"Password": None, "SNMP": {"CommunityStrings": [stars]}, "Name": f"a {stars}", "Odd": "?"}
     assert json.loads(exchange.output) == expected
@@ -82,21 +83,23 @@ def test_masked_json_stays_valid():
 
 def test_secret_is_masked_in_ipmi_data_and_at_a_cut():
     masking.add("Factory-Secret-1")
-    fru = exchange_of(answered(traced.ipmi("n1", 0x0A, 0x11, b""), b"\xffFactory-Secret-1"))
+    fru = to_masked_exchange(answered(traced.ipmi("n1", 0x0A, 0x11, b""), b"\xffFactory-Secret-1"))
     assert bytes.fromhex(fru.output) == b"\xff********"
-    cut = exchange_of(answered(traced.ssh("n1", ("ls",)), b"." * (MAX_OUTPUT - 14) + b"Factory-Secret-1"))
+    cut = to_masked_exchange(answered(traced.ssh("n1", ("ls",)), b"." * (MAX_OUTPUT - 14) + b"Factory-Secret-1"))
     assert "Factory" not in cut.output
 
 
 def test_printed_answer_has_no_control_sequences():
-    assert Transcript().text(exchange_of(answered(traced.ssh("n1", ("ls",)), b"\x1b[2Jfile"))).endswith("  < file")
+    assert (
+        Transcript().text(to_masked_exchange(answered(traced.ssh("n1", ("ls",)), b"\x1b[2Jfile"))).endswith("  < file")
+    )
 
 
 async def test_the_answer_behind_an_error_is_marked_and_neither_a_routine_refusal_nor_a_cancelled_poll():
     transcript, lines = Transcript(), []
 
     def listener(record):
-        lines.extend(transcript.text(exchange_of(record)).splitlines())
+        lines.extend(transcript.text(to_masked_exchange(record)).splitlines())
 
     recording.subscribe(listener)
     with pytest.raises(asyncio.CancelledError), traced.ipmi("n1", 0x00, 0x01, b""):
@@ -111,7 +114,7 @@ async def test_the_answer_behind_an_error_is_marked_and_neither_a_routine_refusa
 
 
 def test_busy_nodes_and_frequent_requests_displace_nothing_else():
-    buffer = Buffer(50_000)
+    buffer = ExchangeBuffer(50_000)
     buffer.add(answered(traced.ssh("quiet", ("lsblk",)), b"disks"))
     for number in range(500):
         buffer.add(answered(traced.ssh("quiet", ("uptime",)), b"%d" % number))
@@ -119,11 +122,11 @@ def test_busy_nodes_and_frequent_requests_displace_nothing_else():
         buffer.add(answered(traced.ssh("busy", ("ls", str(number))), b"x" * 1000))
     kept = [(each.output, each.count) for each in buffer.records(["quiet"])]
     assert kept == [(b"disks", 1), (b"497", 1), (b"498", 1), (b"499", 1), (b"", 500)]
-    assert sum(map(size_of, buffer.records())) == buffer.size <= 50_000
+    assert sum(map(estimate_bytes, buffer.records())) == buffer.total_bytes <= 50_000
 
 
 async def test_polls_displace_neither_a_command_nor_a_surprise(tmp_path):
-    keeper = TraceKeeper(engine_paths(tmp_path / "inventory.yaml"), lambda *_: None)
+    keeper = RecentExchanges(engine_paths(tmp_path / "inventory.yaml"), lambda *_: None)
     keeper.start()
     with caused_by(Cause(client=1)):
         answered(traced.ssh("n1", ("uptime",)), b"asked")
@@ -139,7 +142,7 @@ async def test_polls_displace_neither_a_command_nor_a_surprise(tmp_path):
 def test_stored_file_is_bounded_and_tolerates_damage(tmp_path):
     path = tmp_path / files.TRACE_FILE
     path.write_bytes(b'{"begin\n\xff\n')
-    large = exchange_of(answered(traced.ssh("n1", ("ls",)), b"x" * 200_000))
+    large = to_masked_exchange(answered(traced.ssh("n1", ("ls",)), b"x" * 200_000))
     files.append(path, [large] * 20)
     assert files.read(path) == [large] * 9
 
@@ -150,7 +153,7 @@ def test_logged_stack_has_the_type_and_not_the_message(tmp_path):
     entry = logging.makeLogRecord({"msg": "request failed", "exc_info": (error.type, error.value, error.tb)})
     log = tmp_path / "engine.log"
     log.write_text(f"{logging.Formatter('%(asctime)s %(message)s').format(entry)}\n" * 2)
-    stacks = stack_traces(log, entry.created)
+    stacks = collect_stack_traces(log, entry.created)
     assert stacks.count("KeyError") == 1
     assert "private" not in stacks
 

@@ -34,8 +34,8 @@ class Boot:
             boots=SimpleNamespace(unfollowed_offers=self.offers.unfollowed),
             state=lambda _: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: None)),
         )
-        work = SimpleNamespace(node="node01", site=site, tell=self.told.append, log=id, progress=id)
-        self.watch = firewall.FirewallWatch(work, self.now)
+        work = SimpleNamespace(node="node01", site=site, record_event=self.told.append, log=id, show_progress=id)
+        self.watch = firewall.FirewallMonitor(work, self.now)
 
     def log(self, *lines):
         for line in lines:
@@ -64,17 +64,17 @@ def test_an_unknown_card_raises_the_finding_until_a_request_arrives(monkeypatch)
     assert (
         "firewall on this host probably drops the requests. Open UDP 69 and 4011, and TCP 8081" in raised.finding.remedy
     )
-    assert boot.watch.explain(NodeFailedError("no-dhcp-answer", "")).id == firewall.FINDING
-    assert boot.watch.explain(NodeFailedError("secure-boot-refused", "")).id == "secure-boot-refused"
+    assert boot.watch.refine_error(NodeFailedError("no-dhcp-answer", "")).id == firewall.NOTHING_AFTER_OFFER_FINDING
+    assert boot.watch.refine_error(NodeFailedError("secure-boot-refused", "")).id == "secure-boot-refused"
     boot.log(LOADER)
-    assert boot.told[1:] == [FindingCleared(firewall.FINDING)]
+    assert boot.told[1:] == [FindingCleared(firewall.NOTHING_AFTER_OFFER_FINDING)]
 
 
 def test_the_order_fails_if_its_own_ipxe_does_not_reach_http(monkeypatch):
     boot = Boot(monkeypatch, (MAC,))
     boot.log(*PROXY, LOADER, *TO_IPXE, "sent /usr/lib/ipxe/snponly.efi to 192.168.122.51")
     with pytest.raises(NodeFailedError, match="Open TCP 8081 on virbr0"):
-        boot.wait(firewall.OWN_CARD_LIMIT)
+        boot.wait(firewall.OWN_NIC_TIMEOUT)
 
 
 @pytest.mark.parametrize(

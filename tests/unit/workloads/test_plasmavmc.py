@@ -22,7 +22,7 @@ def status_of(workloads_of, monkeypatch):
             body = {"status": "healthy", **health} if path == "/health" else {"vms": vms}
             return Answer(node, service, 200, body, True, 0.0)
 
-        async def run(argv, limit):
+        async def run(argv, timeout):
             return Completed(0, units)
 
         monkeypatch.setattr(ClusterClients, "ask", ask)

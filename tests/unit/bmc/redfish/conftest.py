@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from plasmatui.bmc.redfish.controller import RedfishController
-from plasmatui.bmc.redfish.sessions import Sessions
+from plasmatui.bmc.redfish.sessions import SharedSessions
 from plasmatui.bmc.redfish.tls import TlsContexts
 from tests.unit.bmc.redfish.stub import Certificate, Stub, make_certificate, serving
 
@@ -35,7 +35,7 @@ async def make(stub: Stub, certificate: Certificate) -> AsyncIterator[Make]:
     made: list[RedfishController] = []
 
     def one(
-        verify: bool | str | None = None, ipmi: Any = None, sessions: Sessions | None = None, **changes: Any
+        verify: bool | str | None = None, ipmi: Any = None, sessions: SharedSessions | None = None, **changes: Any
     ) -> RedfishController:
         target = stub.target(certificate.pin if verify is None else verify, **changes)
         made.append(RedfishController(target, tls=tls, sessions=sessions, ipmi=ipmi))

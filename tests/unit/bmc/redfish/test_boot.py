@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.redfish.boot import ENABLED, MODE, TARGET, Override, changes
+from plasmatui.bmc.redfish.boot import ENABLED_PROPERTY, MODE_PROPERTY, TARGET_PROPERTY, BootOverride, candidate_patches
 from plasmatui.model.bmc import BootDevice, Device
 from tests.unit.bmc.redfish.conftest import Make
 from tests.unit.bmc.redfish.stub import SYSTEM, Asked, Reply, Stub, error
@@ -97,7 +97,7 @@ async def test_a_strict_bmc_gets_disabled_alone(stub: Stub, make: Make) -> None:
 
     stub.on("PATCH", SYSTEM, patch)
     await make().set_boot_device(BootDevice(Device.NONE))
-    assert stub.asked[-1].body["Boot"] == {ENABLED: "Disabled", MODE: "UEFI"}
+    assert stub.asked[-1].body["Boot"] == {ENABLED_PROPERTY: "Disabled", MODE_PROPERTY: "UEFI"}
 
 
 # --- BMCs that take less than others -------------------------------------------------------------------------------
@@ -116,19 +116,19 @@ class Picky:
             info = {"MessageId": "iLO.2.14.PropertyNotWritableOrUnknown", "MessageArgs": [self.named]}
             return Reply(400, {"error": {"@Message.ExtendedInfo": [info]}})
         if self.default:
-            change = {MODE: self.default, **change}
+            change = {MODE_PROPERTY: self.default, **change}
         self.stub.system["Boot"].update(change)
         return Reply(200, {})
 
 
 @pytest.mark.parametrize("mode", ["UEFI", "Legacy"])
 async def test_the_mode_stays_where_a_change_without_it_resets_it(stub: Stub, make: Make, mode: str) -> None:
-    stub.system["Boot"][MODE] = mode
+    stub.system["Boot"][MODE_PROPERTY] = mode
     Picky(stub, default="Legacy" if mode == "UEFI" else "UEFI")
     controller = make()
     for boot in (PXE, BootDevice(Device.DISK, persistent=True), NONE):
         await controller.set_boot_device(boot)
-        assert stub.system["Boot"][MODE] == mode
+        assert stub.system["Boot"][MODE_PROPERTY] == mode
         found = await controller.boot_device()
         assert found == BootDevice(boot.device, boot.persistent, uefi=mode == "UEFI")
 
@@ -137,7 +137,7 @@ async def test_the_mode_stays_where_a_change_without_it_resets_it(stub: Stub, ma
 async def test_a_mode_that_is_read_only_is_left_out_when_it_is_so_already(
     stub: Stub, make: Make, uefi: bool | None
 ) -> None:
-    Picky(stub, lambda change: MODE in change, named=MODE)
+    Picky(stub, lambda change: MODE_PROPERTY in change, named=MODE_PROPERTY)
     controller = make()
     await controller.set_boot_device(BootDevice(Device.PXE, uefi=uefi))
     assert await controller.boot_device() == BootDevice(Device.PXE, uefi=True)
@@ -146,14 +146,14 @@ async def test_a_mode_that_is_read_only_is_left_out_when_it_is_so_already(
 
 
 async def test_a_mode_that_is_read_only_and_another_is_refused_in_words(stub: Stub, make: Make) -> None:
-    Picky(stub, lambda change: MODE in change, named=MODE)
+    Picky(stub, lambda change: MODE_PROPERTY in change, named=MODE_PROPERTY)
     with pytest.raises(BmcError, match=r"mode is UEFI and cannot be changed by the BMC\. Choose BIOS in the") as caught:
         await make().set_boot_device(BootDevice(Device.PXE, uefi=False))
     assert caught.value.id == "rejected"
-    assert stub.system["Boot"][TARGET] == "None"
+    assert stub.system["Boot"][TARGET_PROPERTY] == "None"
     # The way to the setup, where the mode is changed, must stay open.
     await make().set_boot_device(BootDevice(Device.BIOS, uefi=False))
-    assert stub.system["Boot"][TARGET] == "BiosSetup"
+    assert stub.system["Boot"][TARGET_PROPERTY] == "BiosSetup"
 
 
 async def test_another_refusal_stays_the_bmcs_own(stub: Stub, make: Make) -> None:
@@ -165,16 +165,16 @@ async def test_another_refusal_stays_the_bmcs_own(stub: Stub, make: Make) -> Non
 @pytest.mark.parametrize(
     "refuses",
     [
-        lambda change: MODE not in change,
-        lambda change: MODE in change or len(change) > 1,
-        lambda change: MODE in change,
-        lambda change: change.get(ENABLED) == "Disabled",
-        lambda change: change.get(ENABLED) == "Disabled" or MODE in change,
+        lambda change: MODE_PROPERTY not in change,
+        lambda change: MODE_PROPERTY in change or len(change) > 1,
+        lambda change: MODE_PROPERTY in change,
+        lambda change: change.get(ENABLED_PROPERTY) == "Disabled",
+        lambda change: change.get(ENABLED_PROPERTY) == "Disabled" or MODE_PROPERTY in change,
     ],
     ids=["wants the mode", "Disabled alone", "refuses the mode", "knows no Disabled", "nor a mode"],
 )
 async def test_every_bmc_can_clear_its_override(stub: Stub, make: Make, refuses: Any) -> None:
-    stub.system["Boot"].update({TARGET: "Pxe", ENABLED: "Continuous"})
+    stub.system["Boot"].update({TARGET_PROPERTY: "Pxe", ENABLED_PROPERTY: "Continuous"})
     Picky(stub, refuses)
     controller = make()
     await controller.set_boot_device(NONE)
@@ -184,7 +184,7 @@ async def test_every_bmc_can_clear_its_override(stub: Stub, make: Make, refuses:
 
 
 async def test_what_is_not_listed_is_not_tried(stub: Stub, make: Make) -> None:
-    lists = f"{ENABLED}@Redfish.AllowableValues", f"{MODE}@Redfish.AllowableValues"
+    lists = f"{ENABLED_PROPERTY}@Redfish.AllowableValues", f"{MODE_PROPERTY}@Redfish.AllowableValues"
     stub.system["Boot"].update({lists[0]: ["Once"], lists[1]: ["UEFI"]})
     controller = make()
     with pytest.raises(BmcError, match="for the next boot only"):
@@ -193,7 +193,7 @@ async def test_what_is_not_listed_is_not_tried(stub: Stub, make: Make) -> None:
         await controller.set_boot_device(BootDevice(Device.PXE, uefi=False))
     assert stub.seen("PATCH") == []
     await controller.set_boot_device(NONE)
-    assert [one.body["Boot"][ENABLED] for one in stub.seen("PATCH")] == ["Once"]
+    assert [one.body["Boot"][ENABLED_PROPERTY] for one in stub.seen("PATCH")] == ["Once"]
 
 
 async def test_a_user_who_may_not_is_not_asked_for_again(stub: Stub, make: Make) -> None:
@@ -213,5 +213,5 @@ async def test_a_user_who_may_not_is_not_asked_for_again(stub: Stub, make: Make)
     ],
 )
 def test_the_quirk_usb_cd_changes_only_a_boot_from_cd(device, targets, sent) -> None:
-    ways = changes(BootDevice(device), Override(targets=targets, usb_cd=True))
-    assert {way["Boot"][TARGET] for way in ways} == {sent}
+    ways = candidate_patches(BootDevice(device), BootOverride(allowed_targets=targets, prefers_usb_cd=True))
+    assert {way["Boot"][TARGET_PROPERTY] for way in ways} == {sent}

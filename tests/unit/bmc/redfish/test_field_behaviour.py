@@ -105,7 +105,7 @@ async def test_cycle_that_cannot_switch_on_says_that_the_machine_is_off(server, 
         began = time.time()
         with pytest.raises(BmcError, match=r"tried \d+ times .* was left off") as caught:
             await node.bmc.order_power(PowerAction.CYCLE)
-        assert retries.RETRY_FOR - 5 < time.time() - began < retries.RETRY_FOR + 5
+        assert retries.RETRY_TIMEOUT - 5 < time.time() - began < retries.RETRY_TIMEOUT + 5
     assert caught.value.id == "left-off"
 
 

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.engine.trace.masking import exchange_of
+from plasmatui.engine.trace.masking import to_masked_exchange
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power
 from plasmatui.trace import files, recording
@@ -25,7 +25,7 @@ async def exchanges():
     found = []
 
     def listener(record):
-        found.append(exchange_of(record))
+        found.append(to_masked_exchange(record))
 
     recording.subscribe(listener)
     yield found

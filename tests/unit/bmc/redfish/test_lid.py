@@ -19,7 +19,7 @@ async def test_only_the_own_chassis_of_a_running_machine_shows_what_is_usual(stu
     stub.resources[ENCLOSURE] = {"PhysicalSecurity": {"IntrusionSensor": "Normal"}}
     usual = {}
     target = replace(stub.target(certificate.pin), node="n1")
-    bmc = RedfishController(target, tls=TlsContexts(), on_running_flags=usual.__setitem__)
+    bmc = RedfishController(target, tls=TlsContexts(), on_chassis_flags=usual.__setitem__)
     try:
         await bmc.power()
         await bmc.sensors()

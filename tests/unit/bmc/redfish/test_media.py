@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.redfish.boot import TARGET
+from plasmatui.bmc.redfish.boot import TARGET_PROPERTY
 from plasmatui.model.bmc import BootDevice, Device
 from tests.unit.bmc.redfish.conftest import Make
 from tests.unit.bmc.redfish.stub import SYSTEM, Asked, Reply, Stub, error
@@ -21,7 +21,7 @@ FROM_ISO = BootDevice(Device.CD, image=ISO)
 def drives(stub: Stub, actions: bool = True, targets: tuple[str, ...] = ("Pxe", "Cd"), **discs: dict[str, Any]) -> None:
     stub.resources[MANAGER] = {"VirtualMedia": {"@odata.id": MEDIA}}
     stub.resources[MEDIA] = {"Members": [{"@odata.id": f"{MEDIA}/{name}"} for name in discs]}
-    stub.system["Boot"][f"{TARGET}@Redfish.AllowableValues"] = list(targets)
+    stub.system["Boot"][f"{TARGET_PROPERTY}@Redfish.AllowableValues"] = list(targets)
     for name, fields in discs.items():
         path = f"{MEDIA}/{name}"
         verbs = ("InsertMedia", "EjectMedia") if actions else ()
@@ -36,7 +36,7 @@ async def test_an_image_is_put_in_and_booted(stub: Stub, make: Make) -> None:
     await make().set_boot_device(FROM_ISO)
     (asked,) = stub.seen("POST", f"{MEDIA}/Cd/Actions/InsertMedia")
     assert asked.body == {"Image": ISO}
-    assert stub.system["Boot"][TARGET] == "Cd"
+    assert stub.system["Boot"][TARGET_PROPERTY] == "Cd"
 
 
 async def test_a_free_drive_goes_first_and_a_full_one_is_emptied(stub: Stub, make: Make) -> None:
@@ -61,7 +61,7 @@ async def test_what_the_bmc_asks_for_is_added(stub: Stub, make: Make) -> None:
     stub.on("POST", f"{MEDIA}/Cd/Actions/InsertMedia", picky)
     await make().set_boot_device(FROM_ISO)
     assert stub.seen("POST", f"{MEDIA}/Cd/Actions/InsertMedia")[-1].body["TransferProtocolType"] == "HTTP"
-    assert stub.system["Boot"][TARGET] == "UsbCd"
+    assert stub.system["Boot"][TARGET_PROPERTY] == "UsbCd"
     assert (await make().boot_device()) == BootDevice(Device.CD, uefi=True)
 
 
@@ -102,10 +102,10 @@ async def test_an_image_that_the_bmc_cannot_fetch_in_the_background(stub: Stub, 
 async def test_only_the_named_image_is_ejected(stub: Stub, make: Make) -> None:
     other = {"Inserted": True, "Image": "http://10.0.10.1/live-system.iso"}
     drives(stub, Cd1=other, Cd2={"Inserted": True, "ImageName": "installer.iso"})
-    stub.system["Boot"] |= {TARGET: "Pxe", "BootSourceOverrideEnabled": "Once"}
+    stub.system["Boot"] |= {TARGET_PROPERTY: "Pxe", "BootSourceOverrideEnabled": "Once"}
     await make().set_boot_device(BootDevice(Device.NONE, image=ISO))
     assert [bool(stub.seen("POST", f"{MEDIA}/{name}/Actions/EjectMedia")) for name in ("Cd1", "Cd2")] == [False, True]
-    assert stub.system["Boot"][TARGET] == "Pxe"
+    assert stub.system["Boot"][TARGET_PROPERTY] == "Pxe"
 
 
 IMPORT = f"{MANAGER}/Actions/Oem/EID_674_Manager.ImportSystemConfiguration"
@@ -148,7 +148,7 @@ async def test_dell_gets_its_own_call(stub: Stub, make: Make, model, firmware, a
 async def test_idrac_9_since_firmware_6_takes_the_standard_override(stub: Stub, make: Make) -> None:
     idrac(stub, "15G Monolithic", "7.10.30.00")
     await make().set_boot_device(FROM_ISO)
-    assert (stub.system["Boot"][TARGET], stub.seen("POST", IMPORT)) == ("Cd", [])
+    assert (stub.system["Boot"][TARGET_PROPERTY], stub.seen("POST", IMPORT)) == ("Cd", [])
 
 
 async def test_dell_s_job_fails_the_order_unless_the_device_was_set_already(stub: Stub, make: Make) -> None:
@@ -175,7 +175,7 @@ async def test_an_ilo_4_inserts_and_ejects_with_its_maker_s_actions(stub: Stub, 
 async def test_an_iso_that_a_person_attached_is_booted_and_stays(stub: Stub, make: Make) -> None:
     drives(stub, Cd={"Inserted": True, "ImageName": "installer.iso", "ConnectedVia": "Applet"})
     await make().set_boot_device(FROM_ISO)
-    assert stub.system["Boot"][TARGET] == "Cd"
+    assert stub.system["Boot"][TARGET_PROPERTY] == "Cd"
     await make().set_boot_device(BootDevice(Device.NONE, image=ISO))
     assert not any(stub.seen("POST", f"{MEDIA}/Cd/Actions/{verb}Media") for verb in ("Insert", "Eject"))
 
@@ -203,7 +203,7 @@ async def test_a_bmc_that_takes_no_url_keeps_a_person_s_medium(stub, make, file,
         with pytest.raises(BmcError, match=r"holds other\.iso.*plasmatui bootdev cd"):
             await bmc.set_boot_device(FROM_ISO)
         await bmc.set_boot_device(BootDevice(Device.CD))
-    assert stub.system["Boot"][TARGET] == "Cd"
+    assert stub.system["Boot"][TARGET_PROPERTY] == "Cd"
     await bmc.set_boot_device(BootDevice(Device.NONE, image=ISO))
     assert not stub.seen("POST", f"{MEDIA}/Cd/Actions/EjectMedia")
 
@@ -215,4 +215,4 @@ async def test_an_image_from_another_url_is_ejected_from_a_drive_that_must_be_em
         "POST", f"{MEDIA}/Cd/Actions/InsertMedia", lambda _: Reply(204) if stub.seen("POST", ejected) else error(409)
     )
     await make().set_boot_device(FROM_ISO)
-    assert stub.system["Boot"][TARGET] == "Cd"
+    assert stub.system["Boot"][TARGET_PROPERTY] == "Cd"

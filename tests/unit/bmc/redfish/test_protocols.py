@@ -20,7 +20,7 @@ def target(driver: str, port: int) -> BmcTarget:
 
 async def test_an_ipmi_node_whose_bmc_speaks_redfish(stub: Stub, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(protocol_detection.DEFAULT_BMC_PORTS, "redfish", stub.port)
-    assert await protocol_detection.other_keys(target("ipmi", 623)) == "driver: redfish"
+    assert await protocol_detection.suggest_driver_settings(target("ipmi", 623)) == "driver: redfish"
     assert [request.method for request in stub.asked] == ["GET"]
 
 
@@ -32,7 +32,8 @@ async def test_a_redfish_node_that_speaks_old_tls(stub: Stub, certificate: Certi
     server = await asyncio.start_server(stub.serve, "127.0.0.1", 0, ssl=context)
     async with server:
         assert (
-            await protocol_detection.other_keys(target("redfish", server.sockets[0].getsockname()[1])) == "tls: legacy"
+            await protocol_detection.suggest_driver_settings(target("redfish", server.sockets[0].getsockname()[1]))
+            == "tls: legacy"
         )
 
 
@@ -45,17 +46,18 @@ async def test_a_redfish_node_that_speaks_no_tls() -> None:
     server = await asyncio.start_server(plain, "127.0.0.1", 0)
     async with server:
         assert (
-            await protocol_detection.other_keys(target("redfish", server.sockets[0].getsockname()[1])) == "tls: false"
+            await protocol_detection.suggest_driver_settings(target("redfish", server.sockets[0].getsockname()[1]))
+            == "tls: false"
         )
 
 
 async def test_a_redfish_node_whose_bmc_speaks_ipmi(monkeypatch: pytest.MonkeyPatch, unused_tcp_port: int) -> None:
     async with Rack(RackOptions(nodes=1)) as rack:
         entry = rack.nodes["node01"].entry
-        assert await protocol_detection.ipmi(entry.address, entry.port)
-    monkeypatch.setattr(protocol_detection, "LIMIT", 0.2)
-    assert not await protocol_detection.ipmi(entry.address, entry.port)
-    assert await protocol_detection.other_keys(target("redfish", unused_tcp_port)) == ""
+        assert await protocol_detection.probe_ipmi(entry.address, entry.port)
+    monkeypatch.setattr(protocol_detection, "PROBE_TIMEOUT", 0.2)
+    assert not await protocol_detection.probe_ipmi(entry.address, entry.port)
+    assert await protocol_detection.suggest_driver_settings(target("redfish", unused_tcp_port)) == ""
 
 
 async def test_a_bmc_whose_console_comes_over_ssh(monkeypatch: pytest.MonkeyPatch, unused_tcp_port: int) -> None:
@@ -64,10 +66,13 @@ async def test_a_bmc_whose_console_comes_over_ssh(monkeypatch: pytest.MonkeyPatc
         await reader.read()
 
     monkeypatch.setattr(protocol_detection, "DEFAULT_SSH_PORT", unused_tcp_port)
-    monkeypatch.setattr(protocol_detection, "_CONSOLE_PORT", unused_tcp_port)
-    assert await protocol_detection.console_key("127.0.0.1") == ""
+    monkeypatch.setattr(protocol_detection, "_OPENBMC_CONSOLE_PORT", unused_tcp_port)
+    assert await protocol_detection.suggest_console_setting("127.0.0.1") == ""
     server = await asyncio.start_server(greet, "127.0.0.1", unused_tcp_port)
     async with server:
-        assert await protocol_detection.console_key("127.0.0.1") == f"console: {{ssh: bmc, port: {unused_tcp_port}}}"
-        monkeypatch.setattr(protocol_detection, "_CONSOLE_PORT", 1)
-        assert await protocol_detection.console_key("127.0.0.1") == "console: {ssh: bmc}"
+        assert (
+            await protocol_detection.suggest_console_setting("127.0.0.1")
+            == f"console: {{ssh: bmc, port: {unused_tcp_port}}}"
+        )
+        monkeypatch.setattr(protocol_detection, "_OPENBMC_CONSOLE_PORT", 1)
+        assert await protocol_detection.suggest_console_setting("127.0.0.1") == "console: {ssh: bmc}"

@@ -120,7 +120,7 @@ async def test_a_task_for_the_next_start_is_not_waited_for(stub: Stub, make: Mak
     stub.on("PATCH", SYSTEM, Reply(202, {}, {"Location": TASK}))
     stub.resources[TASK] = {"TaskState": "Pending"}
     await make().set_boot_device(PXE)
-    assert len(stub.seen("GET", TASK)) <= tasks.TASK_LIMIT / tasks.TASK_POLL + 1
+    assert len(stub.seen("GET", TASK)) <= tasks.QUEUED_TASK_TIMEOUT / tasks.TASK_POLL_INTERVAL + 1
 
 
 async def test_a_monitor_that_has_gone_was_done(stub: Stub, make: Make) -> None:

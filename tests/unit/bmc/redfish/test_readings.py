@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
 from plasmatui.bmc.redfish import http, parse
 from plasmatui.bmc.redfish.controller import RedfishController
-from plasmatui.bmc.redfish.http import BODY_LIMIT
+from plasmatui.bmc.redfish.http import MAX_BODY_BYTES
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.model.bmc import BootDevice, Device, FruField, SensorReading
 from plasmatui.model.words import Power, PowerAction
@@ -27,7 +27,7 @@ from tests.unit.bmc.redfish.stub import RESET, SYSTEM, Asked, Reply, Stub, error
 CHASSIS = "/redfish/v1/Chassis/1"
 MANAGER = "/redfish/v1/Managers/1"
 LOG = f"{SYSTEM}/LogServices/SEL/Entries"
-LINE = 2 * parse.TEXT_LIMIT
+LINE = 2 * parse.MAX_TEXT_CHARS
 HOSTILE = "\x1b]52;c;ZXZpbA==\x07\x9b31mred\u202e[bold]\r\n\x00" + "x" * 100_000
 
 
@@ -352,7 +352,7 @@ class FakeConsole:
     def __init__(self) -> None:
         self.written = b""
         self.closed = False
-        self.note = ""
+        self.notice = ""
 
     def write(self, data: bytes) -> None:
         self.written += data
@@ -516,7 +516,7 @@ async def test_an_answer_that_is_no_json(stub: Stub, make: Make, raw: bytes) -> 
 
 
 async def test_an_answer_that_is_too_long(stub: Stub, make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http, "BODY_LIMIT", 1024**2)
+    monkeypatch.setattr(http, "MAX_BODY_BYTES", 1024**2)
     stub.on("GET", SYSTEM, Reply(raw=b" " * (1024**2 + 1)))
     with pytest.raises(BmcError, match="longer than 1 MB") as caught:
         await make().power()
@@ -545,7 +545,7 @@ async def test_a_bmc_that_gives_a_resource_only_compressed(stub: Stub, make: Mak
     ("encoding", "raw", "why"),
     [
         ("gzip", b"\x1f\x8b\x00 no gzip", "damaged"),
-        ("gzip", gzip.compress(b" " * (BODY_LIMIT + 1)), "longer than 4 MB"),
+        ("gzip", gzip.compress(b" " * (MAX_BODY_BYTES + 1)), "longer than 4 MB"),
         ("br", b"\x00", "compressed with br"),
     ],
 )
@@ -684,8 +684,8 @@ async def test_whatever_json_comes_nothing_but_bmc_errors_go(
         return httpx.Response(status, headers=headers, stream=httpx.ByteStream(data))
 
     monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", answer)
-    monkeypatch.setattr("plasmatui.bmc.power_cycle.OFF_LIMIT", 0.01)
-    monkeypatch.setattr("plasmatui.bmc.power_cycle.OFF_POLL", 0.01)
+    monkeypatch.setattr("plasmatui.bmc.power_cycle.POWER_OFF_TIMEOUT", 0.01)
+    monkeypatch.setattr("plasmatui.bmc.power_cycle.POWER_OFF_POLL_INTERVAL", 0.01)
     controller = RedfishController(stub.target(False), tls=TlsContexts(), ipmi=Factory())
     calls: list[Callable[[], Any]] = [
         controller.connect,

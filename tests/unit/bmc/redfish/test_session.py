@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.bmc import credentials
 from plasmatui.bmc.controller import BmcError, Controller
-from plasmatui.bmc.redfish.sessions import Sessions
+from plasmatui.bmc.redfish.sessions import SharedSessions
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power, PowerAction
 from tests.unit.bmc.redfish.conftest import Make
@@ -242,7 +242,7 @@ async def test_a_cancelled_call_leaves_the_session_usable(stub: Stub, make: Make
 async def test_close_does_not_wait_for_a_call_that_hangs(
     stub: Stub, make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("plasmatui.bmc.redfish.controller.CLOSE_LIMIT", 0.05)
+    monkeypatch.setattr("plasmatui.bmc.redfish.controller.CLOSE_TIMEOUT", 0.05)
     controller = make()
     await controller.connect()
     reached = asyncio.Event()
@@ -290,7 +290,7 @@ async def test_no_cookie_is_kept(stub: Stub, make: Make) -> None:
 
 
 async def test_blades_with_one_bmc_share_its_session(stub: Stub, make: Make) -> None:
-    sessions = Sessions()
+    sessions = SharedSessions()
     blades = [make(node=f"b{number}", sessions=sessions) for number in range(3)]
     await asyncio.gather(*(blade.power() for blade in blades))
     assert (stub.logins, len(stub.tokens)) == (1, 1)
@@ -307,17 +307,17 @@ async def test_blades_with_one_bmc_share_its_session(stub: Stub, make: Make) -> 
 async def test_blades_try_a_wrong_password_once_together(stub: Stub, make: Make, tmp_path: Path) -> None:
     (file := tmp_path / "password").touch(0o600)
     file.write_text("wrong")
-    sessions = Sessions()
+    sessions = SharedSessions()
     blades = [make(node=f"b{number}", sessions=sessions, password=Secret(file=str(file))) for number in range(8)]
     errors = await asyncio.gather(*(blade.power() for blade in blades), return_exceptions=True)
     assert ([error.id for error in errors], len(stub.seen("POST"))) == (["bmc-auth"] * 8, 1)
     file.write_text(PASSWORD)
-    credentials._fetches.clear()
+    credentials._fetches_by_loop.clear()
     await asyncio.gather(*(blade.power() for blade in reversed(blades)))
 
 
 async def test_machines_with_other_logins_share_none(stub: Stub, make: Make) -> None:
-    sessions = Sessions()
+    sessions = SharedSessions()
     await make(sessions=sessions).power()
     with pytest.raises(BmcError, match="refuses user guest"):
         await make(sessions=sessions, username="guest").power()

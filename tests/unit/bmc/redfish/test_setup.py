@@ -9,8 +9,8 @@ from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.controller import RedfishController
 from plasmatui.bmc.redfish.tls import TlsContexts
-from plasmatui.checks.bios import problems
-from plasmatui.engine.devices import _targets
+from plasmatui.checks.bios import installation_problems
+from plasmatui.engine.devices import _bmc_targets
 from plasmatui.inventory.inventory import InventoryError, Ssh
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
@@ -119,7 +119,7 @@ def test_the_odd_machine_stands_out():
     ],
 )
 def test_needs_by_the_names_of_vendors(settings, problem):
-    found = problems(Bios(settings=settings), "")
+    found = installation_problems(Bios(settings=settings), "")
     assert len(found) == bool(problem)
     assert problem in "".join(found)
 
@@ -134,7 +134,7 @@ def test_needs_by_the_names_of_vendors(settings, problem):
     ],
 )
 def test_boot_progress_in_words(body, words):
-    assert parse.system(SYSTEM, "", body).progress == words
+    assert parse.computer_system(SYSTEM, "", body).boot_progress == words
 
 
 async def test_bmc_that_demands_a_new_password_gets_it_and_never_quotes_it(stub, make):
@@ -165,12 +165,12 @@ async def test_redfish_goes_through_the_jump_host(stub, certificate, tmp_path, m
     await jump.start()
     tunnels = Tunnels(Ssh("root", str(tmp_path / "id"), known_hosts=str(jump.known_hosts())))
     target = stub.target(certificate.pin, address="bmc.invalid", jump=jump.host)
-    bmc = RedfishController(target, tls=TlsContexts(), tunnel=tunnels.path)
+    bmc = RedfishController(target, tls=TlsContexts(), tunnel=tunnels.socket_path)
     try:
         assert await bmc.power() is Power.OFF
         jump.drop()
-        (master,) = tunnels._opener._jumps._sockets.values()
-        await until(lambda: not master.exists() and all(each.poll() is not None for each in tunnels._programs))
+        (master,) = tunnels._opener._jump_masters._control_sockets.values()
+        await until(lambda: not master.exists() and all(each.poll() is not None for each in tunnels._ssh_processes))
         assert await bmc.power() is Power.OFF
         assert (set(asked), jump.connections) == ({"bmc.invalid"}, 2)
     finally:
@@ -203,4 +203,4 @@ def test_jump_true_needs_a_jump_host(tmp_path):
     with pytest.raises(InventoryError, match=r"expected a host in ssh\.jump"):
         load(path)
     path.write_text(f"{text}ssh: {{jump: gate}}\n")
-    assert _targets(load(path))["n1"].jump == "gate"
+    assert _bmc_targets(load(path))["n1"].jump == "gate"

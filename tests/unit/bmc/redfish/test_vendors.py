@@ -29,16 +29,16 @@ def in_turn(*replies):
 
 async def test_power_on_is_repeated_while_it_conflicts_with_the_last_order(stub, make):
     stub.on("POST", RESET, in_turn(CONFLICT, CONFLICT, Reply(204)))
-    await retries.order_power(make(), PowerAction.ON)
+    await retries.send_power_command(make(), PowerAction.ON)
     assert len(stub.seen("POST", RESET)) == 3
 
 
 async def test_a_refusal_of_the_state_that_the_machine_has_is_no_failure_and_a_reset_is_not_repeated(stub, make):
     stub.on("POST", RESET, CONFLICT)
-    await retries.order_power(make(), PowerAction.OFF)
+    await retries.send_power_command(make(), PowerAction.OFF)
     stub.system["PowerState"] = "On"
     with pytest.raises(BmcError, match="409"):
-        await retries.order_power(make(), PowerAction.RESET)
+        await retries.send_power_command(make(), PowerAction.RESET)
     assert len(stub.seen("POST", RESET)) == 2
 
 

@@ -15,28 +15,35 @@ class NextStepError(Exception):
 @pytest.mark.parametrize(("is_again", "is_found"), [(False, False), (True, True)])
 def test_unnoted_password_file_counts_only_for_an_operation_that_runs_again(tmp_path, monkeypatch, is_again, is_found):
     (tmp_path / "n1-op-3").touch()
-    monkeypatch.setattr(set_bmc_password, "_directory", lambda *_: tmp_path)
-    work = Mock(node="n1", mark="op-4", again=is_again)
-    assert set_bmc_password._unproven(work, None, Mock()) == (str(tmp_path / "n1-op-3") if is_found else "")
+    monkeypatch.setattr(set_bmc_password, "_password_directory", lambda *_: tmp_path)
+    work = Mock(node="n1", operation_mark="op-4", is_retry=is_again)
+    assert set_bmc_password._unverified_password_file(work, None, Mock()) == (
+        str(tmp_path / "n1-op-3") if is_found else ""
+    )
 
 
 @pytest.mark.parametrize("before", ["", "SHA256:first"])
 async def test_key_from_before_the_rotation_is_recorded_once(monkeypatch, before):
-    monkeypatch.setattr(ssh_key_rotation, "_publics", lambda _: ("old", "new"))
+    monkeypatch.setattr(ssh_key_rotation, "_read_public_keys", lambda _: ("old", "new"))
     monkeypatch.setattr(ssh_key_rotation, "read_key", lambda _: SimpleNamespace(fingerprint="SHA256:now"))
-    work = Mock(record=SimpleNamespace(before=before), act=AsyncMock(side_effect=[None, NextStepError]))
+    work = Mock(record=SimpleNamespace(before=before), run_change_step=AsyncMock(side_effect=[None, NextStepError]))
     with pytest.raises(NextStepError):
         await ssh_key_rotation.rotate(work, SimpleNamespace(old="old", new="new"))
-    assert work.update.called == (not before)
+    assert work.update_record.called == (not before)
 
 
 @pytest.mark.parametrize("was_seen", [False, True])
 async def test_certificate_that_all_services_have_loaded_is_not_put_back_after_a_restart(monkeypatch, was_seen):
-    monkeypatch.setattr(certificate_rotation, "_changed", lambda _: True)
-    monkeypatch.setattr(certificate_rotation, "_put_back", put_back := AsyncMock())
-    work = Mock(node="n1", mark="op-4", look=AsyncMock(return_value=Mock()), act=AsyncMock(side_effect=NextStepError))
-    work.history.was_begun.return_value = True
-    work.history.was_done.return_value = was_seen
+    monkeypatch.setattr(certificate_rotation, "_has_changed_node", lambda _: True)
+    monkeypatch.setattr(certificate_rotation, "_roll_back_and_fail", put_back := AsyncMock())
+    work = Mock(
+        node="n1",
+        operation_mark="op-4",
+        run_read_step=AsyncMock(return_value=Mock()),
+        run_change_step=AsyncMock(side_effect=NextStepError),
+    )
+    work.history.was_started_earlier.return_value = True
+    work.history.was_done_earlier.return_value = was_seen
     with pytest.raises(NextStepError):
         await certificate_rotation.rotate(work, Mock())
     assert put_back.called == (not was_seen)
@@ -45,13 +52,13 @@ async def test_certificate_that_all_services_have_loaded_is_not_put_back_after_a
 def test_nothing_is_left_to_do_if_flake_and_image_have_the_new_key(tmp_path, monkeypatch):
     key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJi"
     (tmp_path / "authorized_keys").write_text(f"{key}\n")
-    monkeypatch.setattr(login_checks, "_public", lambda _: key)
-    monkeypatch.setattr(login_checks, "_renew_image", lambda *_: "`plasmatui images fetch`")
+    monkeypatch.setattr(login_checks, "_public_key", lambda _: key)
+    monkeypatch.setattr(login_checks, "_image_renewal_commands", lambda *_: "`plasmatui images fetch`")
     inventory = SimpleNamespace(flake=str(tmp_path), flake_directory=tmp_path)
-    monkeypatch.setattr(login_checks, "_of_image", lambda *_: key)
-    assert login_checks.after_rotation("n1", inventory) == ""
-    monkeypatch.setattr(login_checks, "_of_image", lambda *_: "")
+    monkeypatch.setattr(login_checks, "_image_authorized_keys", lambda *_: key)
+    assert login_checks.advice_after_rotation("n1", inventory) == ""
+    monkeypatch.setattr(login_checks, "_image_authorized_keys", lambda *_: "")
     assert (
-        login_checks.after_rotation("n1", inventory)
+        login_checks.advice_after_rotation("n1", inventory)
         == "no node can be installed until you run `plasmatui images fetch`"
     )

@@ -16,7 +16,7 @@ from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import OperationState
 from plasmatui.operations.disk_unlock import passphrase, unattended_unlock
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
 pytestmark = pytest.mark.simulated_time
 
@@ -28,7 +28,7 @@ NEVER = 10**6
 class Node:
     """Stands for the work of node n1, for its site, and for the SSH servers of its initrd and its system."""
 
-    node, former_boot = "n1", 1
+    node, previous_boot = "n1", 1
 
     def __init__(self, directory, patch):
         self.site, self._directory, self.now = self, directory, asyncio.get_running_loop().time
@@ -37,9 +37,11 @@ class Node:
         self.down_at, self.up_at, self.lasting = 0, NEVER, False
         self.lines, self.questions, self.answers, self._answer = [], [], [], None
         self.log = self.lines.append
-        self.audit = self.progress = self.update = self.log_attempt = lambda *_, **__: None
-        self.boots = SimpleNamespace(current=lambda _: self.boot, news=lambda _, seconds: asyncio.sleep(seconds))
-        patch.setattr(passphrase, "system", lambda _: self)
+        self.audit = self.show_progress = self.update_record = self.log_ssh_wait = lambda *_, **__: None
+        self.boots = SimpleNamespace(
+            current_boot=lambda _: self.boot, wait_for_change=lambda _, seconds: asyncio.sleep(seconds)
+        )
+        patch.setattr(passphrase, "system_host", lambda _: self)
         patch.setattr(unattended_unlock, "try_command", self._run_hook)
         self.write()
 
@@ -68,29 +70,33 @@ class Node:
     def shows(self, prompt="", number=2, programs=True):
         self.boot = SimpleNamespace(passphrase_prompt=prompt, number=number, programs_seen=programs)
 
-    async def run(self, argv, limit, input=None):  # noqa: A002
+    async def run(self, argv, timeout, input=None):  # noqa: A002
         if isinstance(self.asks, Exception):
             raise self.asks
         if input is not None:
             self.sent.append(input)
         return Completed(self.asks if input is None else self.status)
 
-    async def shut(self, _):
+    async def close_permanently(self, _):
         pass
 
     async def _run_hook(self, *_):
         self.hook_runs.append(self.passed)
         return self.hook_results.pop(0) if self.hook_results else ""
 
-    async def wait_up(self, seconds, other_than, on_try):
+    async def wait_until_up(self, seconds, other_than, on_try):
         end = self.now() + seconds
         while self.passed < self.up_at:
-            on_try(SimpleNamespace(reason="", why=Why.SILENT if self.passed >= self.down_at else None))
+            on_try(
+                SimpleNamespace(
+                    reason="", connect_failure=ConnectFailure.SILENT if self.passed >= self.down_at else None
+                )
+            )
             if self.now() >= end:
                 raise CommandError("ssh-timeout", "it is silent", lasting=self.lasting)
             await asyncio.sleep(5)
 
-    async def ask(self, question, answers, **_):
+    async def ask_operator(self, question, answers, **_):
         self.questions.append((self.passed, question, answers))
         self._answer = asyncio.get_running_loop().create_future()
         return self.answers.pop(0) if self.answers else await self._answer
@@ -124,7 +130,9 @@ async def unlocking(node, seconds=22, prompted=None):
         pytest.param({"host_key": b"text"}, 0, 0, 0, "not an SSH private key", id="a damaged host key"),
         pytest.param({"disk_key": b"two\nlines"}, 0, 0, 0, "not one line", id="two lines"),
         pytest.param({}, initrd.NOT_ASKED, 0, 0, "", id="nothing asks"),
-        pytest.param({}, ConnectError("", "", Why.HOST_KEY), 0, 0, "no passphrase was sent", id="an impostor"),
+        pytest.param(
+            {}, ConnectError("", "", ConnectFailure.HOST_KEY), 0, 0, "no passphrase was sent", id="an impostor"
+        ),
         pytest.param({}, CommandError("ssh-lost", "it broke"), 0, 0, "it broke", id="a lost connection"),
         pytest.param({}, 0, initrd.REJECTED, 1, "does not unlock the disk", id="a wrong key is sent once"),
         pytest.param({}, 0, initrd.NOT_ASKED, 5, "", id="somebody else was quicker"),
@@ -136,14 +144,20 @@ async def test_when_the_passphrase_is_sent(node, monkeypatch, tmp_path, files, a
     node.write(**files)
     node.asks, node.status = asks, status
     unlocker = await unlocking(node)
-    failures = "".join(unlocker.failures.values())
+    failures = "".join(unlocker.failure_by_method.values())
     assert (node.sent, failure in failures, bool(failures)) == ([b"secret\n"] * sent, True, bool(failure))
-    assert (unlocker.opened, unlocker.rejected) == (bool(sent) and status == 0, status == initrd.REJECTED)
+    assert (unlocker.is_unlocked, unlocker.is_passphrase_rejected) == (
+        bool(sent) and status == 0,
+        status == initrd.REJECTED,
+    )
     assert node.lines.count(failures) == bool(failure), "a reason is logged once"
-    assert await unattended_unlock.is_in_initrd("n1", node) == bool(sent)
+    assert await unattended_unlock.is_locked_in_initrd("n1", node) == bool(sent)
 
 
-@pytest.mark.parametrize(("why", "tries", "logged"), [(Why.DENIED, 2, 1), (Why.HOST_KEY, 2, 1), (Why.REFUSED, 5, 0)])
+@pytest.mark.parametrize(
+    ("why", "tries", "logged"),
+    [(ConnectFailure.DENIED, 2, 1), (ConnectFailure.HOST_KEY, 2, 1), (ConnectFailure.REFUSED, 5, 0)],
+)
 async def test_a_refused_login_is_repeated_slowly_and_a_closed_port_is_not_logged(node, why, tries, logged):
     times = []
 
@@ -218,7 +232,7 @@ async def test_a_boot_that_was_seen_to_stop_is_not_taken_for_a_prompt(node):
 
     node.write(**LUKS)
     with pytest.raises(NodeFailedError, match="the boot has stopped"):
-        await passphrase.wait_for_system(node, 200, look=look)
+        await passphrase.wait_for_system(node, 200, check_boot=look)
     assert node.questions == []
 
 
@@ -239,7 +253,9 @@ async def test_a_typed_passphrase_ends_the_hold_and_the_time_at_the_prompt_does_
     node.shows("Passphrase:")
     node.up_at = 105 + (timeout > 10) * 15
     asyncio.get_running_loop().call_later(100, node.shows)
-    waiting = asyncio.create_task(passphrase.wait_for_system(node, timeout, look=lambda: node.passed > 2 and look()))
+    waiting = asyncio.create_task(
+        passphrase.wait_for_system(node, timeout, check_boot=lambda: node.passed > 2 and look())
+    )
     await asyncio.sleep(99)
     assert (len(node.questions), node._answer.done()) == (1, False)
     await asyncio.sleep(3)
@@ -259,7 +275,7 @@ async def test_a_hook_gets_its_second_turn_when_the_console_shows_the_prompt(nod
     node.write(more=HOOK, secrets="")
     loop = asyncio.get_running_loop()
     for wait in (
-        lambda: passphrase.while_unlocking(node, asyncio.sleep(20)),
+        lambda: passphrase.run_while_unlocking(node, asyncio.sleep(20)),
         lambda: passphrase.wait_for_system(node, 60),
     ):
         node.begin, node.hook_runs, node.up_at, node.boot = loop.time(), [], 20, None

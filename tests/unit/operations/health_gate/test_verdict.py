@@ -5,8 +5,15 @@ import pytest
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Health
 from plasmatui.operations.health_gate.known_faults import faulty_units
-from plasmatui.operations.health_gate.verdict import Faults, Problem, Sample, ailments, baseline, problems
-from plasmatui.remote.units import Unit, Units
+from plasmatui.operations.health_gate.verdict import (
+    GateFaults,
+    HealthProblem,
+    HealthSample,
+    build_baseline,
+    find_health_problems,
+    why_not_working,
+)
+from plasmatui.remote.units import Unit, UnitsSnapshot
 
 OK, DOWN, SILENT, UNTRUSTED, UNASKED = (
     SimpleNamespace(status=status, finding=finding, askable=askable, message="")
@@ -22,7 +29,7 @@ OK, DOWN, SILENT, UNTRUSTED, UNASKED = (
 
 def sample(health, unit):
     loaded = {"app.service": Unit(unit)} if unit else {}
-    return Sample("n1", {"app": "app.service"}, {"app": health}, (), Units(loaded=loaded))
+    return HealthSample("n1", {"app": "app.service"}, {"app": health}, (), UnitsSnapshot(loaded=loaded))
 
 
 @pytest.mark.parametrize(
@@ -42,12 +49,12 @@ def sample(health, unit):
     ],
 )
 def test_services_of_the_profile_are_required(before, after, passes):
-    assert (not problems(sample(*after), baseline([sample(*each) for each in before]))) is passes
+    assert (not find_health_problems(sample(*after), build_baseline([sample(*each) for each in before]))) is passes
 
 
 @pytest.mark.parametrize(("unit", "words"), [("failed", "app is not running"), ("active", "app does not answer")])
 def test_a_silent_service_is_named_with_what_it_does(unit, words):
-    [problem] = problems(sample(SILENT, unit), baseline([sample(OK, "active")]))
+    [problem] = find_health_problems(sample(SILENT, unit), build_baseline([sample(OK, "active")]))
     assert problem.text.startswith(words)
 
 
@@ -56,10 +63,14 @@ def test_a_silent_service_is_named_with_what_it_does(unit, words):
     [((OK, "active"), False), ((UNTRUSTED, "active"), False), ((DOWN, "active"), True), ((UNASKED, "failed"), True)],
 )
 def test_only_a_service_that_does_not_work_makes_a_node_unhealthy(now, unhealthy):
-    assert bool(ailments(sample(*now))) is unhealthy
+    assert bool(why_not_working(sample(*now))) is unhealthy
 
 
-APP, DISK, SILENCE = Problem("a", "", "app"), Problem("b", "", part="storage /data"), Problem("ssh-timeout", "")
+APP, DISK, SILENCE = (
+    HealthProblem("a", "", "app"),
+    HealthProblem("b", "", part="storage /data"),
+    HealthProblem("ssh-timeout", ""),
+)
 
 
 @pytest.mark.parametrize(
@@ -74,7 +85,7 @@ APP, DISK, SILENCE = Problem("a", "", "app"), Problem("b", "", part="storage /da
     ],
 )
 def test_the_old_system_must_be_seen_to_have_each_fault_of_the_new_one(of_new, of_old, is_same):
-    assert Faults.of(of_new).are_all_in(Faults.of(of_old)) is is_same
+    assert GateFaults.from_problems(of_new).are_all_in(GateFaults.from_problems(of_old)) is is_same
 
 
 def test_the_baseline_excuses_a_unit_that_monitoring_knows_unless_it_was_repaired():
@@ -82,5 +93,5 @@ def test_the_baseline_excuses_a_unit_that_monitoring_knows_unless_it_was_repaire
     site = SimpleNamespace(state=lambda _: SimpleNamespace(findings=[SimpleNamespace(subjects=parts)]))
     restarted = Unit("active", restarts=9)
     loaded = {"loop": restarted, "other": restarted, "repaired": Unit("active"), "timer": Unit("activating")}
-    before = baseline([sample(OK, "active")], faulty_units("n1", site, Units(loaded=loaded)))
-    assert list(filter(before.excuses, loaded)) == ["loop", "timer"]
+    before = build_baseline([sample(OK, "active")], faulty_units("n1", site, UnitsSnapshot(loaded=loaded)))
+    assert list(filter(before.excuses_failure_of, loaded)) == ["loop", "timer"]

@@ -18,7 +18,7 @@ class Listener:
         self.release = release
         self.lines: list[str] = []
 
-    def progress(self, text: str, percent: float | None = None) -> None:
+    def show_progress(self, text: str, percent: float | None = None) -> None:
         pass
 
     def log(self, text: str) -> None:
@@ -29,7 +29,7 @@ class Listener:
 
 async def run(listener: Listener, script: str) -> None:
     async with asyncio.timeout(20):
-        await nix_calls.Nix("n1", None, listener, env=dict(os.environ))._run(("/bin/sh", "-c", script))
+        await nix_calls.NixRunner("n1", None, listener, env=dict(os.environ))._run(("/bin/sh", "-c", script))
 
 
 async def test_lines_come_while_the_program_runs(tmp_path: Path) -> None:

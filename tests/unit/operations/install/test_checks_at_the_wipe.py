@@ -18,13 +18,13 @@ from plasmatui.operations.runner.errors import NodeFailedError
 async def test_disk_that_is_too_small_for_the_layout_is_not_wiped(monkeypatch):
     listing = {"blockdevices": [{"name": "sda", "path": "/dev/sda", "type": "disk", "size": 10**10}]}
     host = Mock(run=AsyncMock(return_value=Completed(0, json.dumps(listing).encode())))
-    monkeypatch.setattr(disks, "installer", lambda _: host)
+    monkeypatch.setattr(disks, "running_installer_host", lambda _: host)
     table = {"type": "gpt", "partitions": {"root": {"size": "100G"}}}
     layout = msgspec.convert({"disk": {"main": {"device": "/dev/sda", "content": table}}}, Layout)
     work = Mock(node="n1")
     work.site.inventory.return_value = SimpleNamespace(nodes={"n1": Node("n1", disks=("/dev/sda",))})
     with pytest.raises(NodeFailedError, match="its disk layout does not fit"):
-        await disks.check_disks(work, layout, (Disk("/dev/sda"),), wiped=False)
+        await disks.check_disks_to_wipe(work, layout, (Disk("/dev/sda"),), wiped=False)
 
 
 async def test_installed_system_is_not_wiped_as_if_it_were_the_installer():

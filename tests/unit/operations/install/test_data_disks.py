@@ -12,11 +12,11 @@ from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.system import Disk as Confirmed
 from plasmatui.nix.disks.blank import Occupancy, occupancy_of
-from plasmatui.nix.disks.disks import LSBLK_ARGV, Device, Disk
-from plasmatui.nix.disks.kept_disks import to_format
-from plasmatui.nix.disks.layout import Layout, Part
+from plasmatui.nix.disks.disks import LSBLK_ARGV, BlockDevice, Disk
+from plasmatui.nix.disks.kept_disks import devices_to_format
+from plasmatui.nix.disks.layout import Layout, LayoutPart
 from plasmatui.operations.install import disk_changes, disks, prerequisites
-from plasmatui.operations.runner.errors import NodeLeftError
+from plasmatui.operations.runner.errors import NodeCancelledError
 
 SIZE = 10**10
 XFS = {"type": "filesystem", "format": "xfs"}
@@ -28,7 +28,7 @@ class Machine:
     def __init__(self, folder, monkeypatch):
         self.folder, self.questions, self.answer, self.content = folder, [], "stop", XFS
         self.sda, self.sdb = self.device("sda"), self.device("sdb")
-        monkeypatch.setattr(disks, "installer", lambda _: self)
+        monkeypatch.setattr(disks, "running_installer_host", lambda _: self)
         monkeypatch.setattr(prerequisites, "installer_host", lambda *_: self)
 
     def device(self, name, **more):
@@ -58,11 +58,11 @@ class Machine:
     async def check(self, confirmed_uuids=(), also_named=()):
         path = self.sda["path"]
         site = SimpleNamespace(inventory=lambda: SimpleNamespace(nodes={"n1": Node("n1", disks=(path, *also_named))}))
-        work = SimpleNamespace(node="n1", site=site, log=print, ask=self.ask)
+        work = SimpleNamespace(node="n1", site=site, log=print, ask_operator=self.ask)
         confirmed = Confirmed(path, path, "Virtual", SIZE, uuids=confirmed_uuids)
-        return await disks.check_disks(work, self.layout, (confirmed,), wiped=False)
+        return await disks.check_disks_to_wipe(work, self.layout, (confirmed,), wiped=False)
 
-    async def plan(self, running=prerequisites.Running.INSTALLER):
+    async def plan(self, running=prerequisites.RunningOs.INSTALLER):
         return await prerequisites._with_data_disks(NodePlan("n1"), self.layout, None, running)
 
 
@@ -84,15 +84,15 @@ async def test_data_without_a_signature_stops_the_installation(machine, offset):
     plan = await machine.plan()
     assert "not known to be blank" in plan.asks
     assert not any("will be kept" in note for note in plan.notes)
-    with pytest.raises(NodeLeftError, match=r"nothing was wiped.*blkdiscard"):
+    with pytest.raises(NodeCancelledError, match=r"nothing was wiped.*blkdiscard"):
         await machine.check()
     machine.answer = "format"
     await machine.check()
 
 
 async def test_data_that_arrives_on_a_disk_after_its_check_stops_the_wipe(machine, monkeypatch):
-    monkeypatch.setattr(disk_changes, "installer", lambda _: machine)
-    work = SimpleNamespace(node="n1", history=SimpleNamespace(was_begun=lambda _: False))
+    monkeypatch.setattr(disk_changes, "running_installer_host", lambda _: machine)
+    work = SimpleNamespace(node="n1", history=SimpleNamespace(was_started_earlier=lambda _: False))
     blank = await disk_changes.read_layout_disks(work, machine.layout)
     machine.write("sdb", 4096)
     assert (await disk_changes.why_disks_differ(work, machine.layout, blank)).endswith("/sdb")
@@ -103,8 +103,8 @@ async def test_data_that_arrives_on_a_disk_after_its_check_stops_the_wipe(machin
 
 
 async def test_wipe_is_repeated_only_on_the_same_disks_whatever_it_has_written(machine, monkeypatch):
-    monkeypatch.setattr(disk_changes, "installer", lambda _: machine)
-    work = SimpleNamespace(node="n1", history=SimpleNamespace(was_begun=lambda step: step == "disko"))
+    monkeypatch.setattr(disk_changes, "running_installer_host", lambda _: machine)
+    work = SimpleNamespace(node="n1", history=SimpleNamespace(was_started_earlier=lambda step: step == "disko"))
     checked = await disk_changes.read_layout_disks(work, machine.layout)
     machine.write("sdb", 4096)
     machine.sda |= {"uuid": "new", "fstype": "xfs"}
@@ -125,7 +125,7 @@ async def test_disk_without_a_twin_needs_no_comparison_of_contents(machine):
 
 async def test_unreadable_data_disk_is_not_blank(machine):
     (machine.folder / "sdb").unlink()
-    with pytest.raises(NodeLeftError):
+    with pytest.raises(NodeCancelledError):
         await machine.check()
 
 
@@ -138,7 +138,7 @@ async def test_partition_without_a_signature_is_checked_too(machine):
     machine.write("sdb1", 0)
     await machine.check()
     machine.write("sdb2", 4096)
-    with pytest.raises(NodeLeftError, match="sdb2"):
+    with pytest.raises(NodeCancelledError, match="sdb2"):
         await machine.check()
 
 
@@ -170,11 +170,13 @@ async def test_disks_without_serial_numbers_are_told_apart_by_content(machine, c
 
 def test_only_partitions_that_get_a_file_system_and_have_none_are_formatted():
     partitions = {"new": {"content": XFS}, "used": {"content": XFS}, "raw": {}}
-    layout = msgspec.convert({"content": {"type": "gpt", "partitions": partitions}}, Part)
+    layout = msgspec.convert({"content": {"type": "gpt", "partitions": partitions}}, LayoutPart)
     parts = (("disk-data-new", ""), ("disk-data-used", "xfs"), ("disk-data-raw", ""))
-    devices = tuple(Device(label, SIZE, bool(signature), label) for label, signature in parts)
-    assert to_format("data", layout, Disk("sdb", "sdb", table="gpt", parts=parts, partitions=devices)) == [devices[0]]
-    assert to_format("data", Part(), Disk("sdb", "sdb")) == []
+    devices = tuple(BlockDevice(label, SIZE, bool(signature), label) for label, signature in parts)
+    assert devices_to_format("data", layout, Disk("sdb", "sdb", table="gpt", parts=parts, partitions=devices)) == [
+        devices[0]
+    ]
+    assert devices_to_format("data", LayoutPart(), Disk("sdb", "sdb")) == []
 
 
 @pytest.mark.parametrize(("size", "expected"), [(4096, Occupancy.BLANK), (0, Occupancy.UNKNOWN)])
@@ -183,4 +185,4 @@ async def test_small_device_is_read_whole_and_one_without_a_size_is_not_blank(ma
         return (await machine.run(argv)).status == 0
 
     (tmp_path / "small").write_bytes(bytes(size))
-    assert await occupancy_of(Device(str(tmp_path / "small"), size, False), succeeds) is expected
+    assert await occupancy_of(BlockDevice(str(tmp_path / "small"), size, False), succeeds) is expected

@@ -7,8 +7,8 @@ from urllib.parse import urlencode
 
 import pytest
 
-from plasmatui.operations.install.installer_dialogs import read_screen
-from plasmatui.operations.install.unattended import host_keys
+from plasmatui.operations.install.installer_dialogs import parse_screen
+from plasmatui.operations.install.unattended import parse_host_keys
 from plasmatui.sim.host.host_keys import make_key, public_key
 
 DEBIAN = (Path(__file__).parents[3] / "data/installers/debian-12-bad-mirror.raw").read_bytes()
@@ -18,11 +18,11 @@ RULE = "=" * 80
 
 
 def test_debians_dialog_stands_still_while_its_clock_moves() -> None:
-    screen = read_screen(DEBIAN)
-    assert screen.title == "[!!] Choose a mirror of the Debian archive"
-    later = read_screen(DEBIAN[50:] + b"".join(CLOCK % minute for minute in range(15, 60)))
-    assert (later.title, later.has_moved_since(screen)) == (screen.title, False)
-    assert read_screen(DEBIAN + b"\x1b[5;5HRetrieving partman").has_moved_since(screen)
+    screen = parse_screen(DEBIAN)
+    assert screen.dialog_title == "[!!] Choose a mirror of the Debian archive"
+    later = parse_screen(DEBIAN[50:] + b"".join(CLOCK % minute for minute in range(15, 60)))
+    assert (later.dialog_title, later.has_changed_since(screen)) == (screen.dialog_title, False)
+    assert parse_screen(DEBIAN + b"\x1b[5;5HRetrieving partman").has_changed_since(screen)
 
 
 @pytest.mark.parametrize(
@@ -55,11 +55,11 @@ def test_debians_dialog_stands_still_while_its_clock_moves() -> None:
     ],
 )
 def test_titles(text: str, title: str) -> None:
-    assert read_screen(text.replace("\n", "\r\n").encode()).title == title
+    assert parse_screen(text.replace("\n", "\r\n").encode()).dialog_title == title
 
 
 def test_a_title_is_clean_and_short() -> None:
-    title = read_screen("┌──┤ Error \u202e\u009b31m{} ├──┐\r\n<Continue>".format("a" * 150).encode()).title
+    title = parse_screen("┌──┤ Error \u202e\u009b31m{} ├──┐\r\n<Continue>".format("a" * 150).encode()).dialog_title
     assert title.isprintable()
     assert 5 < len(title) <= 100
 
@@ -67,5 +67,5 @@ def test_a_title_is_clean_and_short() -> None:
 def test_host_keys_are_read_from_files_and_forms() -> None:
     keys = [public_key(make_key(str(number)), "").strip() for number in range(6)]
     assert any("+" in key for key in keys)
-    assert host_keys("".join(f"{key} root@node\n" for key in keys) + "ssh-rsa AAAA\n") == keys
-    assert host_keys(urlencode({f"pub_key_{n}": f"{key} root@node\n" for n, key in enumerate(keys)})) == keys
+    assert parse_host_keys("".join(f"{key} root@node\n" for key in keys) + "ssh-rsa AAAA\n") == keys
+    assert parse_host_keys(urlencode({f"pub_key_{n}": f"{key} root@node\n" for n, key in enumerate(keys)})) == keys

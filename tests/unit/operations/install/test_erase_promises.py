@@ -11,9 +11,9 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodeDisks, NodePlan
 from plasmatui.nix.disks.disks import Disk, parse_disks
-from plasmatui.nix.disks.erasing import Job, Method
+from plasmatui.nix.disks.erasing import EraseJob, EraseMethod
 from plasmatui.operations.install import erase
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 
 pytestmark = pytest.mark.simulated_time
 
@@ -39,13 +39,15 @@ class Machine:
         self.site, self.names, self.data_disks, self.foreign = self, (BY_ID,), {}, None
         self.disks, self.statuses, self.answers, self.off = (OWN,), [], [], False
         self.questions, self.audited, self.commands = [], {}, []
-        self.log = self.progress = lambda *_: None
-        patch.setattr(erase, "installer", lambda _: self)
+        self.log = self.show_progress = lambda *_: None
+        patch.setattr(erase, "running_installer_host", lambda _: self)
         patch.setattr(erase, "read_disks", lambda *_: self._give(self.disks))
         patch.setattr(erase, "check_installer", lambda _: self._give(None))
-        patch.setattr(erase, "is_off", lambda *_: self._give(self.off))
+        patch.setattr(erase, "find_powered_off", lambda *_: self._give(self.off))
         patch.setattr(
-            erase, "jobs_of", lambda _: self._give(self.statuses.pop(0) if self.statuses[1:] else self.statuses[0])
+            erase,
+            "read_erase_jobs",
+            lambda _: self._give(self.statuses.pop(0) if self.statuses[1:] else self.statuses[0]),
         )
 
     async def _give(self, value):
@@ -60,20 +62,20 @@ class Machine:
     def hosts(self):
         return SimpleNamespace(system=lambda _: self)
 
-    async def ask(self, question, *_, **__):
+    async def ask_operator(self, question, *_, **__):
         self.questions.append(question)
         return self.answers.pop(0)
 
     def audit(self, text, result):
         self.audited[text] = result
 
-    async def run(self, argv, limit):
+    async def run(self, argv, timeout):
         self.commands.append(argv)
         return SimpleNamespace(status=0, out=b"")
 
     async def plan(self):
         seen = {}
-        plan = await erase.with_erased_disks(NodePlan("n1"), self, seen)
+        plan = await erase.with_disks_to_erase(NodePlan("n1"), self, seen)
         return plan, NodeDisks("n1", plan.disks, seen.get("n1", ()))
 
 
@@ -112,7 +114,7 @@ async def test_the_plan_names_the_disks_that_are_never_erased_and_keeps_an_earli
     machine.disks = OWN, LUN, MEDIUM
     notes = " ".join((await machine.plan())[0].notes)
     assert ("(SDE)" in notes, "(SDG)" in notes) == (True, False)
-    assert await erase.with_erased_disks(skipped := NodePlan("n1", skipped="busy"), machine, {}) == skipped
+    assert await erase.with_disks_to_erase(skipped := NodePlan("n1", skipped="busy"), machine, {}) == skipped
 
 
 @pytest.mark.parametrize(
@@ -143,7 +145,7 @@ async def test_every_disk_is_accounted_for(machine, names, planned, found, answe
     machine.names, machine.disks = tuple(names), planned
     _, confirmed = await machine.plan()
     machine.names, machine.disks, machine.answers = (OTHER.links[0],), found, answers.split()
-    tasks, account = await erase._tasks(machine, confirmed)
+    tasks, account = await erase._prepare_erase_tasks(machine, confirmed)
     assert ([task.disk.name for task in tasks], machine.answers) == (erased.split(), [])
     assert [text.split()[0] for text in account.rest] == [f"/dev/{name}" for name in rest.split()]
     assert (account.outcome == "erased and retired", "NOT erased" in str(account)) == (not rest, bool(rest))
@@ -152,8 +154,8 @@ async def test_every_disk_is_accounted_for(machine, names, planned, found, answe
 
 def test_an_erase_without_an_account_is_not_called_complete():
     for step in (None, SimpleNamespace(value="")):
-        work = SimpleNamespace(history=SimpleNamespace(last=lambda _, step=step: step))
-        assert erase.account_of(work).outcome == "retired; the audit names the erased disks"
+        work = SimpleNamespace(history=SimpleNamespace(last_record=lambda _, step=step: step))
+        assert erase.erase_summary_of(work).outcome == "retired; the audit names the erased disks"
 
 
 @pytest.mark.parametrize(
@@ -163,9 +165,9 @@ def test_an_erase_without_an_account_is_not_called_complete():
         (BY_ID, [OWN], [replace(OWN, serial="NEW")], NodeFailedError, "is not in the machine"),
         (BY_ID, [OWN], [replace(OWN, links=())], NodeFailedError, "is not in the machine"),
         ("/dev/sdc", LOST, [SHELF], NodeFailedError, "shared file system GFS2"),
-        ("/dev/sda", LOST, [OWN], NodeLeftError, "may change"),
-        (BY_ID, [OWN], [OWN, OTHER], NodeLeftError, "does not name"),
-        (BY_ID, [OWN, OTHER], [OWN], NodeLeftError, "does not see /dev/sdb"),
+        ("/dev/sda", LOST, [OWN], NodeCancelledError, "may change"),
+        (BY_ID, [OWN], [OWN, OTHER], NodeCancelledError, "does not name"),
+        (BY_ID, [OWN, OTHER], [OWN], NodeCancelledError, "does not see /dev/sdb"),
     ],
 )
 async def test_what_ends_an_erase_before_any_disk_is_touched(machine, name, planned, found, error, text):
@@ -173,7 +175,7 @@ async def test_what_ends_an_erase_before_any_disk_is_touched(machine, name, plan
     _, confirmed = await machine.plan()
     machine.disks, machine.answers = found, ["stop"]
     with pytest.raises(error, match=text):
-        await erase._tasks(machine, confirmed)
+        await erase._prepare_erase_tasks(machine, confirmed)
 
 
 @pytest.mark.parametrize(
@@ -193,8 +195,8 @@ def test_a_shared_file_system_is_found_at_any_depth(part, shared):
 @pytest.mark.parametrize(
     ("drive", "methods"),
     [
-        (disk("nvme0n1"), (Method.NVME_BLOCK,)),
-        (disk("sda", transport="sata"), (Method.ATA_BLOCK,)),
+        (disk("nvme0n1"), (EraseMethod.NVME_BLOCK,)),
+        (disk("sda", transport="sata"), (EraseMethod.ATA_BLOCK,)),
         (OWN, ()),
         (STICK, ()),
     ],
@@ -203,11 +205,11 @@ async def test_only_a_drive_on_the_machines_own_ports_erases_itself(machine, dri
     output = b'{"sanicap": 2, "nn": 1, "text": "BLOCK_ERASE_EXT command"}'
     for status, expected in ((0, methods), (1, ())):
         machine.run = lambda *_, status=status, **__: asyncio.sleep(0, SimpleNamespace(status=status, out=output))
-        assert (await erase.task_of(machine, drive)).methods == expected
+        assert (await erase.read_erase_task(machine, drive)).methods == expected
 
 
 def jobs(*states):
-    return tuple(Job(state, "overwriting", None, f"disk {number}", "") for number, state in enumerate(states))
+    return tuple(EraseJob(state, "overwriting", None, f"disk {number}", "") for number, state in enumerate(states))
 
 
 @pytest.mark.parametrize(
@@ -220,10 +222,10 @@ def jobs(*states):
         ([CommandError("ssh-hostkey-changed", "")], "", NodeFailedError, "another system answers"),
         ([LOST], "off", NodeFailedError, "the machine is off"),
         ([LOST], "", CommandError, "leave the power on"),
-        ([LOST], "cancel", NodeLeftError, "may still be running"),
-        ([jobs("erased", "running"), jobs("erased", "stopped")], "cancel", NodeLeftError, "only partly erased"),
+        ([LOST], "cancel", NodeCancelledError, "may still be running"),
+        ([jobs("erased", "running"), jobs("erased", "stopped")], "cancel", NodeCancelledError, "only partly erased"),
         ([jobs("failed", "stopped")], "cancel", NodeFailedError, "2 of 2 disks could not be erased"),
-        ([jobs("erased", "running")], "cancel", NodeLeftError, "Leave the power on"),
+        ([jobs("erased", "running")], "cancel", NodeCancelledError, "Leave the power on"),
     ],
 )
 async def test_what_does_not_count_as_erased(machine, statuses, happens, error, text):
@@ -231,7 +233,7 @@ async def test_what_does_not_count_as_erased(machine, statuses, happens, error, 
     if happens == "cancel":
         cancelled.set()
     with pytest.raises(error, match=text):
-        await erase._follow(machine, cancelled, 2)
+        await erase._wait_for_erase(machine, cancelled, 2)
     assert [argv[-1] for argv in machine.commands] == ["stop"] * (happens == "cancel")
 
 
@@ -243,7 +245,7 @@ async def test_an_erase_outlasts_a_lost_connection_and_audits_each_disk_once(mac
     machine.statuses = [*waiting, jobs("erased", "running"), jobs("erased", "erased")]
     if cancel:
         cancelled.set()
-    assert await erase._follow(machine, cancelled, 2)
+    assert await erase._wait_for_erase(machine, cancelled, 2)
     assert results == [("erase disk 0", "erased"), ("erase disk 1", "erased")]
 
 
@@ -258,7 +260,7 @@ async def test_an_erase_outlasts_a_lost_connection_and_audits_each_disk_once(mac
     ],
 )
 async def test_only_an_idle_installer_may_lose_its_power_without_a_drain(machine, outcome, status, idle):
-    machine.boots = SimpleNamespace(current=lambda _: outcome and SimpleNamespace(outcome=outcome))
+    machine.boots = SimpleNamespace(current_boot=lambda _: outcome and SimpleNamespace(outcome=outcome))
     machine.statuses = [status]
     if idle is None:
         with pytest.raises(NodeFailedError, match="still erasing disk 1"):

@@ -39,7 +39,7 @@ async def test_a_name_that_may_change_has_a_better_one(
     monkeypatch.setattr(disks, "_check_installer", said)
     monkeypatch.setattr(disks, "read_disks", said)
     inventory = SimpleNamespace(nodes={"n1": Node("n1", disks=(named,))})
-    found, notes = await disks.installer_disks("n1", SimpleNamespace(inventory=lambda: inventory))  # type: ignore[arg-type]
+    found, notes = await disks.disks_from_installer("n1", SimpleNamespace(inventory=lambda: inventory))  # type: ignore[arg-type]
     assert [disk.name for disk in found] == [named]
     assert found[0].health.summary == "unknown (smartctl is not installed)"
     assert [f"replace {named} with {better}" in note for note in notes] == [True] * bool(better)

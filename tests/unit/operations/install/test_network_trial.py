@@ -3,9 +3,9 @@
 import pytest
 
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.nix.reachability import Access
-from plasmatui.operations.install.network_trial import Outcome, Trial
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.nix.reachability import AccessSettings
+from plasmatui.operations.install.network_trial import NetworkTrial, TrialOutcome
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 
 pytestmark = pytest.mark.simulated_time
 
@@ -18,7 +18,7 @@ class Installer:
     def __init__(self, states):
         self.states = states.split()
 
-    async def drop(self):
+    async def abort_connection(self):
         pass
 
     async def run(self, argv, **_):
@@ -33,15 +33,15 @@ class Installer:
 @pytest.mark.parametrize(
     ("states", "result"),
     [
-        ("none applying trying trying trying - restored", Outcome()),
-        (f"none {'- ' * 120} trying trying restored", Outcome()),
-        ("trying - restored - trying trying restored", Outcome()),
-        ("none applying - aborted", Outcome("systemd-networkd did not start with its files", is_aborted=True)),
+        ("none applying trying trying trying - restored", TrialOutcome()),
+        (f"none {'- ' * 120} trying trying restored", TrialOutcome()),
+        ("trying - restored - trying trying restored", TrialOutcome()),
+        ("none applying - aborted", TrialOutcome("systemd-networkd did not start with its files", is_aborted=True)),
     ],
     ids=["proven", "slow-lease", "after-an-earlier-trial", "networkd-does-not-start"],
 )
 async def test_trial_ends_without_an_error(states, result):
-    assert await Trial(Installer(states), print).run(Access()) == result
+    assert await NetworkTrial(Installer(states), print).run(AccessSettings()) == result
 
 
 @pytest.mark.parametrize(
@@ -55,10 +55,10 @@ async def test_trial_ends_without_an_error(states, result):
 )
 async def test_nothing_but_two_logins_and_the_installers_return_allows_the_wipe(states, message):
     with pytest.raises(NodeFailedError, match=message):
-        await Trial(Installer(states), print).run(Access())
+        await NetworkTrial(Installer(states), print).run(AccessSettings())
 
 
 async def test_cancel_leaves_the_network_to_the_timer():
-    trial = Trial(Installer("none -"), lambda _: trial.cancel())
-    with pytest.raises(NodeLeftError, match="timer restores"):
-        await trial.run(Access())
+    trial = NetworkTrial(Installer("none -"), lambda _: trial.cancel())
+    with pytest.raises(NodeCancelledError, match="timer restores"):
+        await trial.run(AccessSettings())

@@ -14,7 +14,7 @@ from plasmatui.model.system import Disk as Confirmed
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.operations.install import disks
-from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from tests.unit.operations.install.test_install_disks import BareInstaller
 
 SIZE = 10**12
@@ -27,7 +27,7 @@ def two_disks(monkeypatch: pytest.MonkeyPatch) -> None:
     async def read_disks(*_: Any) -> tuple[Disk, ...]:
         return SDA, SDB
 
-    monkeypatch.setattr(disks, "installer", lambda _: BareInstaller())
+    monkeypatch.setattr(disks, "running_installer_host", lambda _: BareInstaller())
     monkeypatch.setattr(disks, "read_disks", read_disks)
 
 
@@ -40,9 +40,11 @@ async def check(*, wipes: str = "/dev/sda", keeps: str = "", serial: str = "A", 
     devices = {"main": {"device": wipes}} | ({"data": {"device": keeps, "destroy": False}} if keeps else {})
     layout = msgspec.json.decode(json.dumps({"disk": devices}), type=Layout)
     inventory = SimpleNamespace(nodes={"n1": Node("n1", disks=("/dev/sda",))})
-    work: Any = SimpleNamespace(node="n1", site=SimpleNamespace(inventory=lambda: inventory), log=print, ask=ask)
+    work: Any = SimpleNamespace(
+        node="n1", site=SimpleNamespace(inventory=lambda: inventory), log=print, ask_operator=ask
+    )
     confirmed = Confirmed("/dev/sda", "/dev/sda", "Model", SIZE, serial) if serial else Confirmed("/dev/sda")
-    return await disks.check_disks(work, layout, (confirmed,), wiped=False)
+    return await disks.check_disks_to_wipe(work, layout, (confirmed,), wiped=False)
 
 
 async def test_accepts_the_confirmed_disk() -> None:
@@ -60,7 +62,7 @@ async def test_refuses_a_layout_that_wipes_another_disk() -> None:
 
 
 async def test_stops_when_the_user_answers_stop() -> None:
-    with pytest.raises(NodeLeftError):
+    with pytest.raises(NodeCancelledError):
         await check(serial="", answer="stop")
 
 

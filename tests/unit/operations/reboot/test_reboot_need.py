@@ -12,7 +12,7 @@ from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.operation import RebootOrder
 from plasmatui.model.order import command_line
 from plasmatui.model.words import Role
-from plasmatui.operations.reboot.reboot_need import reboot_need
+from plasmatui.operations.reboot.reboot_need import parse_reboot_need
 
 YES, NO = Completed(0), Completed(2)
 OTHER = SystemFacts(0.0, SystemKind.OTHER, "Linux", "")
@@ -21,7 +21,7 @@ BEFORE, BOOT, AFTER = 100, 200, 300
 
 
 def kernels(running, *others, built=BEFORE, installed=AFTER, initrd="initrd.img"):
-    """Return what `kernels.ARGV` prints. The times are those of the other kernels."""
+    """Return what `kernels.LIST_KERNELS_ARGV` prints. The times are those of the other kernels."""
     files = {f"vmlinuz-{running}": f"{BEFORE} {BEFORE}"}
     files |= {f"{name}-{each}": f"{built} {installed}" for each in others for name in ("vmlinuz", initrd)}
     listed = "".join(f"{times} /boot/{name}\n" for name, times in files.items())
@@ -32,7 +32,9 @@ OLD, NEW = "6.1.0-9-amd64", "6.1.0-10-amd64"
 
 
 def answer(facts=OTHER, *, sentinel=NO, needs_restarting=ABSENT, debian=NO, dnf=ABSENT, zypper=ABSENT, boot=OLD):
-    return reboot_need(facts, (sentinel, debian, Completed(0, boot.encode()), needs_restarting, dnf, zypper)).answer
+    return parse_reboot_need(
+        facts, (sentinel, debian, Completed(0, boot.encode()), needs_restarting, dnf, zypper)
+    ).answer
 
 
 @pytest.mark.parametrize(

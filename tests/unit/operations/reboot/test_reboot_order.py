@@ -36,7 +36,7 @@ async def test_wait_begins_when_the_node_is_gone_and_an_unheard_order_is_repeate
         async def run(self, *_, **__):
             raise LOST
 
-        async def boot_id(self):
+        async def read_boot_id(self):
             if isinstance(answer := answers.pop(0) if answers[1:] else answers[0], CommandError):
                 raise answer
             return answer
@@ -46,9 +46,9 @@ async def test_wait_begins_when_the_node_is_gone_and_an_unheard_order_is_repeate
         if len(sent) <= lost_orders:
             raise LOST
 
-    monkeypatch.setattr(trial_reboot, "system", lambda _: Host())
+    monkeypatch.setattr(trial_reboot, "system_host", lambda _: Host())
     monkeypatch.setattr(trial_reboot, "run_batch", run_batch)
-    monkeypatch.setattr(trial_reboot, "remember_boot", Mock())
+    monkeypatch.setattr(trial_reboot, "remember_current_boot", Mock())
     begin = time.monotonic()
-    await trial_reboot.reboot(Mock(**{"site.state.return_value": NodeState("node01")}), "old")
+    await trial_reboot.request_reboot(Mock(**{"site.state.return_value": NodeState("node01")}), "old")
     assert (len(sent), time.monotonic() - begin) == (orders, pytest.approx(seconds, abs=0.1 + 0.5 * bool(orders)))

@@ -7,11 +7,11 @@ import pytest
 from plasmatui.model.consequences import Consequences, Reboot
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Pace, Plan, RebootOrder
-from plasmatui.operations.drain.rolling_steps import waves_of
+from plasmatui.operations.drain.rolling_steps import plan_rolling_waves
 from plasmatui.operations.runner.interfaces import NoIdentities
-from plasmatui.operations.runner.plan_consequences import with_larger_batch
+from plasmatui.operations.runner.plan_consequences import with_batch_suggestion
 from plasmatui.report import plan_details, plan_summary
-from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.glyphs import PLAIN_GLYPHS
 
 
 def planned(count, voters=0, batch=1):
@@ -21,10 +21,10 @@ def planned(count, voters=0, batch=1):
     order = RebootOrder(batch=batch)
     plans = tuple(
         NodePlan(name, consequences=Consequences(Reboot.YES, wave=number, phases={"reboot": 240.0}))
-        for number, wave in enumerate(waves_of(order, tuple(nodes), site), 1)
+        for number, wave in enumerate(plan_rolling_waves(order, tuple(nodes), site), 1)
         for name in wave
     )
-    return with_larger_batch(Plan(order, plans, Pace(), "", 2), site)
+    return with_batch_suggestion(Plan(order, plans, Pace(), "", 2), site)
 
 
 @pytest.mark.parametrize(
@@ -42,6 +42,6 @@ def test_batch_is_doubled_while_that_helps_and_most_nodes_stay_in_service(count,
     assert planned(count, **options).larger_batch == suggestion
 
 
-@pytest.mark.parametrize("lines", [plan_summary.brief_lines, plan_details.decision_lines])
+@pytest.mark.parametrize("lines", [plan_summary.plan_summary_lines, plan_details.plan_overview_lines])
 def test_both_forms_of_the_plan_say_it(lines):
-    assert "With --batch 2, it takes about 12m." in str(lines(PLAIN, planned(5)))
+    assert "With --batch 2, it takes about 12m." in str(lines(PLAIN_GLYPHS, planned(5)))

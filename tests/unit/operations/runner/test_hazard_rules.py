@@ -10,10 +10,15 @@ from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node import ConsoleState, StageState
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Stage
-from plasmatui.operations.recover.downgrade_question import is_started_for_failed_boot
-from plasmatui.operations.recover.fresh_readings import Condition
-from plasmatui.operations.runner.interfaces import ShortMemory
-from plasmatui.operations.update.generation_marks import GENERATIONS, known_marks, note_login, note_marks
+from plasmatui.operations.recover.downgrade_question import was_started_for_failed_boot
+from plasmatui.operations.recover.fresh_readings import NodeCondition
+from plasmatui.operations.runner.interfaces import VolatileStore
+from plasmatui.operations.update.generation_marks import (
+    GENERATIONS_KEY_PREFIX,
+    load_known_generations,
+    note_booted_system,
+    note_marks,
+)
 from tests.support.states import node
 
 
@@ -34,18 +39,18 @@ def login(booted, running, default):
     ],
 )
 def test_default_has_worked_once_it_has_booted_up_to_a_login(logins, has_worked):
-    memory = ShortMemory()
+    memory = VolatileStore()
     for each in logins:
-        note_login("n1", memory, login(*each))
-    assert known_marks("n1", memory).default_has_worked is has_worked
+        note_booted_system("n1", memory, login(*each))
+    assert load_known_generations("n1", memory).default_has_worked is has_worked
 
 
 def test_record_without_a_default_protects_the_last_booted_system_until_it_is_rejected():
-    memory = ShortMemory()
-    memory.put(GENERATIONS + "n1", b'{"booted": {"a": {"id": "first", "seen": 1.0}}}')
-    assert known_marks("n1", memory).default_has_worked
+    memory = VolatileStore()
+    memory.put(GENERATIONS_KEY_PREFIX + "n1", b'{"booted": {"a": {"id": "first", "seen": 1.0}}}')
+    assert load_known_generations("n1", memory).default_has_worked
     note_marks("n1", memory, {"a": Mark.REJECTED})
-    assert not known_marks("n1", memory).default_has_worked
+    assert not load_known_generations("n1", memory).default_has_worked
 
 
 CRASHED = {"stage": StageState(Stage.FIRST_BOOT, 1.0, outcome="stopped", has_crashed=True)}
@@ -68,7 +73,7 @@ UNRECORDED = {"console": ConsoleState(since=2.0)}
     ],
 )
 def test_recover_may_downgrade_only_if_it_was_run_for_the_failed_boot(evidence, fields, is_script, may_downgrade):
-    site = SimpleNamespace(state=lambda name: node(name, **fields), boots=SimpleNamespace(current=lambda _: None))
+    site = SimpleNamespace(state=lambda name: node(name, **fields), boots=SimpleNamespace(current_boot=lambda _: None))
     work = SimpleNamespace(node="n1", site=site, unattended=is_script)
-    found = Condition(Evidence(accepts_login=False, **evidence), ssh="no answer")
-    assert is_started_for_failed_boot(work, found) is may_downgrade
+    found = NodeCondition(Evidence(accepts_login=False, **evidence), ssh_problem="no answer")
+    assert was_started_for_failed_boot(work, found) is may_downgrade

@@ -8,8 +8,8 @@ from typing import Any, cast
 
 from plasmatui.model.operation import NodePlan, Pace
 from plasmatui.model.orders.own import OwnOrder
-from plasmatui.operations.runner.node_claims import Claim, waiting
-from plasmatui.operations.runner.plans import in_use, make_plan
+from plasmatui.operations.runner.node_claims import Claim, waiting_claim
+from plasmatui.operations.runner.plans import _blame_running_operation, make_plan
 from tests.engine.fakes import FakeBackend, make_site, rack
 
 
@@ -17,7 +17,7 @@ async def test_a_node_that_another_engine_works_on_stays_left_out() -> None:
     """What an order finds out about a node must not bring it back into the plan."""
     coordinator: Any = SimpleNamespace(held=lambda node: "n1 is reserved" if node == "n1" else "")
     site = dataclasses.replace(
-        make_site(rack(2), FakeBackend(rack(2)), cast(Any, SimpleNamespace(usual=lambda *_: 0.0))),
+        make_site(rack(2), FakeBackend(rack(2)), cast(Any, SimpleNamespace(typical_duration=lambda *_: 0.0))),
         coordinator=coordinator,
     )
     plan = await make_plan(OwnOrder("scrub"), ("n1", "n2"), Pace(), site, {"n1": Claim(), "n2": Claim()})
@@ -27,6 +27,8 @@ async def test_a_node_that_another_engine_works_on_stays_left_out() -> None:
 
 def test_a_node_that_is_being_installed_is_left_out_because_of_that() -> None:
     strange = NodePlan("node08", skipped="node08: its host key is unknown")
-    assert in_use(strange, waiting("node08", 8)).skipped.startswith("node08: operation 8 is running on it. ")
+    assert _blame_running_operation(strange, waiting_claim("node08", 8)).skipped.startswith(
+        "node08: operation 8 is running on it. "
+    )
     free = NodePlan("node07", skipped="node07: connection refused")
-    assert in_use(free, Claim()) is free
+    assert _blame_running_operation(free, Claim()) is free

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.engine.operations.recorder import JournalLedger
+from plasmatui.engine.operations.recorder import JournalRecorder
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.step import Effect, Step
@@ -30,9 +30,9 @@ MAC = "52:54:00:00:00:01"
 )
 async def test_an_intent_counts_only_once_the_journal_has_it(seconds, written, trouble):
     journal = SimpleNamespace(flush=lambda: asyncio.sleep(seconds, written), problem="it is damaged")
-    ledger = JournalLedger(None, journal, None, None)
-    found = await ledger.trouble()
-    assert (await ledger.intent(), trouble in found, bool(found)) == (not trouble, True, bool(trouble))
+    ledger = JournalRecorder(None, journal, None, None)
+    found = await ledger.why_unwritable()
+    assert (await ledger.flush_journal(), trouble in found, bool(found)) == (not trouble, True, bool(trouble))
 
 
 @pytest.mark.parametrize(
@@ -58,11 +58,11 @@ async def test_a_step_needs_only_the_files_that_it_writes(tmp_path, monkeypatch,
     }
     monkeypatch.setattr(writable_records, "os", SimpleNamespace(**vars(os) | answers))
     site = SimpleNamespace(
-        ledger=SimpleNamespace(trouble=lambda: asyncio.sleep(0, host.trouble)),
-        jobs=tmp_path / "not/yet",
+        recorder=SimpleNamespace(why_unwritable=lambda: asyncio.sleep(0, host.trouble)),
+        jobs_dir=tmp_path / "not/yet",
         inventory=lambda: SimpleNamespace(path=tmp_path / host.inventory),
     )
-    found = await writable_records.unwritable([Step("", "", "", 1.0, effect=effect)], site)
+    found = await writable_records.why_records_unwritable([Step("", "", "", 1.0, effect=effect)], site)
     assert problem in found.message if problem else found is None
 
 
@@ -74,23 +74,32 @@ def work(tmp_path):
     inventory, lines, states = load(path), [], BootStates(boot_states(path))
     states.prepare()
     site = SimpleNamespace(inventory=lambda: inventory)
-    facts = {"node": "n1", "number": 7, "mark": "own", "netboot": "", "uncancelled": contextlib.nullcontext}
+    facts = {
+        "node": "n1",
+        "operation_number": 7,
+        "operation_mark": "own",
+        "netboot_image": "",
+        "defer_cancel": contextlib.nullcontext,
+    }
     return SimpleNamespace(**facts, site=site, log=lines.append, lines=lines, states=states, offers=Offers(states.path))
 
 
 @pytest.mark.parametrize(("owner", "stays"), [("own", False), ("another", True), (None, False)])
 def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
     work.offers.change("n1", lambda _: owner and Offer(owner, time.time() + 60))
-    assert (netboot.withdraw(work.site.inventory(), "n1", "own"), list(work.offers.waiting())) == ("", ["n1"] * stays)
+    assert (netboot.withdraw_boot_offer(work.site.inventory(), "n1", "own"), list(work.offers.waiting())) == (
+        "",
+        ["n1"] * stays,
+    )
 
 
 async def test_an_installed_node_is_left_to_its_disk_and_a_host_without_a_boot_service_gets_no_file(work):
     for _ in range(2):
-        await netboot.leave_to_disk(work)
+        await netboot.send_to_disk(work)
     assert (work.states.installed(MAC), work.states.get(MAC).changes, len(work.lines)) == (True, 1, 1)
     work.states.path.unlink()
     await netboot.offer_installer(work, 60)
-    assert (netboot.offers_of(work.site.inventory()), work.offers.waiting()) == (None, {})
+    assert (netboot.boot_offers_of(work.site.inventory()), work.offers.waiting()) == (None, {})
 
 
 @pytest.mark.parametrize("phase", Phase)
@@ -109,7 +118,9 @@ def test_only_the_token_of_an_offer_is_accepted():
 
 def test_a_node_with_an_answer_file_gets_no_nixos_installer():
     site = SimpleNamespace(inventory=lambda: SimpleNamespace(installer_of=lambda node: node != "nixos"))
-    plans = netboot.without_installers((NodePlan("nixos"), NodePlan("other"), NodePlan("x", skipped="off")), site, "")
+    plans = netboot.skip_answer_file_nodes(
+        (NodePlan("nixos"), NodePlan("other"), NodePlan("x", skipped="off")), site, ""
+    )
     assert [plan.error or plan.skipped for plan in plans] == ["", "refused", "off"]
 
 

@@ -11,9 +11,9 @@ from plasmatui.operations.runner.node_work import NodeWork
 
 def test_the_same_reason_of_several_attempts_is_logged_once() -> None:
     lines: list[str] = []
-    site = Mock(ledger=Mock(log=lambda number, node, text: lines.append(text)))
+    site = Mock(recorder=Mock(log=lambda number, node, text: lines.append(text)))
     site.inventory().policy.phase_times = ()
-    part = NodeWork(NodeRecord("n1", OperationState.RUNNING), (), site, Mock(overridden=()))
+    part = NodeWork(NodeRecord("n1", OperationState.RUNNING), (), site, Mock(overridden_workloads=()))
     for reason in ("no answer", "no answer", "refused", "refused", "no answer"):
-        part.log_attempt(reason)
+        part.log_ssh_wait(reason)
     assert lines == [f"waiting for SSH: {reason}" for reason in ("no answer", "refused", "no answer")]

@@ -7,10 +7,10 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.nix.switching import Result, last_run, read_outcome
+from plasmatui.nix.switching import SwitchResult, journal_of_last_run, parse_switch_outcome
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.update import activation
-from plasmatui.operations.update.activation import Activation, require_success
+from plasmatui.operations.update.activation import ActivationResult, require_success
 
 BEGUN = "activating the configuration...\n"
 SECRET = "age: error: no identity matched any of the recipients\nActivation script snippet 'agenixInstall' failed (1)\n"
@@ -28,7 +28,7 @@ Pre-switch checks failed
 
 async def judge(code, output):
     """x.service and old.mount had failed before."""
-    done = Activation(read_outcome(code, output), code, output)
+    done = ActivationResult(parse_switch_outcome(code, output), code, output)
     await require_success(SimpleNamespace(node="a"), done, ("x.service", "old.mount"))
     return done.outcome
 
@@ -70,14 +70,14 @@ async def test_only_units_that_had_failed_before_are_excused():
 @pytest.mark.parametrize(("code", "output", "reason"), [(1, INHIBITED, "dbus -> broker"), (100, "", "init")])
 async def test_system_that_needs_a_reboot_is_no_failure(code, output, reason):
     outcome = await judge(code, output)
-    assert outcome.result is Result.NEEDS_REBOOT
+    assert outcome.result is SwitchResult.NEEDS_REBOOT
     assert reason in outcome.message
 
 
 async def test_activation_of_a_user_is_no_unit_of_the_system():
     output = f"{BEGUN}Failed to restart nixos-activation.service: gone\nwarning: user activation for guest failed\n"
     outcome = await judge(4, output)
-    assert (outcome.result, outcome.units) == (Result.DONE, ())
+    assert (outcome.result, outcome.units) == (SwitchResult.DONE, ())
     assert "guest" in outcome.warning
 
 
@@ -85,8 +85,8 @@ async def test_activation_that_hangs_names_the_unit(monkeypatch):
     async def list_jobs(*_, **__):
         return Completed(0, b"912 multi-user.target start waiting\n977 migrate.service   start running\n", b"")
 
-    monkeypatch.setattr(activation, "ask", list_jobs)
-    monkeypatch.setattr(activation, "system", lambda _: None)
+    monkeypatch.setattr(activation, "run_with_retries", list_jobs)
+    monkeypatch.setattr(activation, "system_host", lambda _: None)
     with pytest.raises(NodeFailedError) as error:
         await judge(143, BEGUN)
     assert error.value.message.endswith("waited for migrate.service")
@@ -95,4 +95,4 @@ async def test_activation_that_hangs_names_the_unit(monkeypatch):
 def test_earlier_runs_of_the_unit_do_not_count():
     start = "Starting [systemd-run] /nix/store/a/bin/switch-to-configuration boot...\n"
     journal = f"{start}Could not acquire lock\n{start}Failed to install bootloader\n"
-    assert read_outcome(1, last_run(journal)).result is Result.FAILED
+    assert parse_switch_outcome(1, journal_of_last_run(journal)).result is SwitchResult.FAILED

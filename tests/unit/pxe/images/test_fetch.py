@@ -22,7 +22,7 @@ from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.offline.installer import FetchError, fetch_installer
-from plasmatui.operations.power.netboot_check import bootable
+from plasmatui.operations.power.netboot_check import check_netboot_plans
 from plasmatui.paths import cache_root
 from plasmatui.pxe.images.choice import image_fault, published_architecture
 from plasmatui.pxe.images.publishing import deploy
@@ -146,7 +146,7 @@ def test_plan_refuses_a_node_whose_command_line_would_be_cut(site, name, fits):
     site.inventory.write_text(site.inventory.read_text().replace("node01: {}", f"{name}: {{mac: '{MAC}'}}"))
     fetch_with(site, rsa_key(4096))
     inventory = load(site.inventory)
-    (plan,), _ = asyncio.run(bootable(BootOrder(), [NodePlan(name)], inventory, boots=True))
+    (plan,), _ = asyncio.run(check_netboot_plans(BootOrder(), [NodePlan(name)], inventory, boots=True))
     assert ("Linux cuts it at 2047" in plan.skipped) is not fits
 
 

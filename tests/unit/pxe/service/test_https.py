@@ -11,7 +11,7 @@ import httpx
 import pytest
 from cryptography.hazmat.primitives import serialization
 
-from plasmatui.checks.https import https_port
+from plasmatui.checks.https import check_https_port
 from plasmatui.cli.main import run
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
@@ -100,8 +100,8 @@ def test_the_inventory_key_adds_https_and_boot_scripts_use_it(keys, tmp_path):
             assert f"set base https://127.0.0.1:{https}/boot\n" in script
             assert f"plasmatui.installed=http://127.0.0.1:{http}/installed?" in script
             assert get(keys, f"{origin}/boot/nixos/worker/initrd").content == IMAGE
-        assert asyncio.run(https_port("127.0.0.1", https, "")).state == "ok"
-        assert asyncio.run(https_port("127.0.0.1", http, "")).state == "failed"
+        assert asyncio.run(check_https_port("127.0.0.1", https, "")).state == "ok"
+        assert asyncio.run(check_https_port("127.0.0.1", http, "")).state == "failed"
         assert "may refuse" not in service.errors.read_text()
 
 
@@ -110,7 +110,7 @@ def test_web_ssl_with_an_inventory_warns_of_a_certificate_that_ipxe_refuses(keys
     with serve(tmp_path, "-i", inventory(tmp_path), "serve", "--address=127.0.0.1:0", "--web-ssl", *files) as service:
         url = service.wait_for(r"(https://\S+)/boot.ipxe")[1]
         assert f"set base {url}/boot\n" in httpx.get(f"{url}/ipxe?mac={MAC}", verify=False, trust_env=False).text
-        found = asyncio.run(https_port("127.0.0.1", int(url.rpartition(":")[2]), ""))
+        found = asyncio.run(check_https_port("127.0.0.1", int(url.rpartition(":")[2]), ""))
         assert found.state == "warning"
         for objection in ("does not name 127.0.0.1", "is valid only from", "has no RSA key"):
             assert objection in service.errors.read_text()

@@ -101,6 +101,6 @@ async def test_beside_own_servers_a_plan_asks_the_service_for_its_version(path, 
         async def get(url: str) -> str:
             return (await client.get(httpx.URL(url).path)).text if health is None else health
 
-        monkeypatch.setattr(netboot_check, "_get", get)
-        (plan,), _ = await netboot_check.bootable(BootOrder(), [NodePlan("n1")], load(path), boots=True)
+        monkeypatch.setattr(netboot_check, "_http_get", get)
+        (plan,), _ = await netboot_check.check_netboot_plans(BootOrder(), [NodePlan("n1")], load(path), boots=True)
     assert ("systemctl restart plasmatui-serve" in plan.skipped) == refused

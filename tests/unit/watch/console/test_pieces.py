@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.engine.boots import console_feeds
-from plasmatui.engine.boots.console_feeds import COLLECT, ConsoleFeeds
-from plasmatui.engine.boots.signal_ordering import HOLD
+from plasmatui.engine.boots.console_feeds import BATCH_DELAY, ConsoleFeeds
+from plasmatui.engine.boots.signal_ordering import MIN_HOLD_SECONDS
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import shipped_rules
 from plasmatui.watch.lines.store import LineStore
@@ -29,7 +29,7 @@ async def test_signals_have_the_time_of_their_bytes(pieces, end, monkeypatch):
     clock, fed, kept = SimpleNamespace(), [], []
     monkeypatch.setattr(console_feeds, "time", clock)
     clock.time = lambda: 0.0
-    boots = SimpleNamespace(rules=shipped_rules, feed=lambda signal, heard: fed.append((signal, heard)))
+    boots = SimpleNamespace(console_rules=shipped_rules, feed=lambda signal, heard: fed.append((signal, heard)))
     lines = LineStore()
     monkeypatch.setattr(lines, "append", lambda _, new, *__, **___: kept.extend(new))
     feeds, alone, expected = ConsoleFeeds(lines, boots, lambda: None), ConsoleReader("n1", "console n1"), []
@@ -39,7 +39,7 @@ async def test_signals_have_the_time_of_their_bytes(pieces, end, monkeypatch):
         expected += [(signal, wall) for signal in alone.feed(data, float(wall))]
     assert fed[0] == expected[0]  # the first bytes do not wait
     if end == "power":
-        feeds.lost_power("n1")
+        feeds.on_power_off("n1")
     elif end == "timer":
         async with asyncio.timeout(20):
             while len(fed) < len(expected):  # noqa: ASYNC110
@@ -51,4 +51,4 @@ async def test_signals_have_the_time_of_their_bytes(pieces, end, monkeypatch):
 
 
 def test_collected_signals_still_take_their_place_among_those_of_logs():
-    assert COLLECT < HOLD
+    assert BATCH_DELAY < MIN_HOLD_SECONDS

@@ -142,6 +142,6 @@ def test_secret_of_a_url_is_in_no_finding_and_no_bundle(url, shown, tmp_path, ca
     assert run(["replay", "--json", str(tmp_path / "a.log")]) == 0
     printed = capsys.readouterr().out
     assert ("s3cr" in printed, f"cannot reach {shown} " in printed) == (False, True)
-    bundled = Redactor(None).text(console)
+    bundled = Redactor(None).redact_text(console)
     assert ("s3cr" in bundled, "t@b" in bundled) == (False, False)
     assert list(findings(bundled).values()) == [["http-unreachable"]]

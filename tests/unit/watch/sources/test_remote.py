@@ -43,7 +43,7 @@ def source(
     return RemoteFileSource(
         "pxe01:kea",
         str(path),
-        connections.commands(sshd.host),
+        connections.commands_for(sshd.host),
         collector,
         look_every=0.1,
         pauses=Pauses(0.02, 0.1),
@@ -162,7 +162,7 @@ async def test_the_factory_reads_a_journal_there(sshd: Sshd, connections: Connec
     reader = make_source(
         LogEntry("tftp", "tftpd-hpa", journal="tftpd-hpa.service", ssh=sshd.host),
         collector,
-        connect=connections.commands,
+        connect=connections.commands_for,
     )
     reader.start()
     await until(lambda: collector.has(1))
