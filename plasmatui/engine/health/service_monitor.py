@@ -79,9 +79,8 @@ def check_interval(
             connected.
         is_all_healthy: every node and group is healthy. service_count: number of services in a check.
     """
-    if (
-        has_operations or seconds_since_change < RECENT_CHANGE_SECONDS
-    ) and service_count <= MAX_SERVICES_FOR_FAST_CHECKS:
+    is_changing = has_operations or seconds_since_change < RECENT_CHANGE_SECONDS
+    if is_changing and service_count <= MAX_SERVICES_FOR_FAST_CHECKS:
         interval = FAST_INTERVAL
     elif is_all_healthy and not has_clients:
         interval = SLOW_INTERVAL

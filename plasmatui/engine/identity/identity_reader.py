@@ -97,12 +97,10 @@ class IdentityReader:
 
     async def read_identities(self, nodes: Collection[str], depth: IdentityCheckDepth, operation_size: int) -> None:
         nodes = [node for node in nodes if node in self._store.nodes]
-        # Each BMC is read at its turn.
-        if (
-            operation_size > MAX_NODES_FOR_FULL_CHECK
-            and depth in (IdentityCheckDepth.QUICK, IdentityCheckDepth.BMC)
-            and len(nodes) > 1
-        ):
+        is_large = operation_size > MAX_NODES_FOR_FULL_CHECK
+        uses_only_bmc = depth in (IdentityCheckDepth.QUICK, IdentityCheckDepth.BMC)
+        if is_large and uses_only_bmc and len(nodes) > 1:
+            # Each BMC is read at its node's turn instead.
             await _wait_at_most(None, self._confirm_voters(depth))
             return
         # The UUID must not wait.

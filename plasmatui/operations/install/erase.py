@@ -225,10 +225,10 @@ async def _prepare_erase_tasks(work: NodeWork, confirmed: NodeDisks) -> tuple[tu
     disks = choice.named
     left = [*choice.outside, *((disk, "was not seen by the installer") for disk in choice.missing)]
     if choice.others:
-        if (
-            await _confirm_erase(work, "it also has disks that the inventory does not name", choice.others, keep=True)
-            == ERASE_ANSWER
-        ):
+        answer = await _confirm_erase(
+            work, "it also has disks that the inventory does not name", choice.others, keep=True
+        )
+        if answer == ERASE_ANSWER:
             disks += choice.others
         else:
             left += [(disk, "was kept at the operator's request") for disk in choice.others]

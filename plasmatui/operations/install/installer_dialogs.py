@@ -98,11 +98,9 @@ def _find_dialog_title(lines: list[str], unfinished: str) -> str:
             start, title = index, re.split(r"\s{3}", line.strip())[0]
     shown = lines[start:]
     buttons = [index for index, line in enumerate(shown) if _BUTTON_RE.search(line)]
-    if (
-        title
-        and buttons
-        and len({re.sub(r"[\d\s]+", "", line) for line in shown[buttons[-1] + 1 :]}) <= _MAX_LINES_AFTER_BUTTONS
-    ):
+    after_buttons = shown[buttons[-1] + 1 :] if buttons else ()
+    distinct_lines = {re.sub(r"[\d\s]+", "", line) for line in after_buttons}
+    if title and buttons and len(distinct_lines) <= _MAX_LINES_AFTER_BUTTONS:
         return title
     if _PROMPT_RE.search(unfinished) and not _LOGIN_PROMPT_RE.search(unfinished):
         return title or unfinished

@@ -250,10 +250,8 @@ class AddressLearner:
                     f"{work.node}: the inventory cannot be changed: {error}. Give {work.node} these lines by hand: "
                     f"{lines}"
                 )
-                if (
-                    await work.ask_operator(question, {ANSWER_CONTINUE: "continue once they are there", **STOP_CHOICE})
-                    == ANSWER_STOP
-                ):
+                choices = {ANSWER_CONTINUE: "continue once they are there", **STOP_CHOICE}
+                if await work.ask_operator(question, choices) == ANSWER_STOP:
                     raise NodeCancelledError(f"stopped; the inventory still lacks {lines}") from None
 
 

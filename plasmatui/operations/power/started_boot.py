@@ -38,11 +38,10 @@ def boot_started_by(work: NodeWork, *boot_steps: str) -> BootTimeline | None:
     begin, ours = _machine_start_time(boot)
     # By our own clock, what began before the command is the boot before, such as that of an installer.
     apart = 0.0 if ours and work.previous_boot is None else CLOCK_SKEW_TOLERANCE
-    if (
-        begin is None
-        or begin
-        < max(work.history.started_at(step) for step in boot_steps) - apart - work.history.seconds_clock_set_back
-    ):
+    if begin is None:
+        return None
+    commanded_at = max(work.history.started_at(step) for step in boot_steps)
+    if begin < commanded_at - apart - work.history.seconds_clock_set_back:
         return None
     return boot
 

@@ -237,12 +237,8 @@ class _CommandFollower:
     async def _ask_about_outcome(self) -> str:
         work = self._work
         question = f"{work.node}: the command has left no exit status, because it was killed or the node restarted"
-        if (
-            await work.ask_operator(
-                question, {ANSWER_DONE: "treat it as successful, and continue", **_STOP_WITHOUT_REBOOT_CHOICE}
-            )
-            == ANSWER_STOP
-        ):
+        choices = {ANSWER_DONE: "treat it as successful, and continue", **_STOP_WITHOUT_REBOOT_CHOICE}
+        if await work.ask_operator(question, choices) == ANSWER_STOP:
             raise self._not_rebooted_error("it is unknown whether the command has finished")
         return "the operator answered that it has succeeded"
 

@@ -379,9 +379,8 @@ class NodeWork:
         Raises:
             NodeFailedError: "identity-mismatch".
         """
-        if (
-            problem := self._context.contract.identity_problem(self.node, self._plan_recheck.target_system)
-        ) is not None:
+        problem = self._context.contract.identity_problem(self.node, self._plan_recheck.target_system)
+        if problem is not None:
             raise NodeFailedError(problem.id, problem.message)
 
     def refuse_if_own_host(self, id_: str) -> None:
@@ -434,11 +433,8 @@ class NodeWork:
         """Run a step as `run_read_step` does, and keep its result, which stays valid until the node's part ends, also
         after a restart. `kind` is the result's type, which must fit into JSON. A text, or a value that has a `__str__`,
         is shown as the step's message."""
-        if (
-            (earlier := self.history.last_record(id_)) is not None
-            and earlier.result is StepResult.DONE
-            and earlier.value
-        ):
+        earlier = self.history.last_record(id_)
+        if earlier is not None and earlier.result is StepResult.DONE and earlier.value:
             self.update_record(steps=(*self.record.steps, earlier))
             return cast(T, msgspec.json.decode(earlier.value, type=kind))
         found = await self.run_read_step(id_, action)

@@ -80,11 +80,8 @@ class PlanRecheck:
                 return
             basis = replace(self._contract.current_basis(node), hazards=basis.hazards)  # this question names no hazard
             text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
-            if (
-                self._unattended
-                or await self._ask_operator(text, {ANSWER_CONTINUE: "continue as planned", **STOP_CHOICE})
-                == ANSWER_STOP
-            ):
+            choices = {ANSWER_CONTINUE: "continue as planned", **STOP_CHOICE}
+            if self._unattended or await self._ask_operator(text, choices) == ANSWER_STOP:
                 raise NodeFailedError(
                     "refused", f"{text}. The node was not disrupted. Run the command again to get a new plan."
                 )

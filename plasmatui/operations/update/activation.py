@@ -126,9 +126,8 @@ async def start_activation(
         except CommandError as error:
             if error.id != "ssh-timeout" and not is_unanswered(error):
                 raise
-            if (
-                done := await wait_for_activation(work, unit, after, unreachable_timeout=unreachable_timeout)
-            ) is not None:
+            done = await wait_for_activation(work, unit, after, unreachable_timeout=unreachable_timeout)
+            if done is not None:
                 return done
             # It was never started, unless a reboot has removed its unit, and the rollback timer with it.
             if (
