@@ -33,8 +33,9 @@ WRITE_ONE_SHOT_ARGV: Final = (
     f"chattr -i {_ONE_SHOT_VARIABLE_PATH} 2>/dev/null; dd of={_ONE_SHOT_VARIABLE_PATH} bs=4096 iflag=fullblock "
     f"conv=notrunc status=none && cat {_ONE_SHOT_VARIABLE_PATH}",
 )
-"""Store the input, a `one_shot_variable`, and print it. This is for an installer: `bootctl set-oneshot` refuses in a
-system that systemd-boot has not started. efivarfs takes a variable in a single write, and makes its file immutable."""
+"""Write standard input, the result of `one_shot_variable`, to the EFI variable, and print it back. This is used in an
+installer: `bootctl set-oneshot` refuses in a system that systemd-boot has not started. efivarfs takes a variable in a
+single write, and makes its file immutable."""
 
 _SETTING_LINE_RE: Final = re.compile(
     r"(?:.*/)?(?P<file>[^/:]+\.conf):(?P<key>title|version|options|default|preferred)\s+(?P<value>.*)"
@@ -90,7 +91,7 @@ def _matches_default_pattern(id_: str, pattern: str) -> bool:
 
 
 def parse_bootctl_list(output: bytes) -> tuple[BootEntry, ...]:
-    """Parse the output of `BOOTCTL_LIST_ARGV`. Return nothing if it is malformed."""
+    """Parse the output of `BOOTCTL_LIST_ARGV`. Return no entries if it is malformed."""
     try:
         listed = msgspec.json.decode(output, type=list[dict[str, Any]])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -109,8 +110,8 @@ def parse_bootctl_list(output: bytes) -> tuple[BootEntry, ...]:
 
 
 def find_entry(entries: Iterable[BootEntry], number: int, toplevel: str) -> BootEntry | None:
-    """Find the entry of a generation and its system. Profiles and specialisations may have generations of the same
-    number, so the init path has priority over the number."""
+    """Find the boot entry of generation `number`, whose system is `toplevel`. Profiles and specialisations may have
+    generations of the same number, so the init path has priority over the number."""
     init = f"{toplevel}/init"
     known = sorted(entries, key=lambda entry: entry.number != number)
     return next(
@@ -120,7 +121,8 @@ def find_entry(entries: Iterable[BootEntry], number: int, toplevel: str) -> Boot
 
 
 def boot_once_argv(id_: str) -> tuple[str, ...]:
-    """Boot an entry once; later boots use the default again. "" cancels this. The reboot is a separate command."""
+    """Return the command that selects an entry for the next boot only. An empty `id_` cancels the selection. The
+    command does not reboot."""
     return ("bootctl", "set-oneshot", id_)
 
 
@@ -131,7 +133,8 @@ def one_shot_variable(id_: str) -> bytes:
 
 
 def set_default_argv(id_: str) -> tuple[str, ...]:
-    """Make an entry the default; "" leaves the choice to `loader.conf`."""
+    """Return the command that makes an entry the default. With an empty `id_`, the default of `loader.conf` applies
+    again."""
     return ("bootctl", "set-default", id_)
 
 

@@ -1,4 +1,4 @@
-"""A node's boot loader as its files show it, and whether it can boot a system once and then return to the old one."""
+"""Parses a node's boot loader files, and checks whether the loader can boot a new system once and then roll back."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ READ_LOADER_ARGVS: Final = (
     grub.READ_ENVIRONMENTS_ARGV,
     grub.PROBE_STORAGE_ARGV,
 )
-"""Print what `parse_loader` reads. Those for the other boot loader fail."""
+"""Commands whose outputs `parse_loader` reads. The commands for a boot loader that the node does not use fail."""
 
 
 class LoaderKind(Enum):
@@ -34,12 +34,12 @@ class LoaderKind(Enum):
 
 @dataclass(frozen=True)
 class BootLoader:
-    """A boot loader.
+    """A node's boot loader and its menu entries.
 
     Attributes:
-        entries: those of NixOS systems.
+        entries: the entries that boot a NixOS system.
         why_no_boot_once: why it cannot boot any entry once; "" if it can.
-        grub_environment: GRUB's variables. next_entries: its choice for one boot on each disk that it starts from.
+        grub_environment: GRUB's variables. next_entries: GRUB's one-time boot entry on each boot disk.
     """
 
     kind: LoaderKind = LoaderKind.OTHER
@@ -55,7 +55,8 @@ class BootLoader:
 
     @property
     def newest_generations_sum(self) -> int:
-        """The sum of each profile's newest generation. Of two menus of a node, the later one has the larger sum."""
+        """The sum of the newest generation numbers of all profiles. It shows which of a node's two boot menus was
+        written later: that menu has the larger sum."""
         newest: dict[str, int] = {}
         for entry in self.entries:
             newest[entry.profile] = max(entry.number, newest.get(entry.profile, 0))
@@ -65,7 +66,7 @@ class BootLoader:
         return find_entry(self.entries, number, system)
 
     def boots_by_default(self, number: int, *systems: str) -> bool:
-        """Whether the default is one of the systems of a generation."""
+        """Whether the default entry boots one of `systems`, which belong to generation `number`."""
         if (default := self.default_entry) is None:
             return False
         # The system that wrote the menu, or a specialisation.
@@ -76,7 +77,8 @@ class BootLoader:
         return any(find_entry((default,), number, system) for system in systems)
 
     def boot_once_argv(self, entry: str) -> tuple[str, ...]:
-        """Boot an entry once; "" cancels that. Raises ValueError if it cannot be stored."""
+        """Return the command that selects `entry` for the next boot only. An empty `entry` cancels the selection.
+        Raises ValueError if GRUB's environment block has no room for it."""
         if self.kind is LoaderKind.GRUB:
             return grub.boot_once_argv(self.grub_environment, entry, mirrored=len(self.next_entries) > 1)
         return boot_entries.boot_once_argv(entry)
@@ -116,7 +118,8 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> BootLoader:
 
 
 def count_generations_in_menu(loader: BootLoader, history: Sequence[HistoryEntry]) -> int:
-    """Return how many of the newest generations are known to get an entry. `configurationLimit` is that or more."""
+    """Return how many generations of the system profile have a boot entry. This is a lower bound for
+    `configurationLimit`."""
     numbers = {entry.number for entry in loader.entries if not entry.profile}
     return sum(1 for each in history if not each.profile and each.number in numbers)
 
@@ -145,7 +148,8 @@ def would_lose_entry(
 def systems_to_add(
     loader: BootLoader, history: Sequence[HistoryEntry], old: str, new: str, *, is_new: bool
 ) -> tuple[str, ...]:
-    """Return the systems to add as the newest generations, so that both get an entry under a `configurationLimit`.
+    """Return the systems to add as the newest generations, so that `old` and `new` both have a boot entry despite
+    `configurationLimit`.
 
     Args:
         is_new: `new` is added in any case.
@@ -161,9 +165,9 @@ def systems_to_add(
 
 @dataclass(frozen=True)
 class TrialBoot:
-    """A boot that is to be tried. `old_systems` is the system to return to, and its specialisation that ran.
-    `old_generation` is its generation. `is_loader_written` says that the old system has written the loader for this
-    boot."""
+    """The rollback target for a trial boot of a new system. `old_systems` is the old system, plus its specialisation if
+    one was running, and `old_generation` is its generation number. `is_loader_written` says that the old system has
+    already updated the boot loader for this boot."""
 
     old_generation: int
     old_systems: tuple[str, ...]
@@ -173,11 +177,11 @@ class TrialBoot:
 def why_no_rollback(
     loader: BootLoader, trial: TrialBoot, history: Sequence[HistoryEntry] = (), limit: int | None = None
 ) -> str:
-    """Return why a node cannot boot a new system once and return to its old one; "" if it can.
+    """Return why a node cannot boot a new system once and then roll back to the old system, or "" if it can.
 
     Args:
         history, limit: its generations, and the `configurationLimit` of the new configuration if that is known. They
-            foretell which entries the loader will have.
+            predict which entries the loader will have.
     """
     if loader.why_no_boot_once:
         return loader.why_no_boot_once

@@ -46,10 +46,10 @@ class EfiSystemPartition:
 
 @dataclass(frozen=True)
 class BootEntries:
-    """The firmware's entries, each as label and device path by its number, and the order in which it tries them.
+    """The UEFI boot entries and the boot order. `entries` maps each entry's number to its label and device path.
 
     Attributes:
-        inactive: the entries that it skips. current: the one that it has booted last.
+        inactive: the entries that the firmware skips. current: the entry that it booted last.
     """
 
     entries: dict[str, str]
@@ -63,7 +63,8 @@ class BootEntries:
 
 
 def from_new_system_argv(argv: Sequence[str]) -> tuple[str, ...]:
-    """Return a command with its program taken from the system below /mnt. Only that process sees the other store."""
+    """Wrap a command so that its program is taken from the new system below /mnt. The new system's store is mounted for
+    that process only."""
     return ("unshare", "--mount", "sh", "-c", _RUN_FROM_NEW_SYSTEM_SCRIPT, *argv)
 
 
@@ -104,9 +105,9 @@ def update_entries_argvs(
 
 
 def wanted_boot_order(now: BootEntries, partitions: Sequence[EfiSystemPartition]) -> tuple[str, ...]:
-    """Return the order with the partitions' entries before the first entry that would keep them from booting.
+    """Return the boot order with the entries of `partitions` placed before the first entry that boots something local.
 
-    Every other entry before that one keeps its place. It may be a network boot, by which a provider starts its rescue
+    Earlier entries keep their place. One of them may be a network boot, by which a provider starts its rescue
     system, and many firmwares do not show that in the device path. Numbers without an entry are dropped, since
     efibootmgr refuses an order that has one.
     """
@@ -117,7 +118,8 @@ def wanted_boot_order(now: BootEntries, partitions: Sequence[EfiSystemPartition]
 
 
 def _boots_locally(now: BootEntries, number: str) -> bool:
-    """Whether an entry is known to start something on the machine itself, so that later entries are never tried."""
+    """Whether an entry is known to boot a local disk, medium or EFI shell, so that the firmware never tries later
+    entries."""
     text = now.entries[number]
     if number in now.inactive or _NETWORK_PATH_RE.search(text):
         return False

@@ -1,4 +1,5 @@
-"""The parts of a system that only a boot loads, and how they differ between two systems.
+"""Compares the parts of two systems that only take effect after a reboot: kernel, initrd, modules and kernel
+parameters.
 
 Sources: nixpkgs `top-level.nix`, `kernel.nix`; nix3-store-ls(1).
 """
@@ -21,14 +22,14 @@ _STORE_PATH_VERSION_RE: Final = re.compile(r"^/nix/store/[^/-]+-[^/]*?-(\d[^/]*)
 
 
 class BootParts(msgspec.Struct, frozen=True):
-    """Targets of a system's links, by their names, and the parameters of its kernel."""
+    """A system's symlinks (such as `kernel` and `initrd`) with their targets, and its kernel parameters."""
 
     links: dict[str, str]
     parameters: tuple[str, ...]
 
 
 def read_on_node_argvs(system: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Print the parts of a system on a node; see `parse_node_output`."""
+    """Return the commands that print a system's symlinks and kernel parameters on a node; see `parse_node_output`."""
     links = ("find", f"{system}/", "-maxdepth", "1", "-type", "l", "-printf", r"%f\t%l\n")
     return links, ("cat", f"{system}/{_KERNEL_PARAMS_FILE}")
 
@@ -39,7 +40,8 @@ def parse_node_output(links: bytes, parameters: bytes) -> BootParts:
 
 
 def read_from_store_argvs(nix: str, system: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Print the parts of a system in this host's store; see `parse_store_output`."""
+    """Return the commands that print a system's symlinks and kernel parameters from this host's store; see
+    `parse_store_output`."""
     store = (nix, *flake.FEATURE_ARGUMENTS, "store")
     return (*store, "ls", "--json", "--recursive", system), (*store, "cat", f"{system}/{_KERNEL_PARAMS_FILE}")
 
@@ -63,7 +65,8 @@ def _split_parameters(parameters: bytes) -> tuple[str, ...]:
 
 
 def boot_changes(old: BootParts, new: BootParts) -> tuple[Change, ...]:
-    """Return what differs. If the kernel differs, its initrd and modules are not listed separately."""
+    """Return the changes to the kernel, initrd, kernel modules and kernel parameters. If the kernel changes, its initrd
+    and modules are not listed separately."""
     found = []
     if old.links.get("kernel") != new.links.get("kernel"):
         versions = [

@@ -1,5 +1,5 @@
-"""Copies of a flake as git checkouts with uncommitted changes. Only from such a checkout does a flake learn its
-`dirtyRev`: nix accepts it in no reference."""
+"""Turns copies of a flake into git checkouts with uncommitted changes. A flake gets its `dirtyRev` only from such a
+checkout, because nix does not accept that attribute in a flake reference."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from plasmatui.base import process
 GIT_TIMEOUT: Final = 120.0
 
 MAX_UNUSED_AGE: Final = 14 * 86400.0
-"""Seconds for which a checkout stays after its last plan: twice as long as a node may wait for its turn."""
+"""Seconds for which a checkout is kept after a plan last used it. This is twice as long as a node may stay queued."""
 
 # The clone borrows the original's objects, and --intent-to-add neither stores a file nor runs a filter on it.
 _MAKE_CHECKOUT_SCRIPT: Final = """set -e; unset $(git rev-parse --local-env-vars)
@@ -24,7 +24,8 @@ git add --force --intent-to-add ."""
 
 
 async def make_checkout(copy: Path, original: Path, revision: str) -> bool:
-    """Make `copy` a checkout of the repository around `original`, at `revision`. Return whether that worked."""
+    """Make `copy` a checkout of the git repository that contains `original`, at `revision`. Return whether that
+    worked."""
     argv = ("sh", "-c", _MAKE_CHECKOUT_SCRIPT, "sh", str(original), str(copy), revision)
     return (await process.run(argv, timeout=GIT_TIMEOUT, env=os.environ)).code == 0
 

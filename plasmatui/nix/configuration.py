@@ -73,7 +73,7 @@ _SYSTEM_ATTRIBUTES_NIX: Final = """ // { toplevel = config.system.build.toplevel
 
 
 class Configuration(msgspec.Struct, frozen=True):
-    """A node's configuration.
+    """The parts of a node's NixOS configuration that an installation checks before the build.
 
     Attributes:
         script: disk formatting script, if the configuration contains it as text.
@@ -109,16 +109,16 @@ class Configuration(msgspec.Struct, frozen=True):
     has_efibootmgr: bool = False
 
     def authorized_keys_for(self, user: str) -> str | None:
-        """Return the keys that may log in as a user, in the form of authorized_keys; None if they come from another
-        source."""
+        """Return the keys that may log in as `user`, in authorized_keys format. Return None if the configuration lists
+        no keys, or if sshd also reads keys from another source."""
         listed = "\n".join(self.keys.get(user, ()))
         if not listed.strip() or self.command != "none" or not _DEFAULT_AUTHORIZED_KEYS_FILES.issuperset(self.files):
             return None
         return listed
 
     def disk_key_files(self, built: str = "") -> tuple[str, ...]:
-        """Return the files that are read in the installer while disks are formatted. `built` is the script built for
-        it."""
+        """Return the key files that the formatting script reads in the installer. `built` is the text of the built
+        script, which is searched too."""
         return key_files_in(f"{self.script}\n{built}")
 
     @property
@@ -128,7 +128,7 @@ class Configuration(msgspec.Struct, frozen=True):
 
     @property
     def key_locations(self) -> key_paths.KeyLocations:
-        """Where the system reads its keys."""
+        """The paths at which the system reads its SSH host keys and its decryption keys."""
         return key_paths.parse_key_locations(self.options)
 
     @property
@@ -138,8 +138,7 @@ class Configuration(msgspec.Struct, frozen=True):
 
     @property
     def required_secrets(self) -> tuple[str, ...]:
-        """Return the files of the node's secrets that the cluster's services read, by their names in the secrets
-        directory."""
+        """The secret files that the cluster's services read, as paths relative to the node's secrets directory."""
         found = dict.fromkeys(text for text in self.reads if text.startswith(NODE_SECRETS_DIR))
         return tuple(path.removeprefix(NODE_SECRETS_DIR) for path in found)
 
@@ -147,9 +146,10 @@ class Configuration(msgspec.Struct, frozen=True):
 def configuration_argv(
     nix: str, at: ConfigurationLocation, services: Iterable[str], *, system: bool = False
 ) -> tuple[str, ...]:
-    """Evaluate the configuration. Of `services`, only the platform's own have their settings read: in a module of
-    NixOS with the same name, `settings` may be a renamed option, and reading that aborts the evaluation.
-    With `system`, the whole system is evaluated too, so that its build needs no evaluation of its own."""
+    """Return the command that evaluates a node's `Configuration`. Settings are read only for the `services` in
+    plasmatui's catalogue: in a NixOS module of the same name, `settings` may be a renamed option, and reading that
+    aborts the evaluation. With `system`, the whole system is evaluated too, so that its build needs no second
+    evaluation."""
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = (
         _CONFIGURATION_NIX_FUNCTION.replace("LAYOUT", layout.LAYOUT_NIX_FUNCTION)

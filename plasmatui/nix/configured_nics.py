@@ -45,7 +45,8 @@ healthy node."""
 
 
 class NicMatch(msgspec.Struct, frozen=True):
-    """The NICs that one network is for: by MAC address and by shell pattern of the name. Empty means any."""
+    """The match conditions of one network: MAC addresses, and shell patterns for the NIC's name. An empty condition
+    matches any NIC."""
 
     macs: tuple[str, ...] = ()
     names: tuple[str, ...] = ()
@@ -58,8 +59,8 @@ class ConfiguredNetworks(msgspec.Struct, frozen=True):
     renames: bool = False
 
     def may_configure_nic(self, mac: str, names: Iterable[str]) -> bool:
-        """Whether the NIC with this MAC address, and these names in the installer, may get a network. In doubt it
-        may."""
+        """Whether the configuration may set up the NIC that has this MAC address, and these `names` in the installer.
+        If that is uncertain, return True."""
         names = tuple(names)
         # An installer that has the kernel's own names tells nothing about the predictable ones.
         comparable = not self.renames and not any(fnmatchcase(name, "eth[0-9]*") for name in names[:1])

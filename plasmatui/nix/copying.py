@@ -46,7 +46,7 @@ def parse_path_sizes(output: str) -> dict[str, int]:
 
 
 class PlainCopyParser:
-    """Reads the progress from nix's plain-text output. `sizes`: see `parse_path_sizes`."""
+    """Reads the progress from nix's plain-text output. `sizes` is the result of `parse_path_sizes`."""
 
     def __init__(self, sizes: Mapping[str, int]) -> None:
         self._size_by_path = sizes

@@ -65,8 +65,8 @@ async def evaluate(
     argv: Callable[[str, ConfigurationLocation], Sequence[str]],
     show: ShowText = lambda _: None,
 ) -> bytes:
-    """Run nix for a configuration when it is its turn, and return its output. `argv` gets the path of nix and the
-    location.
+    """Wait for a slot in the evaluation queue, run nix for the configuration `at`, and return its output. `argv` builds
+    the command line from the path of nix and the location.
 
     Raises:
         CommandError: nix is missing, failed or timed out; with the reason.
@@ -97,7 +97,8 @@ async def run_with_location_fallback(
     env: Mapping[str, str],
     attempt: Callable[[ConfigurationLocation], Awaitable[ProgramResult]],
 ) -> ProgramResult:
-    """Run `attempt`, and once more if it failed because the configuration is in another of the usual places.
+    """Run `attempt` for the location `at`. If it fails and the configuration is found at one of the fallback
+    attributes, run it again there.
 
     The search comes second, so that the usual case costs one call of nix.
     """
@@ -109,10 +110,11 @@ async def run_with_location_fallback(
 
 
 class ConfigurationFinder:
-    """Finds configurations by the names in a flake, without evaluating them. Each attribute set is listed once.
+    """Locates configurations by listing a flake's attribute names, without evaluating the configurations. Each
+    attribute set is listed only once.
 
     Attributes:
-        errors: what nix said about the sets that exist and do not evaluate.
+        errors: nix's error for each attribute set that exists but fails to evaluate.
     """
 
     def __init__(self, nix: str, env: Mapping[str, str]) -> None:
@@ -122,7 +124,8 @@ class ConfigurationFinder:
         self._names_by_location: dict[ConfigurationLocation, tuple[str, ...]] = {}
 
     async def find(self, at: ConfigurationLocation) -> ConfigurationLocation | None:
-        """Return the first of a location's attributes that exists, or None."""
+        """Return the location of `at`'s attribute, or else of its first fallback attribute that exists. Return None if
+        none exists."""
         for attribute in (at.attribute, *at.fallback_attributes):
             place = dataclasses.replace(at, attribute=attribute, fallback_attributes=())
             if not attribute or attribute[-1] in await self.list_names(
@@ -146,7 +149,7 @@ class ConfigurationFinder:
 
 
 class _StderrTail(bytearray):
-    """The end of what nix wrote to standard error."""
+    """A buffer that keeps the last bytes of nix's standard error."""
 
     def feed(self, data: bytes) -> None:
         self.extend(data)

@@ -25,7 +25,8 @@ EVALUATION_BYTES_WITH_HEAP: Final = INITIAL_HEAP_BYTES + (1 << 28)
 `INITIAL_HEAP_BYTES`."""
 
 _MAX_PROGRESS_LISTENERS: Final = 32
-"""Evaluations, from the head of the queue, that show each new count. All of a thousand would flood the clients."""
+"""Number of evaluations at the head of the queue that get progress updates. Updating a thousand of them would flood the
+clients."""
 
 REDUCED_CONCURRENCY_SECONDS: Final = 6 * 3600.0
 """Seconds for which fewer evaluations run after one was killed. That outlasts a plan and its operation."""
@@ -46,8 +47,8 @@ def free_memory(root: Path = Path("/")) -> int:
 
 
 def has_memory_for_heap(memory: int) -> bool:
-    """Whether evaluations get `INITIAL_HEAP_BYTES`, with this much free memory. A host on which two would not fit
-    counts as short of memory."""
+    """Whether `memory` free bytes are enough to give evaluations `INITIAL_HEAP_BYTES`. That requires room for two such
+    evaluations."""
     return memory >= 2 * EVALUATION_BYTES_WITH_HEAP
 
 
@@ -64,14 +65,15 @@ def _read_text(path: Path) -> str:
 
 @dataclass(eq=False)
 class EvaluationSlot:
-    """One evaluation's place in the queue. `peak_concurrency` counts those that ran at the same time, with itself."""
+    """One evaluation's place in the queue. `peak_concurrency` is the largest number of evaluations that ran at once
+    while it ran, including itself."""
 
     admitted: asyncio.Event = field(default_factory=asyncio.Event)
     peak_concurrency: int = 1
 
 
 class EvaluationQueue:
-    """The queue of evaluations. One always runs, however little memory there is."""
+    """Limits how many nix evaluations run at once. One evaluation is always allowed, however little memory is free."""
 
     def __init__(self, cores: int, memory: Callable[[], int] = free_memory) -> None:
         self._cores = cores
@@ -85,7 +87,8 @@ class EvaluationQueue:
 
     @contextlib.asynccontextmanager
     async def acquire(self, show: ShowText = lambda _: None) -> AsyncIterator[EvaluationSlot]:
-        """Wait for a turn, and hold it. `show` gets texts such as "12 of 30 evaluated"."""
+        """Wait for a free slot, and hold it for the `async with` block. `show` gets progress texts such as "12 of 30
+        evaluated"."""
         own = EvaluationSlot()
         self._waiting[own] = show
         try:
@@ -114,12 +117,13 @@ class EvaluationQueue:
         log: ShowText = lambda _: None,
         waiting: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext,
     ) -> ProgramResult:
-        """Run an evaluation in its turn. If it is killed beside others, queue it again, and let half as many run.
+        """Run an evaluation when a slot is free. If it is killed while others are running, halve the concurrency and
+        queue it again.
 
         Args:
             attempt: runs nix. Its timeout belongs inside it.
-            log: gets a line for each repeat.
-            waiting: is entered while the evaluation waits for its turn.
+            log: gets a line for each retry.
+            waiting: a context manager that is entered while the evaluation waits for a slot.
         """
         while True:
             async with contextlib.AsyncExitStack() as held:
@@ -167,7 +171,7 @@ _queue_by_loop: WeakKeyDictionary[asyncio.AbstractEventLoop, EvaluationQueue] = 
 
 
 def evaluation_queue() -> EvaluationQueue:
-    """Return this process's one queue."""
+    """Return the shared evaluation queue of the running event loop, creating it on first use."""
     loop = asyncio.get_running_loop()
     if loop not in _queue_by_loop:
         _queue_by_loop[loop] = EvaluationQueue(len(os.sched_getaffinity(0)))

@@ -166,7 +166,8 @@ def inspect_secrets(
 
 
 def _offer_host_key(source: NodeSecrets, inventory: Inventory, name: str, tools: set[str]) -> str:
-    """Create a node's host key, and return how to encrypt the secrets for it; "" if it has no safe place."""
+    """Create and store a node's SSH host key, and return advice on how to encrypt the secrets for it. Return "" without
+    creating a key if it would be stored inside the flake."""
     if not source.key_directory and inventory.flake_directory in (private_folder(inventory.path) / name).parents:
         return ""
     try:
@@ -181,7 +182,8 @@ def _offer_host_key(source: NodeSecrets, inventory: Inventory, name: str, tools:
 
 
 def _host_key_path(places: KeyLocations) -> str:
-    """Return where the system reads a host key that plasmatui can create, or ""."""
+    """Return the path at which the system reads a persistent Ed25519 host key, the only kind that plasmatui creates, or
+    "" if there is none."""
     return next(
         (
             path
@@ -193,7 +195,7 @@ def _host_key_path(places: KeyLocations) -> str:
 
 
 def _passphrase_problems(source: NodeSecrets, places: KeyLocations) -> Iterator[str]:
-    """Yield why the disk that this installation encrypts could never be opened at the prompt of its initrd."""
+    """Yield a problem if the disk encryption key cannot be typed at the initrd's passphrase prompt."""
     for path in (Path(here) for _, here in source.keys if initrd.HOST_KEY_PATH in places.initrd_host_keys):
         if path.name == initrd.DISK_KEY and not initrd.passphrase_in(_read_file(path)):
             yield (
@@ -203,7 +205,7 @@ def _passphrase_problems(source: NodeSecrets, places: KeyLocations) -> Iterator[
 
 
 def _with_files(source: NodeSecrets, files: FilesByPath, places: KeyLocations) -> NodeSecrets:
-    """Return the source with further files. They replace secrets at the same paths."""
+    """Return a copy of `source` with `files` added. They replace any secrets at the same paths."""
     entries = {entry.path: entry for entry in source.manifest}
     entries |= {
         path[1:]: ManifestEntry(path[1:], f.mode, len(f.content)) for path, f in files.items() if f.content is not None
@@ -265,7 +267,8 @@ def _read_secrets_directory(
 
 
 def require_secrets(inventory: Inventory) -> None:
-    """Raise SecretsError on a host that lacks the site's secrets. New ones would differ from those of the others."""
+    """Raise SecretsError if this management host lacks the site's secrets directory. Newly generated secrets would
+    differ from those on the other management hosts."""
     if lacks_its_secrets(inventory):
         top = Path(inventory.secrets)
         way = f"Copy it from the host that has it. To continue with new keys, run: mkdir -m 700 {_shell_quoted(top)}"
@@ -273,7 +276,7 @@ def require_secrets(inventory: Inventory) -> None:
 
 
 def _name_in_secrets(key: str) -> str:
-    """Return the name in the node's secrets of a file that disko reads in the installer."""
+    """Map the installer path of a disko key file to its name in the node's secrets directory."""
     return (
         key.removeprefix(f"/{NODE_SECRETS_SUBDIR}/")
         if key.startswith(f"/{NODE_SECRETS_SUBDIR}/")
@@ -293,8 +296,9 @@ def _disk_key_problems(key: str, path: Path) -> Iterator[str]:
 
 
 def with_host_key(source: NodeSecrets, places: KeyLocations) -> NodeSecrets:
-    """Return the source with a new SSH host key if it has none, so that the system can be verified at its first boot.
-    The key is kept in its `key_directory`, if it has one. An initrd that unlocks over SSH gets one of its own.
+    """Return `source` with an SSH host key, generating one if it has none, so that the system can be verified at its
+    first boot. A new key is saved in `source.key_directory`, if that is set. An initrd that is unlocked over SSH gets a
+    separate key.
 
     Raises:
         SecretsError: they cannot be written.
@@ -313,7 +317,8 @@ def with_host_key(source: NodeSecrets, places: KeyLocations) -> NodeSecrets:
 
 
 def ensure_initrd_host_key(directory: Path) -> bytes:
-    """Return the private host key of a node's initrd from its secrets, where it is made if it is missing.
+    """Return the private SSH host key of a node's initrd from its secrets `directory`. Create the key there if it is
+    missing.
 
     Raises:
         SecretsError: it cannot be written or read, or sshd could not use it.
@@ -333,7 +338,7 @@ def _generate_private_key() -> bytes:
 
 
 def _store_key_if_missing(path: Path, private: bytes) -> bytes:
-    """Write a new key, and return it. If another process was first, return its key."""
+    """Write the key `private` to `path` and return it. If the file already exists, return the key in it instead."""
     try:
         make_directory(path.parent)
         if os.path.lexists(path):

@@ -23,7 +23,7 @@ prepare_decoding(Rule)
 
 @cache
 def rules_by_file() -> dict[str, tuple[Rule, ...]]:
-    """Return the rules of each file. They are read at the first failure."""
+    """Return the failure rules by the name of their knowledge file. The files are read on first use."""
     return {
         name: tuple(_parse_rule(entry, document.get("parts", {})) for entry in document["rules"])
         for name, document in knowledge.read("nix").items()

@@ -112,8 +112,8 @@ def _explain_tail(end: OutputTail, code: int | None, stage: Stage | FailurePlace
 
 
 def find_failure(lines: Sequence[str], stage: Stage | None) -> Failure | None:
-    """Explain why an output without a known exit code ended. Return None if it may still continue, or was
-    successful."""
+    """Explain the failure in an output whose exit code is unknown. Return None if the program may still be running, or
+    succeeded."""
     end = output_tail.analyse_foreign_tail(lines, stage)
     found = _explain_by_rules(end)
     if found is not None:
@@ -134,7 +134,7 @@ def find_failure(lines: Sequence[str], stage: Stage | None) -> Failure | None:
 
 
 def _with_rollback_note(end: OutputTail, failure: Failure) -> Failure:
-    """Add to a failure that the program has rolled back already."""
+    """Add a note to the remedy of a failed activation if the node has already rolled back."""
     if failure.id != "activation-failed" or not end.was_rolled_back:
         return failure
     remedy = failure.remedy or _READ_JOURNAL_REMEDY
@@ -142,7 +142,8 @@ def _with_rollback_note(end: OutputTail, failure: Failure) -> Failure:
 
 
 def explain_unfinished_output(lines: Sequence[str], stage: Stage | None) -> Failure | None:
-    """Return the most suspicious lines of an output that just ends, or None if its last step has none."""
+    """Return a failure with the most suspicious lines of an output that stops without a result. Return None if its last
+    step has no suspicious lines."""
     end = output_tail.analyse_tail(lines, stage)
     # Programs warn while they retry, which explains a hang, though no failure.
     retries = [(at, lines[at]) for at in range(end.phase_start, len(lines)) if "retrying" in lines[at].lower()]
@@ -170,7 +171,8 @@ def is_explained_by_rule(lines: Sequence[str]) -> bool:
 
 
 def find_ignored_boot_loader_failure(lines: Sequence[str]) -> Failure | None:
-    """Explain why there is no boot loader although the program reported success. Return None if there is one."""
+    """Explain why installing the boot loader failed although the program reported success. Return None if the output
+    shows no such failure."""
     end = output_tail.boot_loader_section(lines)
     gave_up = any(_BOOT_LOADER_FAILED_RE.search(line) for line in end.lines[end.phase_start :])
     return _explain_by_rules(end, rules_by_file()["bootloader"]) if gave_up else None
@@ -198,7 +200,7 @@ def _default_remedy(end: OutputTail, finding: str) -> str:
 
 
 def _unexplained_failure(end: OutputTail, at: int, ended: str) -> Failure:
-    """Return a failure that no rule explains. `at`: its most useful line."""
+    """Build the failure for an output that no rule explains. `at` is the index of its most useful line."""
     finding, what = _default_finding_and_step(end)
     places = _select_evidence(end, at)
     lines = tuple(end.lines[each] for each in places)
@@ -211,8 +213,8 @@ def _unexplained_failure(end: OutputTail, at: int, ended: str) -> Failure:
 
 
 def _with_guessed_cause(end: OutputTail, failure: Failure) -> Failure:
-    """Add the most suspicious lines to a failure that says only what ended, and the kind of cause that the likeliest of
-    them names."""
+    """Add the most suspicious lines to the evidence of a failure that has no known cause, and add a guess at the cause
+    from the most suspicious one."""
     suspects = [at for at in end.suspect_lines() if _is_useful_context(end.lines[at])][:MAX_SUSPECT_LINES]
     places = tuple(dict.fromkeys((*failure.places[:1], *suspects[:1], *failure.places, *suspects)))[:MAX_EVIDENCE_LINES]
     failure = msgspec.structs.replace(failure, evidence=tuple(end.lines[at] for at in places), places=places)
@@ -233,8 +235,8 @@ def _with_guessed_cause(end: OutputTail, failure: Failure) -> Failure:
 
 
 def _explain_by_rules(end: OutputTail, rules: Iterable[Rule] | None = None) -> Failure | None:
-    """Return the failure of the first rule that names a line. Good runs have warnings, too, so a warning counts only
-    beside a failure that a rule knows, and only if nothing succeeded after it."""
+    """Return the failure of the first rule that matches a line, or None. Successful runs have warnings too, so a
+    warning counts only if a rule also matches an error line, and no step succeeded after the warning."""
     rules = tuple(all_rules() if rules is None else rules)
     found = _first_match(end, rules, end.relevant_lines)
     if found is not None and (warnings := [at for at in end.warnings if not end.continued_after(at)]):
@@ -325,7 +327,8 @@ def _is_useful_context(line: str) -> bool:
 
 
 def _find_reason_line(end: OutputTail, at: int) -> int | None:
-    """Return the line with the reason for this one: in the log of a build or unit, before it, or else after it."""
+    """Return the index of the line that explains the error in line `at`, or None. Search the log of the build or unit
+    first, then the lines before `at`, then those after it."""
     before = [each for each in end.relevant_lines if at - 2 * MAX_EVIDENCE_LINES_BEFORE <= each < at]
     after = [each for each in end.relevant_lines if at < each <= at + MAX_EVIDENCE_LINES_BEFORE]
     earlier = next((each for each in end.suspect_lines() if each < at and end.place is FailurePlace.KEXEC), None)
@@ -357,7 +360,8 @@ def _first_soft_error(end: OutputTail, places: Sequence[int]) -> int | None:
 
 
 def _most_useful_line(end: OutputTail, places: Sequence[int]) -> int | None:
-    """Return the most useful line: the innermost one of a nix error, or else the first that reports a failure."""
+    """Return the index of the most useful line among `places`: the innermost line of a nix error, or else the first
+    line that reports a failure."""
     errors = [at for at in places if ERROR_RE.match(end.lines[at])]
     if errors:
         inner = [at for at in errors if end.lines[at].startswith(" ") and not end.lines[at].lstrip().startswith(">")]
@@ -370,5 +374,5 @@ def _most_useful_line(end: OutputTail, places: Sequence[int]) -> int | None:
 
 
 def _text_without_prefix(end: OutputTail, at: int) -> str:
-    """Return the text of a line without the prefix that all errors have."""
+    """Return line `at` without its journal stamp and generic prefixes such as `error:`."""
     return re.sub(r"^(?:(?:[\w.+-]*>|error:|fatal:|aborted:) +)+", "", _JOURNAL_LINE_RE.sub("", end.lines[at]).strip())

@@ -54,7 +54,8 @@ def flake_reference(inventory: Inventory) -> str:
 
 @dataclass(frozen=True)
 class ConfigurationLocation:
-    """Where a NixOS configuration is. Every evaluation and build of a node names it by this value.
+    """The location of a NixOS configuration: a flake or file, and an attribute path. Every evaluation and build of a
+    node uses this value.
 
     Attributes:
         source: a flake reference; with `is_file`, the path of a Nix file, which cannot be locked.
@@ -102,7 +103,8 @@ def configuration_location(inventory: Inventory, node: str) -> ConfigurationLoca
 
 
 def default_nix_file(inventory: Inventory) -> str:
-    """Return the `default.nix` of an inventory whose `flake` is a directory without flakes, else ""."""
+    """Return the path of `default.nix` if the inventory's `flake` is a directory that has this file and no `flake.nix`.
+    Otherwise return ""."""
     directory = inventory.flake_directory
     if directory is None or os.path.exists(directory / "flake.nix") or not os.path.exists(directory / "default.nix"):
         return ""
@@ -110,7 +112,7 @@ def default_nix_file(inventory: Inventory) -> str:
 
 
 def installable_of(flake: str, name: str, *path: str) -> str:
-    """Return an installable: an attribute of one of `nixosConfigurations`. Raises ValueError if the name is not a host
+    """Return the nix installable `FLAKE#nixosConfigurations.NAME.PATH`. Raises ValueError if `name` is not a host
     name."""
     return ConfigurationLocation(flake, (*CONFIGURATION_SETS[0], values.host_name(name))).nix_arguments(".".join(path))[
         0
@@ -132,7 +134,8 @@ def list_attributes_argv(nix: str, at: ConfigurationLocation) -> tuple[str, ...]
 
 
 def eval_apply_argv(nix: str, at: ConfigurationLocation, function: str, below: str = "config") -> tuple[str, ...]:
-    """Print as JSON what a Nix function returns for an attribute of a location."""
+    """Return the command that applies the Nix `function` to the attribute `below` of the configuration `at`, and prints
+    the result as JSON."""
     return (nix, *FEATURE_ARGUMENTS, "eval", "--json", *at.nix_arguments(below), "--apply", function)
 
 
@@ -147,7 +150,8 @@ def install_build_attributes(*, wipe: bool) -> tuple[str, ...]:
 
 
 def out_link_arguments(link: Path | None) -> tuple[str, ...]:
-    """Return the options of `nix build` that make `link` a garbage collector root for its result, or make none."""
+    """Return the `nix build` options that make `link` a garbage collector root for the result, or `--no-link` if `link`
+    is None."""
     return ("--no-link",) if link is None else ("--out-link", str(link))
 
 
@@ -198,7 +202,7 @@ class _BuildJsonEntry(msgspec.Struct):
 
     @property
     def paths(self) -> tuple[str, ...]:
-        """Its main output, where it has one."""
+        """The store path of the `out` output as a tuple, which is empty if there is none."""
         return (path,) if (path := self.outputs.get("out")) else ()
 
 
@@ -266,8 +270,8 @@ def parse_metadata(output: bytes) -> FlakeMetadata:
 
 
 def parse_locked_flake(output: bytes) -> LockedFlake:
-    """Return the flake that `metadata_argv` describes as a reference that cannot change: its commit, so that systems
-    still know their revision, or else its copy in the store. Raises OutputError."""
+    """Parse the output of `metadata_argv` into an immutable flake reference. It points to the commit if possible, so
+    that systems still know their revision, and otherwise to the flake's copy in the store. Raises OutputError."""
     found, state = decode_json(output, _MetadataJson, "the metadata of a flake"), parse_metadata(output)
     if not state.path.startswith("/"):
         raise OutputError("the path of the flake's copy in the store", output)

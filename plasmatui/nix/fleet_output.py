@@ -43,17 +43,20 @@ _NIXOS_OUTPUT_RE: Final = re.compile(
         )
     )
 )
-"""Any part of an output of nix, disko, nixos-install or nixos-rebuild, even if the beginning is missing."""
+"""Matches lines that are typical of nix, disko, nixos-install or nixos-rebuild, so that their output is recognised even
+without its beginning."""
 _NODE_LOG_LINE_RE: Final = re.compile(rf"^(?:{JOURNAL_STAMP_PATTERN}|\d{{4}}-\d\d-\d\d[T ][\d:.,+Z-]+ \S+ )\S+: ")
 """Log lines of a node, which may also contain /nix/store."""
 _MAX_SEARCHED_LINES: Final = 10_000
 """Number of lines that are searched for NixOS output, since the search is slow."""
 _MIN_LINES_FOR_LOG: Final = 50
-"""Number of log lines of other programs that make the text a log. Outputs contain a few, of failed units."""
+"""Number of node log lines from which a text may count as a log instead of a deployment tool's output. Such output
+contains a few log lines too, from failed units."""
 
 
 def detect_tool(lines: Iterable[str]) -> str:
-    """Return the program that wrote the output, as a format name of bundles; "" for none of them."""
+    """Return the name of the deployment tool that wrote the output, as used for bundle formats, or "" if none is
+    recognised."""
     seen: set[str] = set()
     nixos = False
     logged = number = 0
@@ -74,7 +77,7 @@ def detect_tool(lines: Iterable[str]) -> str:
 
 
 def nodes_in(lines: Iterable[str]) -> tuple[str, ...]:
-    """Return the nodes that an output about several nodes names."""
+    """Return the node names that appear in the output of colmena or deploy-rs."""
     labels = [
         label[1] for line in lines if (label := _NODE_LABEL_RE.match(line) or re.search(r"for node `([^`]+)`", line))
     ]
@@ -91,7 +94,8 @@ class LineAttributor:
         """Nodes that the output names."""
 
     def nodes_for_line(self, line: str) -> tuple[str, ...]:
-        """Return the nodes that a line is about: all if it names none."""
+        """Return the nodes that the next line is about. A line without a node name belongs to the nodes that were
+        mentioned last, or to all nodes if none was."""
         label = _NODE_LABEL_RE.match(line)
         if label is not None:
             return self._find_named_nodes(label[1])

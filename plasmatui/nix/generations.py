@@ -179,7 +179,8 @@ _UNIT_MAY_RUN_SCRIPT: Final = (
     'state=$(systemctl show "$1" --property=ActiveState,Job); '
     """test -z "$state" || echo "$state" | grep -qE '^(ActiveState=activating|Job=[1-9])'"""
 )
-"""Fails only if systemd says that the unit has ended. It says nothing while an activation restarts it."""
+"""Shell test that fails only if systemd reports that the unit has ended. No answer counts as running, because systemd
+does not answer while an activation restarts it."""
 
 
 def wait_for_unit_argv(unit: str, seconds: int) -> tuple[str, ...]:
@@ -202,7 +203,8 @@ def unit_log_argv(unit: str) -> tuple[str, ...]:
 
 
 def remove_unit_argv(unit: str) -> tuple[str, ...]:
-    """Remove the unit of an activation, unless that still runs. It fails if systemd does not answer."""
+    """Return the command that removes an activation's systemd unit, unless the unit is still running. The command fails
+    if systemd does not answer."""
     script = f'{_UNIT_MAY_RUN_SCRIPT} || systemctl stop "$1" && systemctl reset-failed "$1" && test -n "$state"'
     return ("sh", "-c", script, "sh", _checked_unit_name(unit))
 

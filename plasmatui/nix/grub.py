@@ -20,11 +20,12 @@ NEXT_ENTRY_VARIABLE: Final = "next_entry"
 
 _MIRROR_ENVIRONMENT_GLOBS: Final = "/boot-*/grub/grubenv /boot[0-9]/grub/grubenv"
 READ_ENVIRONMENTS_ARGV: Final = ("sh", "-c", f"cat {ENVIRONMENT_PATH} {_MIRROR_ENVIRONMENT_GLOBS}")
-"""Print the environment of each disk of `mirroredBoots`; see `parse_next_entries`. A GRUB reads and clears only its
-own, and the firmware may start any of them."""
+"""Print the environment of each disk of `mirroredBoots`; see `parse_next_entries`. GRUB reads and clears only the
+environment on the disk that it boots from, and the firmware may boot any disk."""
 
 LIST_MENUS_ARGV: Final = ("sh", "-c", f"ls {MENU_PATH} {_MIRROR_ENVIRONMENT_GLOBS.replace('grubenv', 'grub.cfg')}")
-"""Print the path of each disk's menu. It fails without mirrors, but prints the rest."""
+"""Print the path of `grub.cfg` on each boot disk. The command fails if there are no mirrors, but still prints the main
+path."""
 
 PROBE_STORAGE_ARGV: Final = (
     "sh",
@@ -53,7 +54,8 @@ _REMOVABLE_TEXT_RE: Final = re.compile(
 
 @dataclass
 class _MenuItem:
-    """A menu entry, or a submenu if it has `items`. `path`: its titles as GRUB's `default` takes them."""
+    """A menu entry, or a submenu if it has `items`. `path` is its titles joined by `>`, the form that GRUB's `default`
+    expects."""
 
     title: str = ""
     path: str = ""
@@ -123,7 +125,8 @@ def _to_boot_entry(item: _MenuItem, *, is_default: bool) -> BootEntry:
 
 
 def _resolve_entry(menu: _MenuItem, path: str) -> _MenuItem:
-    """Return the entry for titles or positions. Where one is missing, GRUB takes the first entry."""
+    """Return the menu entry for `path`, a list of titles or indexes joined by `>`. Like GRUB, take the first entry if
+    there is no match."""
     names = [name.replace("\0", ">") for name in path.replace(">>", "\0").split(">")]
     while menu.items:
         name = names.pop(0) if names else ""
@@ -141,17 +144,18 @@ def parse_environment(block: str) -> dict[str, str]:
 
 
 def parse_next_entries(blocks: str) -> tuple[str, ...]:
-    """Return the choice for one boot on each disk, from the output of `READ_ENVIRONMENTS_ARGV`."""
+    """Return the one-time boot entry (`next_entry`) of each boot disk, from the output of `READ_ENVIRONMENTS_ARGV`."""
     return tuple(
         parse_environment(block).get(NEXT_ENTRY_VARIABLE, "") for block in blocks.split(_ENVIRONMENT_HEADER) if block
     )
 
 
 def boot_once_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool = False) -> tuple[str, ...]:
-    """Boot an entry once; "" cancels that. The other variables stay. `mirrored`: write it to every disk.
+    """Return the command that selects `entry` for the next boot only, and keeps the other variables of `environment`.
+    An empty `entry` cancels the selection. With `mirrored`, the command writes to every boot disk.
 
     Raises:
-        ValueError: they do not fit into the block.
+        ValueError: the variables do not fit into the environment block.
     """
     variables = {name: value for name, value in {**environment, NEXT_ENTRY_VARIABLE: entry}.items() if value}
     escaped = {name: re.sub(r"([\\\n])", r"\\\1", value) for name, value in variables.items()}
@@ -171,8 +175,8 @@ def boot_once_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool
 
 
 def menu_with_default(menu: str, entry: str) -> str:
-    """Return `grub.cfg` with another default and the same size, so that it can be written to a full file system. The
-    room comes from its indentation and comments.
+    """Return `grub.cfg` with `entry` as its default. The size stays the same, so that it can be written to a full file
+    system. If necessary, indentation and comments are removed to make room.
 
     Raises:
         ValueError: it sets no default, or has no such room.
@@ -191,7 +195,7 @@ def menu_with_default(menu: str, entry: str) -> str:
 
 
 def overwrite_argv(path: str, buffer: str = "/run/plasmatui-grub.cfg") -> tuple[str, ...]:
-    """Store the input in the blocks that a file already has.
+    """Return the command that overwrites the file `path` in place with standard input, which must have the same size.
 
     The input is first collected in memory. If the connection breaks, its size is wrong and nothing is written.
     """
@@ -201,8 +205,8 @@ def overwrite_argv(path: str, buffer: str = "/run/plasmatui-grub.cfg") -> tuple[
 
 
 def unwritable_storage_name(storage: str) -> str:
-    """Return the name of a storage on which GRUB cannot clear `next_entry`, from the output of `PROBE_STORAGE_ARGV`; or
-    "". There the chosen entry would boot every time."""
+    """Return the kind of storage, such as "RAID", if GRUB cannot clear `next_entry` on it, or else "". On such storage
+    a one-time entry would boot every time. `storage` is the output of `PROBE_STORAGE_ARGV`."""
     words = storage.split()
     return next(
         (name for kind, name in _UNWRITABLE_STORAGE_NAMES.items() if any(re.fullmatch(kind, word) for word in words)),

@@ -71,7 +71,7 @@ array (nix-community/disko, issue 1276)."""
 
 
 class Nic(msgspec.Struct, frozen=True):
-    """A port of a NIC. `link`: a cable is connected to an active port. `other_names`: the kernel's alternative ones."""
+    """A port of a NIC. `link` says that it has a carrier. `other_names` are the kernel's alternative names for it."""
 
     name: str
     mac: str
@@ -103,7 +103,8 @@ class Hardware(msgspec.Struct, frozen=True):
         return tuple(sorted({*found, *(driver for card in self.cards for driver in card.drivers)}))
 
     def describe(self, disks: Collection[str]) -> str:
-        """Return a summary for display. `disks`: kernel names of the disks to install on."""
+        """Return a summary of firmware mode, disk drivers and NICs. `disks` are the kernel names of the disks to
+        install on."""
         mode = {True: "UEFI", False: "BIOS", None: "unknown firmware"}[self.uefi]
         of_disks = dict.fromkeys(driver for disk in disks for driver in self.disks.get(disk, ()))
         cards = ", ".join(

@@ -32,7 +32,7 @@ NETWORK_OPTIONS: Final = (
     _WAKE_ON_LAN_OPTION,
     *_SETTING_OPTIONS,
 )
-"""What `find_overlaps` needs; see `evaluation.options_nix_function`."""
+"""The NixOS options that `find_overlaps` reads; see `evaluation.options_nix_function`."""
 
 IP_LINK_ARGV: Final = ("ip", "-json", "link", "show")
 
@@ -53,8 +53,8 @@ class Link(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class NetworkOverlap:
-    """The network `hidden_network` is for an interface that `earlier_network` takes: always, or if it has one of the
-    `macs`."""
+    """Two networkd networks that match the same interface, so that `earlier_network` wins and `hidden_network` is
+    ignored. If `macs` is not empty, this happens only if the interface has one of these MAC addresses."""
 
     interface: str
     hidden_network: str
@@ -71,7 +71,8 @@ def parse_links(output: bytes) -> tuple[Link, ...]:
 
 
 def find_overlaps(options: Mapping[str, Any]) -> Iterator[NetworkOverlap]:
-    """Yield the earlier networks that may take an interface which a later one names, in networkd's order."""
+    """Yield each case in which a network names an interface that an earlier network may already match, in networkd's
+    order."""
     matches = _option_by_name(options, _MATCH_CONFIG_OPTION)
     enabled = _option_by_name(options, _ENABLE_OPTION)
     virtual = _option_by_name(options, _NETDEV_NAME_OPTION).values()
@@ -89,7 +90,8 @@ def find_overlaps(options: Mapping[str, Any]) -> Iterator[NetworkOverlap]:
 
 
 def ignored_network_warnings(options: Mapping[str, Any], links: Sequence[Link] = ()) -> tuple[str, ...]:
-    """Return a warning for each interface whose settings are ignored. `links`: the machine's, if they are known."""
+    """Return a warning for each interface whose settings are ignored. `links` are the machine's interfaces, if they are
+    known."""
     mac_of = {name: link.permaddr or link.address for link in links for name in (link.ifname, *link.altnames)}
     settled = set()
     warnings = []
@@ -105,7 +107,8 @@ def ignored_network_warnings(options: Mapping[str, Any], links: Sequence[Link] =
 
 
 def _matching_macs(match: Mapping[str, Any], interface: str, *, is_virtual: bool) -> tuple[str, ...] | None:
-    """Return the MAC addresses with which an interface fits a match: () for any, and None if it is not known to fit."""
+    """Return the MAC addresses for which `interface` satisfies the [Match] section `match`. Return () if it does with
+    any address, and None if it is not known to match."""
     if match.keys() == {"Name"}:
         return () if any(fnmatchcase(interface, pattern) for pattern in _split_words(match["Name"])) else None
     if is_virtual:

@@ -38,8 +38,8 @@ ProgressCallback = Callable[[BuildProgress], None]
 
 
 class ImageBuildError(Exception):
-    """An image could not be built. `id`: finding that explains it; `evidence`: the lines that show it; `remedy`:
-    what to do, if more is known than in the catalogue."""
+    """An image could not be built. `id` is the finding that explains why, and `evidence` has the output lines that show
+    it. `remedy` is set if it is more specific than the catalogue's."""
 
     def __init__(self, problem: str, message: str, evidence: Sequence[str] = (), remedy: str = "") -> None:
         super().__init__(message)
@@ -153,8 +153,8 @@ async def _run_nix(
 
 
 def find_image_parts(output: bytes, directory: Path) -> BuiltImage:
-    """Find kernel, initrd, script and system among the links, by nix's output and their targets. nix may change
-    their order.
+    """Find the kernel, initrd, iPXE script and system among the result links in `directory`. They are identified by
+    nix's `output` and the links' targets, because nix may change their order.
 
     Raises:
         ImageBuildError: a part is missing.

@@ -1,12 +1,13 @@
-"""Which programs an installer has. Images differ: the one that nixos-anywhere starts by kexec leaves out NixOS's base
-profile, and with it efibootmgr and smartctl (nixos-images, noninteractive.nix)."""
+"""Checks that an installer has the programs that an installation needs. Images differ: the one that nixos-anywhere
+starts by kexec leaves out NixOS's base profile, and with it efibootmgr and smartctl (nixos-images,
+noninteractive.nix)."""
 
 from __future__ import annotations
 
 from typing import Final
 
 REQUIRED_PROGRAMS: Final = ("dd", "nix-store", "tar", "nixos-install", "nohup", "reboot")
-"""The programs that an installation first runs when it has begun to overwrite the disks, in that order."""
+"""Programs that an installation needs only after it has started to overwrite the disks, in the order of use."""
 EFIBOOTMGR: Final = "efibootmgr"
 SMARTCTL: Final = "smartctl"
 
@@ -21,7 +22,7 @@ FIND_PROGRAMS_ARGV: Final = (
 
 
 def parse_missing_programs(output: bytes) -> frozenset[str]:
-    """Return the programs that the output of `FIND_PROGRAMS_ARGV` lacks. An incomplete output proves nothing
-    missing."""
+    """Return the programs that the installer lacks, from the output of `FIND_PROGRAMS_ARGV`. If the output is
+    incomplete, return none."""
     found = {line.rpartition("/")[2] for line in output.decode(errors="replace").splitlines()}
     return frozenset(_CHECKED_PROGRAMS).difference(found) if _END_MARKER in found else frozenset()

@@ -63,7 +63,8 @@ class JobInfo(msgspec.Struct, frozen=True):
 
 
 class JobRequest(msgspec.Struct, frozen=True):
-    """What a keeper is asked to do; see `start_job`. Texts are as the system has them, which need not be UTF-8."""
+    """The request for a keeper process to run a job; see `start_job`. Strings are sent as bytes, because paths and
+    environment variables need not be UTF-8."""
 
     directory: bytes
     argv: list[bytes]
@@ -107,7 +108,8 @@ def boot_id() -> str:
 
 
 def identify_process(pid: int) -> ProcessIdentity:
-    """Return the process that has this id now. Raises OSError if there is none, or it is a zombie."""
+    """Return the identity of the process that currently has this `pid`. Raises OSError if there is none, or if it is a
+    zombie."""
     # The name may contain blanks and parentheses: count the fields from its end.
     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     if fields[0] in (b"Z", b"X"):
@@ -124,8 +126,8 @@ def is_alive(process: ProcessIdentity) -> bool:
 
 
 class Job:
-    """A job in a directory. It holds no open files, so it can be dropped and attached at any time, also several
-    times."""
+    """A handle to a detached program whose state is in a directory. It holds no open files, so it can be dropped and
+    attached again at any time, even several times."""
 
     def __init__(self, directory: Path, info: JobInfo) -> None:
         self.directory = directory
@@ -148,7 +150,7 @@ class Job:
             raise CommandError("job-missing", f"{directory} holds no job: {error}", lasting=True) from error
 
     def is_running(self) -> bool:
-        """Whether the job runs: its keeper, or a program whose keeper was killed."""
+        """Whether the job is still running: it has no result yet, and its keeper process or its program is alive."""
         if self.has_result():
             return False
         self._refresh_info()
@@ -166,8 +168,8 @@ class Job:
             return None if alive else JobResult(None, uncertain=True)
 
     async def wait(self) -> JobResult:
-        """Wait until the job ends, and remove the files in `remove`. Without a recorded result the ending is
-        `uncertain`."""
+        """Wait until the job ends, and return its result. If the keeper recorded no result, the result is `uncertain`,
+        and this method deletes the paths in `info.remove`."""
         while (ending := self.read_result()) is None:
             orphan = self.info.program is not None and not is_alive(self.info.keeper)
             await wait_for_process(self.info.program if orphan and self.info.program else self.info.keeper)

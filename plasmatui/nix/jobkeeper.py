@@ -39,7 +39,8 @@ KILL_DELAY: Final = 10.0
 """Seconds between SIGTERM and SIGKILL."""
 MAX_READS_PER_ROUND: Final = 16
 MAX_READS_AFTER_EXIT: Final = 1024
-"""Maximum number of pieces of output that are read before signals are checked, and after the program's end."""
+"""Maximum number of output reads after the program has exited. `MAX_READS_PER_ROUND` is the limit between two checks
+for signals."""
 STARTER_IDLE_TIMEOUT: Final = 30.0
 """Seconds without a new job after which the starter ends."""
 NOT_STARTED_EXIT_CODE: Final = 127
@@ -47,7 +48,7 @@ NOT_STARTED_EXIT_CODE: Final = 127
 
 
 class JobLog:
-    """Output with the times at which it arrived, of limited size."""
+    """Writes a job's output to its log with timestamps. It masks secrets and limits the log's size."""
 
     def __init__(
         self, directory: Path, max_bytes: int = MAX_LOG_BYTES, mask: Sequence[str] = (), hide: Sequence[bytes] = ()
@@ -228,7 +229,8 @@ def _reap(*_: object) -> None:
 
 
 def _fork_keepers(engine: socket.socket) -> None:
-    """Fork a keeper for each socket that the engine sends, until it leaves or sends none for a while."""
+    """Fork a keeper for each socket that the engine sends, until the engine disconnects or `STARTER_IDLE_TIMEOUT`
+    passes without a job."""
     signal.signal(signal.SIGCHLD, _reap)
     gc.freeze()  # a collection in a keeper would copy the pages that it shares
     while select.select([engine], [], [], STARTER_IDLE_TIMEOUT)[0] and (handles := socket.recv_fds(engine, 1, 1)[1]):
@@ -242,7 +244,7 @@ def _fork_keepers(engine: socket.socket) -> None:
 
 
 def main() -> None:
-    """Leave a starter behind in a session of its own."""
+    """Daemonise, and then run as the starter process that forks a keeper for each job."""
     engine = socket.socket(fileno=os.dup(0))
     if os.fork():
         os._exit(0)

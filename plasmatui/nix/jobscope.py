@@ -18,8 +18,8 @@ SYSTEM_MANAGER_SOCKET: Final = Path("/run/systemd/private")
 
 
 def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
-    """Return the command prefixes that run a program in a new scope, each with its environment. The first one that
-    systemd accepts is the best.
+    """Return the command prefixes that run a program in a new systemd scope, each with its environment, in the order in
+    which to try them.
 
     Empty if the engine is not in a service, if systemd-run is missing, or if no lasting service manager can be reached.
     The last is the case in a system service of a user other than root who has no lingering enabled.
@@ -39,7 +39,8 @@ def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
 
 
 def _in_service() -> bool:
-    """Whether systemd runs this process as a service. The scope of a login does not end with the engine."""
+    """Whether systemd runs this process as a service. Only then do jobs need a scope of their own, since a login
+    session's scope outlives the engine."""
     return logouts.own_cgroup().endswith(".service")
 
 

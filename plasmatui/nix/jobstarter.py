@@ -26,15 +26,15 @@ class StarterGoneError(OSError):
 
 
 class KeeperStarter:
-    """One process that forks keepers. It is launched when needed, and ends when it is idle or `close` is called. Its
-    keepers keep running."""
+    """Controls the starter process, which forks a keeper for each job. The starter is launched on demand, and exits
+    when it is idle or `close` is called. Its keepers keep running."""
 
     def __init__(self) -> None:
         self._socket: socket.socket | None = None
         self._lock = threading.Lock()
 
     def start(self, request: bytes) -> None:
-        """Have a keeper run a job. Blocks. Raises OSError."""
+        """Send the job `request` to a new keeper, and block until the keeper confirms the start. Raises OSError."""
         ours, theirs = socket.socketpair()
         with ours:
             with theirs:

@@ -28,7 +28,7 @@ KEY_OPTIONS: Final = (
         for part in ("enable", "persistentStoragePath", *parts)
     ),
 )
-"""What `parse_key_locations` needs; see `evaluation.options_nix_function`."""
+"""The NixOS options that `parse_key_locations` reads; see `evaluation.options_nix_function`."""
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ class SecretsDecryptor:
     """A tool that decrypts secrets at each boot.
 
     Attributes:
-        key_paths: the files on the node that it tries. encrypted_files: the encrypted ones, on this host.
+        key_paths: the key files that it tries on the node. encrypted_files: the secrets' paths on this host.
     """
 
     tool: str
@@ -86,8 +86,8 @@ class KeyLocations:
 
 
 def parse_key_locations(options: Mapping[str, Any]) -> KeyLocations:
-    """Return the keys' locations from the values of `KEY_OPTIONS`. Absent ones are as in a system without these
-    modules."""
+    """Return the key locations from the values of `KEY_OPTIONS`. A missing option is treated as if its module were not
+    in use."""
     paths, types = (_as_list(options.get(f"services.openssh.hostKeys.*.{part}")) for part in ("path", "type"))
     host_keys = {path: str(kind) for each, kind in zip(paths, types, strict=False) for path in _absolute_paths_in(each)}
 
@@ -124,7 +124,7 @@ def _persistent_paths(options: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _nearest_parent_among(path: str, among: Mapping[str, str]) -> str:
-    """Return the path itself or its nearest parent that is among the keys, else ""."""
+    """Return `path` or its nearest parent directory that is a key of `among`, or "" if there is none."""
     while path not in among and path != "/":
         path = posixpath.dirname(path)
     return path if path in among else ""

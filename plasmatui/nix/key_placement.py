@@ -29,7 +29,8 @@ FilesByPath = dict[str, PlacedFile]
 
 
 def place_keys(files: Mapping[str, PlacedFile], secrets: Mapping[str, bytes], places: KeyLocations) -> FilesByPath:
-    """Return `files` where they are stored, and each key that the system reads, as far as it is available.
+    """Return the files to install, by their storage path on the node: `files`, plus each key from `secrets` that the
+    system reads, plus the public host keys.
 
     Args:
         secrets: the node's secrets by name. A key is found there by its whole path, else by its file name.
@@ -47,7 +48,8 @@ def place_keys(files: Mapping[str, PlacedFile], secrets: Mapping[str, bytes], pl
 
 
 def public_host_key_of(files: Mapping[str, PlacedFile], places: KeyLocations) -> str:
-    """Return a public host key that the new system will have, if possible one of Ed25519; "" if it makes them all."""
+    """Return a public SSH host key that the new system will have, preferably Ed25519. Return "" if `files` has no host
+    key, so that the system generates its own."""
     found = [
         public
         for path in places.host_key_type_by_path
@@ -108,7 +110,7 @@ def _decryption_problems(decryption: SecretsDecryptor, keys: Mapping[str, bytes]
 
 
 def add_recipient_advice(tool: str, key: bytes) -> str:
-    """Return how the user encrypts the secrets for a key."""
+    """Return instructions for adding `key` as a recipient of the secrets of `tool` (sops-nix or agenix)."""
     if tool == "sops-nix":
         return f"add the recipient {recipients_of(key)[0]} and run sops updatekeys"
     return f"add the recipient {recipients_of(key)[-1]} and run agenix --rekey"
@@ -119,7 +121,8 @@ def _content_at(files: Mapping[str, PlacedFile], path: str, places: KeyLocations
 
 
 def _read_encrypted_file(path: str) -> bytes:
-    """Return an encrypted file of the flake; nothing if it is not in this host's store, or too large to be one."""
+    """Return the content of an encrypted file of the flake, or empty bytes if it is not in this host's store or is too
+    large for a secret."""
     try:
         file = Path(path)
         return file.read_bytes() if file.is_file() and file.stat().st_size <= MAX_SECRET_BYTES else b""

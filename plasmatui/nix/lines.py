@@ -1,4 +1,4 @@
-"""Split program output into lines of limited size, and recognise normal messages."""
+"""Splits program output into lines of limited size, and recognises harmless messages that successful runs print too."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class LineSplitter:
 
 
 def display_line(line: bytes, max_chars: int = 200) -> str:
-    """Return a line for display: cleaned, and in its last form if it was overwritten."""
+    """Return a line cleaned for display. If carriage returns overwrote it, keep only the last version."""
     return clean_line(decode(line.rstrip(b"\r \t").rpartition(b"\r")[2]), max_chars)
 
 

@@ -48,7 +48,7 @@ def stored_lock_path(flake: LockedFlake) -> Path:
 
 
 def read_lock(path: Path) -> bytes:
-    """Return a lock file, or nothing for a flake without one. Raises OSError."""
+    """Return the content of a lock file, or empty bytes if the file does not exist. Raises OSError."""
     try:
         return path.read_bytes()
     except FileNotFoundError:

@@ -13,7 +13,7 @@ STARS: Final = masking.STARS.encode()
 
 
 class OutputMasker:
-    """Masks the lines of some files, and other texts, in output that arrives in pieces."""
+    """Masks secrets in streamed output: each line of the secret `files`, and the given `texts`."""
 
     def __init__(self, files: Iterable[str], texts: Iterable[bytes] = ()) -> None:
         lines = {line.strip() for name in files for line in _read_secret_file(name).splitlines()}
@@ -23,8 +23,8 @@ class OutputMasker:
         self._held_back = b""
 
     def feed(self, data: bytes) -> bytes:
-        """Return the output that can be written now. A possible beginning of a secret is held back until it is
-        certain."""
+        """Return the masked output that is safe to write now. Bytes that may be the start of a secret are held back
+        until more output arrives."""
         data = self._held_back + data
         begun = (size for text in self._secrets for size in range(1, len(text)) if data.endswith(text[:size]))
         cut = self._move_cut_before_secrets(data, len(data) - max(begun, default=0))
@@ -37,7 +37,7 @@ class OutputMasker:
         return self._masked(held)
 
     def _move_cut_before_secrets(self, data: bytes, cut: int) -> int:
-        """Move a cut to the beginning of the secrets that it would divide."""
+        """Move the offset `cut` back until it does not split any secret in `data`, and return it."""
         moved = True
         while moved:
             moved = False

@@ -1,4 +1,5 @@
-"""Try a new system's network in the installer, under a timer. `network_trial.sh` does the work there."""
+"""Tests a new system's network configuration in the installer, with a timer that restores the installer's network.
+`network_trial.sh` does the work there."""
 
 from __future__ import annotations
 
@@ -38,7 +39,7 @@ class TrialState(StrEnum):
 
 
 def read_trial_script() -> bytes:
-    """Return the standard input for `trial_argv`."""
+    """Return the content of `network_trial.sh`, to pass as standard input to `trial_argv`."""
     return resources.files(__package__).joinpath("network_trial.sh").read_bytes()
 
 
@@ -47,7 +48,8 @@ def trial_argv(*arguments: str) -> tuple[str, ...]:
 
 
 def trial_files_of(access: AccessSettings) -> dict[str, str]:
-    """Return the files for `start_argv`. A tunnel with secrets is omitted, so the login must do without it."""
+    """Return the network configuration files to pass to `start_argv`, by name. Tunnels that need secret keys are
+    omitted, so the SSH login must work without them."""
     if access.is_scripted:
         return {f"{name}.sh": text for name, text in access.scripts.items()}
     files = {name: text for name, text in access.units.items() if not parse_networkd_unit(text).has_secrets}
@@ -68,7 +70,7 @@ def parse_trial_state(output: bytes) -> TrialState | None:
 
 
 def describe_difference(report: bytes) -> str:
-    """Return in sentences how the addresses and routes of the trial differed from those of the installer."""
+    """Describe how the addresses and routes during the network trial differed from the installer's own."""
     lines = report.splitlines()[-6:]
     try:
         before, after = (

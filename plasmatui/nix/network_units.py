@@ -1,5 +1,5 @@
-"""Parse the files of systemd-networkd (systemd.network(5), systemd.netdev(5)), as far as they decide the route of a
-login."""
+"""Parses the files of systemd-networkd (systemd.network(5), systemd.netdev(5)), as far as they determine whether an SSH
+login can reach the node."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ class Route:
 
 @dataclass(frozen=True)
 class NetworkdUnit:
-    """A unit file of systemd-networkd. `values` is by section and key. `vlan` and `is_bonded` say what is between its
-    interface and the NIC."""
+    """A unit file of systemd-networkd. `values` holds its settings by section and key. `vlan` and `is_bonded` say
+    whether a VLAN or a bond is between its interface and the physical NIC."""
 
     values: dict[tuple[str, str], list[str]]
     addresses: list[IpInterface] = field(default_factory=list)
@@ -62,7 +62,7 @@ class NetworkdUnit:
         return networks
 
     def is_autoconfigured(self, version: int) -> bool:
-        """Whether it takes addresses and routes of this IP version from the network."""
+        """Whether the interface gets addresses and routes of this IP `version` by DHCP or router advertisements."""
         if {*TRUE_WORDS, f"ipv{version}"}.intersection(self.setting_words("Network", "DHCP")):
             return True
         return version == 6 and all(word in TRUE_WORDS for word in self.setting_words("Network", "IPv6AcceptRA"))

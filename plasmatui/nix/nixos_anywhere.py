@@ -208,8 +208,8 @@ def is_nixos_installer(os_release: str) -> bool:
 
 
 def parse_root_mount(output: str) -> str:
-    """Return what is mounted at /mnt, such as `/dev/sda2 (ext4)`, or "" for nothing or memory. `install` needs a
-    disk there."""
+    """Return the device that is mounted at /mnt, such as `/dev/sda2 (ext4)`. Return "" if nothing or an in-memory file
+    system is mounted there. The `install` phase needs a disk."""
     words = output.split()
     if len(words) < 2 or words[-1] in ("tmpfs", "ramfs", "rootfs", "overlay"):
         return ""

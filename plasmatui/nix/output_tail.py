@@ -153,7 +153,7 @@ class OutputTail:
             may say why.
         last_command_line: index of the last command that a script traced, None for none.
         was_rolled_back: the program then returned to the old system. `lines` end before that.
-        is_place_assumed: nothing shows the place.
+        is_place_assumed: no line shows where it failed, so `place` is a default.
     """
 
     lines: Sequence[str]
@@ -183,23 +183,24 @@ class OutputTail:
 
     @property
     def warnings(self) -> list[int]:
-        """Return the warnings of the last phase. Those of programs that try again, and of good runs, are ignored."""
+        """The indices of the warnings in the last phase, except retry messages and warnings that successful runs print
+        too."""
         last = ((at, self.lines[at]) for at in range(self.phase_start, len(self.lines))[-_MAX_SEARCHED_LINES:])
         return [at for at, line in last if _WARNING_RE.match(line) and "retrying" not in line and not is_noise(line)]
 
     def source_of(self, at: int) -> LineSource:
-        """Return which program wrote a line."""
+        """Return whether line `at` came from the kernel, from a builder, or from the program itself."""
         if _KERNEL_LINE_RE.match(self.lines[at]):
             return LineSource.KERNEL
         return LineSource.BUILDER if _BUILDER_LINE_RE.match(self.lines[at]) else LineSource.PROGRAM
 
     def continued_after(self, at: int) -> bool:
-        """Whether a step began after this line."""
+        """Whether the program started another step after line `at`."""
         return any(NEXT_STEP_RE.match(line) for line in self.lines[at + 1 :] if not _CLEANUP_COMMAND_RE.match(line))
 
     def suspect_lines(self) -> list[int]:
-        """Return the lines that report a failure, the likeliest cause first. Those of a kernel are a dump of its log,
-        which may go back for days."""
+        """Return the indices of the lines that report a failure, the likeliest cause first. Kernel lines are omitted,
+        because they are a dump of a log that may go back for days."""
         own = ((at, self.lines[at]) for at in self.relevant_lines if self.source_of(at) is not LineSource.KERNEL)
         return [at for at, _ in suspicious(own)]
 
@@ -213,7 +214,8 @@ class OutputTail:
 
 
 def analyse_tail(lines: Sequence[str], where: Stage | FailurePlace | None) -> OutputTail:
-    """Find the last phase. `where` is what is already known about it."""
+    """Find the last phase of an output, and the lines that may explain its failure. `where` is the stage or place of
+    the failure, if the caller knows it."""
     lines = _without_indentation(lines)
     undone = _find_rollback_start(lines)
     if undone is not None:  # the activation that follows is that of the old system
@@ -240,7 +242,8 @@ def analyse_tail(lines: Sequence[str], where: Stage | FailurePlace | None) -> Ou
 
 
 def analyse_foreign_tail(lines: Sequence[str], stage: Stage | None) -> OutputTail:
-    """Find the last phase of an output that need not come from nix on this host."""
+    """Like `analyse_tail`, but for output that may come from any program or host. The place is marked as assumed if no
+    line shows it."""
     end = analyse_tail(lines, stage)
     return replace(
         end,
@@ -250,7 +253,8 @@ def analyse_foreign_tail(lines: Sequence[str], stage: Stage | None) -> OutputTai
 
 
 def _find_rollback_start(lines: Sequence[str]) -> int | None:
-    """Return the line at which the last run began to undo a failed activation, if that did not fail, too."""
+    """Return the index of the line at which the last run began to roll back a failed activation. Return None if there
+    was no rollback, or if it failed too."""
     last_run = max(
         (at for at, line in enumerate(lines) if _RUN_FINISHED_RE.match(line) or _DEPLOY_RS_STARTED_RE.match(line)),
         default=0,
@@ -309,7 +313,8 @@ _PLACE_BY_STAGE: Final = {
 
 
 def _find_relevant_lines(lines: Sequence[str], begin: int) -> tuple[int, ...]:
-    """Return the lines that report a failure. If there are none, return those that only follow from one."""
+    """Return the indices of the lines from `begin` on that may explain a failure. Lines that only report a consequence
+    are included only if no other line reports an error."""
     found: list[int] = []
     following: list[int] = []
     warned = traced = False
@@ -338,7 +343,8 @@ def _find_relevant_lines(lines: Sequence[str], begin: int) -> tuple[int, ...]:
 
 
 def _reboot_wait_lines(lines: Sequence[str]) -> range:
-    """Return the lines of colmena's wait for a reboot, if it has ended. colmena tries ssh until the node answers."""
+    """Return the range of lines in which colmena waited for a reboot, retrying ssh until the node answered. The range
+    is empty if the wait has not ended."""
     begin = next((at for at, line in enumerate(lines) if line.startswith("Waiting for reboot")), len(lines))
     end = next((at for at in range(begin, len(lines)) if lines[at].startswith("Rebooted")), begin)
     failed = any(line.startswith(("Reboot failed", "Failed to reboot")) for line in lines)

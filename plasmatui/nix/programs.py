@@ -1,4 +1,5 @@
-"""Run short programs on this host to their end. After an interruption they are simply started again."""
+"""Runs short programs on this host and waits for them. Unlike jobs, they are simply started again after an
+interruption."""
 
 from __future__ import annotations
 

@@ -42,10 +42,10 @@ _SERIAL_RE: Final = re.compile(r"(?:_|/virtio-)([^_]{4,}?)(?:_\d)?(?:-\d:\d)?(?:
 _PARTITION_RE: Final = re.compile(r"(nvme\d+n\d+|mmcblk\d+)p\d+|([shv]d[a-z]+)\d+")
 
 _TOLERATED_FAILURES_BY_LEVEL: Final = {"raid4": 1, "raid5": 1, "raid6": 2, "raid10": 1}
-"""Disks that an md array can lose, whichever they are."""
+"""Number of disks that an md array can always lose without data loss, by RAID level."""
 
 STOPPED_ARRAY_SEVERITY: Final = 1000
-"""The level of an array that does not work at all. Otherwise it is the number of disks that it lacks."""
+"""The fault level of an array that has stopped. The level of a degraded array is its number of missing disks."""
 
 
 class DiskNames:
@@ -71,7 +71,7 @@ class DiskNames:
 
     @property
     def stable_names(self) -> frozenset[str]:
-        """The names that have a serial number. They change when a disk comes or goes."""
+        """The /dev/disk/by-id names that contain a serial number. The set changes when a disk is added or removed."""
         return frozenset(self._id_link_by_device.values())
 
     @property
@@ -79,11 +79,12 @@ class DiskNames:
         return any(path.startswith("/dev/disk/by-id/dm-uuid-LVM-") for path in self._device_by_link)
 
     def disk_of(self, link: str) -> str | None:
-        """Return the kernel's name of the disk that a link leads to or into, or None if there is no such link."""
+        """Return the kernel name of the whole disk behind a /dev/disk link, which may point to a partition. Return None
+        if there is no such link."""
         return self._whole_disk_of(link) if link in self._device_by_link else None
 
     def is_known_missing(self, disk: str) -> bool:
-        """Whether a disk is known not to be there. Only names below /dev/disk/by-id can show that."""
+        """Whether a disk is certainly absent. This can be known only if `disk` is a /dev/disk/by-id name."""
         return disk.startswith("/dev/disk/by-id/") and disk not in self._device_by_link
 
     def describe(self, device: str) -> str:
@@ -103,7 +104,8 @@ class DiskNames:
         )
 
     def array_name(self, device: str) -> str:
-        """Return the name of an md array. Its number may change at each boot."""
+        """Return the persistent name of an md array, or else `device`. The number in `device` may change at each
+        boot."""
         for path, target in self._device_by_link.items():
             if target == device and "/md-name-" in path:
                 return clean_line(path.partition("/md-name-")[2], 80)
@@ -122,7 +124,8 @@ def disk_fault(part: Part, device: str, names: DiskNames, problem: str) -> PartF
 
 
 def parse_md_faults(output: str, names: DiskNames, data_arrays: Collection[str] = ()) -> Reading:
-    """Read the output of `MDSTAT_ARGV`. `data_arrays`: the kernel's names of those that only hold data."""
+    """Return the faults of md arrays from the output of `MDSTAT_ARGV`. `data_arrays` are the kernel names of the arrays
+    that hold only data, not the system."""
     lines = output.splitlines()
     faults: list[PartFault] = []
     healthy = set()
@@ -165,15 +168,16 @@ def parse_array_members(output: str, names: DiskNames) -> dict[str, tuple[str, .
 
 @dataclass(frozen=True)
 class ArrayWithoutMember:
-    """An md array without one of its members. `survives`: its other members have all of its data."""
+    """The effect of removing one member from an md array. `survives` says that the remaining members still hold all the
+    data."""
 
     name: str
     survives: bool
 
 
 def md_array_without(output: str, member: str) -> ArrayWithoutMember | None:
-    """Return what is left of the array that has this member, from the output of `MDSTAT_ARGV`. None if there is
-    none."""
+    """Return the md array that contains `member`, and whether it would survive without that member. Return None if no
+    array contains it. `output` is that of `MDSTAT_ARGV`."""
     lines = output.splitlines()
     for number, line in enumerate(lines):
         array = _MD_ARRAY_RE.match(line)
@@ -220,10 +224,11 @@ def btrfs_argv(mount: str) -> tuple[str, ...]:
 def parse_btrfs(
     outputs: Mapping[str, str], names: DiskNames, old_errors: Mapping[str, int]
 ) -> tuple[Reading, dict[str, int]]:
-    """Read the outputs of `btrfs_argv` by mount point. Also return the new `old_errors`.
+    """Parse the outputs of `btrfs_argv`, given by mount point. Return the faults, and the updated `old_errors`: the
+    baseline error count of each single-disk file system.
 
-    btrfs keeps its counters for life. On a single disk, the errors that were already counted when it was first seen are
-    not a fault.
+    btrfs never resets its error counters by itself. On a single disk, the errors that were already counted when it was
+    first seen are not a fault.
     """
     faults = []
     healthy = set()

@@ -68,7 +68,8 @@ _SCRIPTED_GATEWAY_HINT: Final = " (networking.defaultGateway needs its `interfac
 
 
 class AccessSettings(msgspec.Struct, frozen=True):
-    """What decides whether a system can be reached.
+    """The settings of a NixOS configuration that determine whether it is reachable over SSH: network, sshd and
+    firewall.
 
     Attributes:
         units: the texts of its `.network` and `.netdev` files, by name.
@@ -100,7 +101,8 @@ class AccessSettings(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class LoginObstacle:
-    """Why the new system would not be reached. Unless it `is_certain`, that depends on something that we cannot see."""
+    """A reason why an SSH login to the new system would fail. If `is_certain` is false, the outcome depends on
+    something that plasmatui cannot see."""
 
     text: str
     is_certain: bool
@@ -108,13 +110,14 @@ class LoginObstacle:
 
 
 def login_obstacles(access: AccessSettings, network: RunningNetwork, user: str) -> list[LoginObstacle]:
-    """Return why the login that has read the running network would fail on the new system."""
+    """Return the reasons why the current SSH login, as recorded in `network`, would fail on a new system with the
+    settings `access`."""
     of_network = (replace(each, is_network_problem=True) for each in _network_obstacles(access, network))
     return [*_sshd_obstacles(access, network, user), *of_network]
 
 
 def why_trial_unrepresentative(access: AccessSettings, network: RunningNetwork) -> str:
-    """Return why the installer would not behave as the new system does, or "" if it would."""
+    """Return why a network trial in the installer would not predict how the new system behaves, or "" if it would."""
     networks, devices = _parse_units(access, ".network"), _parse_units(access, ".netdev")
     if access.has_other_manager or not networks or (access.is_scripted and not access.scripts):
         return "it is not set up by systemd-networkd alone, nor by scripts that the installer can run"
@@ -143,7 +146,7 @@ def _needs_dhcp_client(networks: Sequence[NetworkdUnit], network: RunningNetwork
 
 
 def _may_have_lease_elsewhere(networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
-    """Whether a lease on another interface than that of the login may bring the route back."""
+    """Whether a DHCP lease on an interface other than the login's might provide the return route to the SSH client."""
     found = network.find_address(network.login.server_address)
     others = [link for link in network.links if found is None or link is not found[0]]
     has_lease = any(each.dynamic for link in others for each in link.addr_info)
@@ -168,8 +171,8 @@ def _matches_nics_by_name(networks: Sequence[NetworkdUnit], devices: Sequence[Ne
 
 
 def _may_rename_nics(access: AccessSettings, network: RunningNetwork) -> bool:
-    """Whether the NICs may have other names in the new system. A system that has the kernel's own names tells nothing
-    about the predictable ones."""
+    """Whether the NICs may have different names in the new system. This is also assumed if the running system uses
+    kernel names such as eth0, which do not reveal the predictable names."""
     naming = ("Name", "NamePolicy", "AlternativeName")
     if access.renames or any(unit.setting_words("Link", *naming) for unit in _parse_units(access, ".link")):
         return True
@@ -177,7 +180,7 @@ def _may_rename_nics(access: AccessSettings, network: RunningNetwork) -> bool:
 
 
 def public_exposure_warnings(access: AccessSettings, network: RunningNetwork) -> Iterator[str]:
-    """Yield what a system on a public address should not do."""
+    """Yield a warning for each unsafe setting of a system on a public address: SSH password logins, or no firewall."""
     if not network.login.server_address.is_global:
         return
     if access.passwords:
@@ -302,7 +305,7 @@ def _has_automatic_route(network: RunningNetwork) -> bool:
 
 
 def _units_on_nic(nic: Link, access: AccessSettings) -> list[NetworkdUnit]:
-    """Return the units that may get a NIC, and those of the bonds, bridges and VLANs on top of it."""
+    """Return the networkd units that may match a NIC, and the units of the bonds, bridges and VLANs on top of it."""
     units = _parse_units(access, ".network")
     devices = {name: unit for unit in _parse_units(access, ".netdev") for name in unit.setting_words("NetDev", "Name")}
     found = []
@@ -342,7 +345,8 @@ def _may_match(unit: NetworkdUnit, nic: Link, devices: dict[str, NetworkdUnit]) 
 
 
 def _keeps_name(unit: NetworkdUnit, nic: Link, access: AccessSettings) -> bool:
-    """Whether a script names a NIC as it is called now and will be called then, so that dhcpcd leaves it alone."""
+    """Whether scripted networking configures the NIC by a name that it has now and will keep, so that dhcpcd leaves it
+    alone."""
     names = [name for name in (nic.ifname, *nic.altnames) if fnmatchcase(name, "eth[0-9]*") == access.renames]
     return access.is_scripted and any(map(unit.matches_name, names))
 

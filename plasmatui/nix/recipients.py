@@ -24,7 +24,7 @@ _AGE_SECRET_KEY_RE: Final = re.compile(
 )
 _AGE_ARMOR_HEADER: Final = b"-----BEGIN AGE ENCRYPTED FILE-----"
 _MAX_HEADER_BYTES: Final = 1 << 16
-"""Bytes in which the recipients of an age file are looked for: about 600 of them."""
+"""Bytes at the start of an age file that are searched for recipients. This is enough for about 600 recipients."""
 
 
 def ssh_public_key_of(private: bytes) -> str:
@@ -39,8 +39,8 @@ def ssh_public_key_of(private: bytes) -> str:
 
 
 def recipients_of(private: bytes) -> tuple[str, ...]:
-    """Return the public names of a key file: `age1...` for age keys; for an SSH key its public part, and the former if
-    it is an Ed25519 key. None for other kinds, such as those of age's plugins."""
+    """Return the recipients (public keys) of a private key file: `age1...` for an age key, the public key for an SSH
+    key, and both for an Ed25519 SSH key. The result is empty for other kinds, such as keys of age's plugins."""
     if public := ssh_public_key_of(private):
         if not public.startswith("ssh-ed25519 "):
             return (public,)

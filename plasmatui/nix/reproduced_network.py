@@ -1,4 +1,5 @@
-"""Describe a running network as the inventory's `interfaces`, and name whatever they cannot express."""
+"""Converts a running machine's network configuration to the inventory's `interfaces`, and lists what they cannot
+express."""
 
 from __future__ import annotations
 
@@ -26,15 +27,15 @@ _ETHERNET_MTU: Final = 1500
 
 @dataclass(frozen=True)
 class ReproducedNetwork:
-    """A running network as the inventory's `interfaces`. `omissions` has a sentence for each part of it that they
-    lack."""
+    """A running machine's network, expressed as the inventory's `interfaces`. `omissions` has a sentence for each part
+    that could not be expressed."""
 
     interfaces: tuple[Interface, ...]
     omissions: tuple[str, ...]
 
 
 class _UnsupportedError(Exception):
-    """An interface cannot be expressed. The message says what it is."""
+    """An interface cannot be expressed in the inventory. The message says what kind of interface it is."""
 
 
 def reproduce_network(network: RunningNetwork) -> ReproducedNetwork:
@@ -99,8 +100,9 @@ class _NetworkReproducer:
         return DhcpIdentity.from_bytes(client_id or b"")
 
     def _without_subnet_if_routed(self, address: IpInterface, link: Link) -> IpInterface:
-        """Return an address without its subnet if a gateway leads there, as where a provider isolates its servers.
-        networkd would add that route behind the one which the kernel makes for the subnet."""
+        """Return `address` as a host address (/32 or /128) if its own subnet is routed through a gateway, as at
+        providers that isolate their servers. With the subnet, the kernel's direct route would take priority over the
+        route that networkd adds."""
         routes = [
             route
             for route in self._network.routes[address.version]
@@ -110,7 +112,8 @@ class _NetworkReproducer:
         return ip_interface(address.ip) if first is not None and first.next_hop else address
 
     def _base_interface(self, link: Link) -> Interface:
-        """Return an interface without addresses. A VLAN also adds the bond or NIC below it, if that is needed."""
+        """Return the inventory interface for `link`, without addresses. For a VLAN, also record the bond or NIC below
+        it, if that needs settings of its own."""
         mtu = link.mtu if link.mtu >= 1280 and link.mtu != _ETHERNET_MTU else None
         if link.is_nic:
             if link.permanent_mac != link.address and not link.master:
@@ -163,7 +166,8 @@ class _NetworkReproducer:
         return interface
 
     def _has_route_from(self, name: str, protocol: str, version: int) -> bool:
-        """A route through several routers names its interfaces only in its next hops."""
+        """Whether the interface `name` has a route from `protocol`, such as "dhcp" or "ra". Next hops are checked too,
+        since a multipath route names its interfaces only there."""
         routes = (route for route in self._network.routes[version] if route.protocol == protocol)
         return any(hop.dev == name for route in routes for hop in (route, *route.nexthops))
 
@@ -195,11 +199,13 @@ class _NetworkReproducer:
             self._interfaces[route.dev] = interface
 
     def _may_come_from_dhcp(self, route: KernelRoute) -> bool:
-        """dhclient does not mark its routes. Beside a client that does, a route without a mark is static."""
+        """Whether a route may come from dhclient, which does not mark its routes as "dhcp". If the interface has marked
+        routes too, an unmarked route is static."""
         return route.protocol in ("", "boot") and not self._has_route_from(route.dev, "dhcp", 4)
 
     def _should_reproduce_route(self, route: KernelRoute, version: int) -> bool:
-        """Whether a route must be written down and can be. One that cannot is reported as an omission."""
+        """Whether a route must be configured explicitly, and the inventory can express it. A route that it cannot
+        express is recorded as an omission."""
         if route.table == "local" or route.protocol in _AUTOMATIC_ROUTE_PROTOCOLS:
             return False
         if route.protocol in _DAEMON_ROUTE_PROTOCOLS:
@@ -221,7 +227,7 @@ class _NetworkReproducer:
         return False
 
     def _add_name_servers(self) -> None:
-        """Name servers go to the interface of the login, unless DHCP names them there."""
+        """Add the name servers to the interface of the SSH login, unless that interface uses DHCP."""
         found = self._network.find_address(self._network.login.server_address)
         name = found[0].ifname if found else ""
         if name not in self._interfaces:
@@ -239,8 +245,8 @@ class _NetworkReproducer:
             self._omissions.append("No name server was found that the new system can reach. Add one as `dns`.")
 
     def _unreproduced_link_to(self, address: IpAddress) -> str:
-        """Return the interface that leads to an address if it is not reproduced, or else "". Default routes do not
-        count, since the new system has its own."""
+        """Return the name of the interface through which `address` is routed, if the new system will lack that
+        interface, or else "". Default routes do not count, since the new system has its own."""
         routes = [route for route in self._network.routes[address.version] if route.dev and route.dst != "default"]
         fitting = [route for route in routes if address in _destination(route, address.version)]
         best = max(fitting, key=lambda route: _destination(route, address.version).prefixlen, default=None)

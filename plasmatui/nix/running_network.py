@@ -1,4 +1,4 @@
-"""Read the network of a running Linux, and the path of the SSH login that reads it. Nothing is changed.
+"""Reads the network configuration of a running Linux machine, and the route of the current SSH login. Changes nothing.
 
 The formats are those of iproute2's `-json`, which exists since 4.15 (ip-address(8), ip-route(8), ip-rule(8)).
 """
@@ -47,8 +47,8 @@ _CLIENT_ID_RE: Final = re.compile(r"(?m)/([0-9]{1,10}):CLIENTID=((?:[0-9a-f]{2})
 
 
 class Address(msgspec.Struct, frozen=True):
-    """An address of an interface. `address`: the peer of a point-to-point address. `dynamic`: it has a lifetime, from
-    DHCP or from a router."""
+    """An IP address of an interface, as `ip -json` prints it. `address` is the peer of a point-to-point address.
+    `dynamic` says that it has a limited lifetime, from DHCP or a router advertisement."""
 
     local: str = ""
     prefixlen: int = 0
@@ -123,7 +123,8 @@ class RoutingRule(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class SshLogin:
-    """An SSH connection as the server sees it. `gateway`: where its replies go; None if the client is on the link."""
+    """An SSH connection as the server sees it. `gateway` is the next hop for its replies, or None if the client is on
+    the same link."""
 
     client_address: IpAddress
     server_address: IpAddress
@@ -172,7 +173,8 @@ class RunningNetwork:
 
 
 def is_made_from_mac(address: IpAddress, mac: str) -> bool:
-    """Whether any system would give itself this address from a router's prefix (RFC 4291, appendix A)."""
+    """Whether `address` is an IPv6 address that SLAAC derives from `mac` (EUI-64; RFC 4291, appendix A), so that any
+    system would get it."""
     if address.version != 6 or not re.fullmatch(r"([0-9a-f]{2}:){5}[0-9a-f]{2}", mac):
         return False
     octets = bytes.fromhex(mac.replace(":", ""))
@@ -225,8 +227,8 @@ def _parse_unmapped_address(text: str) -> IpAddress:
 
 
 def _parse_name_servers(text: str) -> tuple[IpAddress, ...]:
-    """Return the name servers on other machines. A server on the machine itself, such as the stub of systemd-resolved,
-    ends with the old system."""
+    """Return the name servers in `resolv.conf` text, except local ones such as the stub of systemd-resolved, which
+    disappear with the old system."""
     servers = []
     for word in _NAME_SERVER_RE.findall(text):
         with contextlib.suppress(ValueError):

@@ -24,7 +24,8 @@ _WITH_UMASK_ARGV: Final = ("sh", "-c", 'umask 022 && exec "$@"', "sh")
 
 
 async def read_install_files(node: str, inventory: Inventory) -> FilesByPath:
-    """Return a node's files. A command runs in an empty private directory, which is removed at once.
+    """Return a node's `install.files` by path. If they come from a command, run it in an empty private directory, which
+    is removed afterwards.
 
     Raises:
         SecretsError: they cannot be read, or the command fails.
@@ -57,7 +58,7 @@ async def read_install_files(node: str, inventory: Inventory) -> FilesByPath:
 
 
 def _in_memory_directory() -> str | None:
-    """Return a directory whose files reach no disk, if there is one."""
+    """Return XDG_RUNTIME_DIR, whose files are never written to disk, or None if it is not writable."""
     runtime = os.environ.get("XDG_RUNTIME_DIR", "")
     return runtime if os.access(runtime, os.W_OK) else None
 

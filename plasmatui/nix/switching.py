@@ -1,6 +1,6 @@
-"""What a run of switch-to-configuration has done, from its exit code and its output.
+"""Determines the outcome of switch-to-configuration from its exit code and its output.
 
-The code alone does not show that: an early end has the number of the last system error, and a later 4 replaces a 2.
+The exit code alone is ambiguous: an early exit uses the last errno, and a later code 4 replaces a 2.
 Source: nixpkgs, switch-to-configuration-ng `main.rs`, and the Perl program before it.
 """
 
@@ -39,8 +39,8 @@ class SwitchOutcome(msgspec.Struct, frozen=True):
     """The result of an activation.
 
     Attributes:
-        units: those of the system that have failed, or whose job has.
-        unstarted: those of them of which only a job has failed. systemd does not show that afterwards.
+        units: the system units that failed, or whose start, stop or reload job failed.
+        unstarted: the subset of `units` where only the job failed. systemd does not show that afterwards.
         other_causes: the lines about failures that belong to no such unit, such as those of an activation script.
         warning: names the logged-in users whose own units have failed. Those say nothing about the system.
     """
@@ -53,7 +53,8 @@ class SwitchOutcome(msgspec.Struct, frozen=True):
     warning: str = ""
 
     def has_only_known_failures(self, failed_before: Collection[str]) -> bool:
-        """Whether `UNITS_FAILED` has only causes that were there before. False if no cause is named."""
+        """Whether the only failures are units in `failed_before`, which had already failed before the activation. False
+        if no failed unit is named."""
         return bool(self.units) and not self.other_causes and set(self.units) <= set(failed_before)
 
 
@@ -148,8 +149,8 @@ DBUS_CHANGED_OUTCOME: Final = SwitchOutcome(
 
 
 def check_same_dbus_argv(toplevel: str) -> tuple[str, ...]:
-    """Fail if only one of the active system and `toplevel` uses dbus-broker. Systems up to 25.11 do not record their
-    D-Bus implementation, so nothing prevents its replacement while it runs."""
+    """Return a command that fails if the running system and `toplevel` differ in whether they use dbus-broker. Systems
+    up to 25.11 do not record their D-Bus implementation, so nothing else prevents replacing it live."""
     script = 'test "$(ls -d "$1" "$2" | wc -l)" != 1'
     return (
         "sh",

@@ -1,4 +1,4 @@
-"""Which systems a node has had, which of them ran healthy, and which one is "the previous".
+"""Tracks the systems that a node has had and which of them ran healthy, and chooses the previous system for a rollback.
 
 The marks are kept on the node, so that every engine sees the same, and below /nix, which also nodes with a volatile
 root keep. The commands run on the node. Sources: the Nix manual ("Profiles", "Garbage Collector Roots").
@@ -61,7 +61,8 @@ def real_init_paths_argv(paths: Sequence[str]) -> tuple[str, ...]:
 
 
 def build_history(links: LinksByPath, systems: Mapping[str, str]) -> tuple[HistoryEntry, ...]:
-    """Return the generations, by profile and number. `systems`: the system of each generation's link, or ""."""
+    """Return the generations, sorted by profile and number. `systems` maps each generation's link to its system's store
+    path, or to "" if that is unknown."""
     matches = ((path, _GENERATION_LINK_RE.fullmatch(path)) for path, system in systems.items() if system)
     found: list[HistoryEntry] = []
     for profile, number, path in sorted((match[1] or "", int(match[2]), path) for path, match in matches if match):
@@ -73,20 +74,21 @@ def build_history(links: LinksByPath, systems: Mapping[str, str]) -> tuple[Histo
 
 
 def mark_of(links: LinksByPath, system: str) -> tuple[float, Mark]:
-    """Return when a system was marked, and as what."""
+    """Return the time at which a system was marked, and its mark (such as good or rejected). An unmarked system gives 0
+    and `Mark.NONE`."""
     marked, word = links.get(_mark_path(system), (0.0, ""))
     return marked, Mark(word) if word in tuple(Mark) else Mark.NONE
 
 
 def generation_of(history: Sequence[HistoryEntry], system: str, current: int = 0) -> HistoryEntry | None:
-    """Return a system's generation: the system profile's `current` one if it fits, else its newest there, else one of
-    another profile."""
+    """Return the generation that contains `system`, or None. Prefer generation `current` of the system profile, then
+    the newest one in that profile, then one in another profile."""
     fitting = [each for each in history if each.system == system]
     return max(fitting, key=lambda each: (not each.profile, each.number == current, each.number), default=None)
 
 
 def previous_system(history: Sequence[HistoryEntry], facts: SystemFacts) -> HistoryEntry | None:
-    """Return the system that ran last before the present one, skipping those that failed or never ended a trial.
+    """Return the system that ran last before the present one, skipping those that failed or never finished their trial.
 
     Systems of other tools have no mark, and count from their creation. If a newer system only waits for the next
     boot, the running one is the previous.
@@ -107,7 +109,8 @@ def _is_older(one: HistoryEntry, other: HistoryEntry) -> bool:
 
 
 def set_mark_argv(system: str, mark: Mark) -> tuple[str, ...]:
-    """Mark a system, or remove its mark. "untried" replaces no other mark, and fails then."""
+    """Return the command that sets a system's mark, or removes it for `Mark.NONE`. For `Mark.UNTRIED`, the command
+    fails if the system already has a mark."""
     if mark is Mark.NONE:
         return ("rm", "-f", _mark_path(system))
     flags = "-sn" if mark is Mark.UNTRIED else "-sfn"
@@ -119,8 +122,8 @@ def _mark_path(system: str) -> str:
 
 
 def add_gc_root_argv(system: str, role: str) -> tuple[str, ...]:
-    """Keep a system from garbage collection as "old" or "new"; it need not be in the store yet. The names are fixed,
-    so that an operation that could not clean up leaves two roots at most."""
+    """Return the command that adds a garbage collector root for `system`, which need not be in the store yet. `role` is
+    "old" or "new". The root names are fixed, so that an operation that could not clean up leaves two roots at most."""
     return ("ln", "-sfn", system, f"{_GC_ROOT_PREFIX}-{role}")
 
 

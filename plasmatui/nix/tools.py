@@ -20,7 +20,8 @@ MIN_NIX_VERSION: Final = "2.8"
 """The oldest version that is tested: Debian 12's, with which the lab builds, copies and installs."""
 
 MIN_NIX_VERSION_FOR_NIXPKGS: Final = "2.18"
-"""What nixpkgs needs from 25.11 on (its `lib/minfeatures.nix`). Older releases evaluate with an older nix."""
+"""The oldest nix version that can evaluate nixpkgs 25.11 and later (its `lib/minfeatures.nix`). Older releases also
+work with an older nix."""
 
 INSTALL_HINTS: Final = {
     "nix": f"install Nix {MIN_NIX_VERSION_FOR_NIXPKGS} or newer: https://nixos.org/download",
@@ -43,7 +44,7 @@ class OutputError(ValueError):
 
 
 def tool_path(inventory: Inventory, environ: Mapping[str, str] | None = None) -> str:
-    """Return PATH for programs that are started: the inventory's `tools`, then the usual directories."""
+    """Return the PATH for child processes: the inventory's `tools` directory, followed by the current PATH."""
     path = (os.environ if environ is None else environ).get("PATH") or os.defpath
     return f"{inventory.tools}{os.pathsep}{path}" if inventory.tools else path
 

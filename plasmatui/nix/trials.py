@@ -35,8 +35,8 @@ def activate_argv(unit: str, toplevel: str, action: str) -> tuple[str, ...]:
 
 
 def arm_rollback_argv(unit: str, trial: str, toplevel: str, confirm_seconds: int, new: str = "") -> tuple[str, ...]:
-    """Arm the rollback: unless it is disarmed, the node activates `toplevel` `confirm_seconds` seconds after the
-    trial's end.
+    """Return the command that schedules a rollback on the node. Unless it is disarmed, the node activates the old
+    system `toplevel` once `confirm_seconds` have passed after the trial activation.
 
     A timer starts a service that systemd orders after the trial, so that it does not begin while the trial runs. The
     service sleeps before it rolls back, so the seconds count from the trial's end and not from the arming.
@@ -67,8 +67,8 @@ def disarm_rollback_argvs(unit: str) -> tuple[tuple[str, ...], ...]:
 
 
 def check_not_rolling_back_argv(unit: str) -> tuple[str, ...]:
-    """Fail while the rollback activates the old system; it must not be stopped then. If systemd does not answer, fail
-    without any output."""
+    """Return a command that fails while the rollback `unit` is activating the old system, when it must not be stopped.
+    It also fails, without output, if systemd does not answer."""
     script = 'state=$(systemctl show "$1" --property=SubState --value); echo "$state"; test "${state:-start}" != start'
     return ("sh", "-c", script, "sh", unit)
 

@@ -1,4 +1,4 @@
-"""Which running services an activation would stop, restart or reload, from the unit files of both systems.
+"""Predicts which running services an activation would stop, restart or reload, from the unit files of both systems.
 
 `switch-to-configuration dry-activate` says the same, but needs the new system on the node, which a plan does not put
 there. The rules are those of the NixOS manual, "Unit handling".
@@ -35,7 +35,8 @@ def read_unit_files(toplevel: str) -> dict[str, bytes]:
 
 
 def unit_changes(running: str, new: Mapping[str, bytes]) -> dict[str, list[str]]:
-    """Return services by "restart", "reload" and "stop". `running`: the output of `READ_RUNNING_UNITS_ARGV`."""
+    """Return the running services that an activation would affect, grouped under "restart", "reload" and "stop".
+    `running` is the output of `READ_RUNNING_UNITS_ARGV`, and `new` is the result of `read_unit_files`."""
     old = {
         path: digest
         for digest, path in re.findall(rf"^([0-9a-f]{{64}})  {_RUNNING_UNIT_DIR}/(\S+)$", running, re.MULTILINE)

@@ -1,6 +1,6 @@
-"""The state that all booting nodes share while their NICs are learned, so that the cost for each node does not grow
-with their number: one reading of the NICs that ask to boot, one decision on whose they are, and one edit for all NICs
-that are known by then."""
+"""Shared state for learning the MAC addresses of nodes that boot from the network. So that the cost per node does not
+grow with their number, all nodes share one reading of the PXE requests, one decision on which node owns each NIC, and
+one inventory edit."""
 
 from __future__ import annotations
 
@@ -21,19 +21,20 @@ if TYPE_CHECKING:
     from plasmatui.inventory.text.edit import Editor
 
 MAX_READING_AGE: Final = 0.5
-"""Seconds for which one reading of the arrivals serves all nodes."""
+"""Seconds for which one reading of the PXE arrivals is cached for all nodes."""
 LEARNING_IDLE_TIMEOUT: Final = 5.0
 """Seconds after its last poll for which a node counts as still looking for its NIC."""
 EDIT_DELAY_PER_NODE: Final = 0.05
 MAX_EDIT_DELAY: Final = 8.0
-"""Seconds between two edits. Each takes time in proportion to the inventory, and so does the pause after it."""
+"""Maximum seconds between two inventory edits. An edit takes longer for a larger inventory, so the pause after it grows
+by `EDIT_DELAY_PER_NODE` for each node."""
 
 _EditInventory = Callable[[Callable[["Editor"], None]], Awaitable[object]]
 
 
 @dataclass(frozen=True)
 class OwnerEvidence:
-    """The nodes whose BMC or console says that a NIC is theirs, and a description of that."""
+    """The nodes whose BMC or console output shows that they own a NIC, and a description of that evidence."""
 
     owners: frozenset[str]
     description: str
@@ -41,11 +42,11 @@ class OwnerEvidence:
 
 @dataclass(frozen=True)
 class ArrivalsReading:
-    """The arrivals at one time.
+    """A snapshot of the NICs that have asked to boot from the network.
 
     Attributes:
-        arrivals_by_mac: all of them.
-        unclaimed: those that wait and belong to no node yet, with the evidence.
+        arrivals_by_mac: all these NICs.
+        unclaimed: the waiting NICs that belong to no node yet, with the evidence for their owner.
     """
 
     arrivals_by_mac: Mapping[str, Arrival] = field(default_factory=dict)
@@ -60,7 +61,8 @@ class _LearnedNic:
 
 
 class BootingNics:
-    """Shares the readings of booting NICs among nodes, and batches their inventory edits. An engine has one."""
+    """Caches the list of NICs that ask to boot from the network for all booting nodes, and batches the inventory edits
+    that record their MAC addresses. Each engine has one instance."""
 
     def __init__(self) -> None:
         self._reading = ArrivalsReading()
@@ -74,7 +76,8 @@ class BootingNics:
     def read_arrivals(
         self, node: str, inventory: Inventory, read_again: Callable[[Inventory], ArrivalsReading]
     ) -> ArrivalsReading:
-        """Return the arrivals for a node that looks for its NIC."""
+        """Return the NICs that have asked to boot, calling `read_again` if the cached reading is stale. Also record
+        that `node` is still looking for its NIC."""
         now = self._polled_at_by_node[node] = time.monotonic()
         if now - self._read_at >= MAX_READING_AGE or inventory is not self._reading_inventory:
             self._reading = read_again(inventory)
@@ -82,7 +85,8 @@ class BootingNics:
         return self._reading
 
     def is_learning(self, node: str) -> bool:
-        """Whether an operation is booting a node now, and so takes care of its NIC."""
+        """Whether an operation is currently learning this node's MAC address: it has polled for it recently, or is
+        writing it to the inventory."""
         return (
             node in self._writing_nodes
             or time.monotonic() - self._polled_at_by_node.get(node, -math.inf) < LEARNING_IDLE_TIMEOUT
@@ -91,7 +95,8 @@ class BootingNics:
     async def write_to_inventory(
         self, node: str, mac: str, address: str, inventory: Callable[[], Inventory], edit_inventory: _EditInventory
     ) -> bool:
-        """Write a NIC into the inventory, in one edit with those that other nodes bring meanwhile.
+        """Write a node's MAC address and provisioning address to the inventory, batched into one edit with those of
+        other nodes.
 
         Return False if the edit failed. Any of its nodes may be the cause.
         """
@@ -120,7 +125,8 @@ class BootingNics:
 
 
 def _write_nics(editor: Editor, inventory: Inventory, nics: Mapping[str, _LearnedNic]) -> None:
-    """Fill all blank nodes in one step, because the editor loads the whole inventory after each."""
+    """Write the learned NICs with `editor`. Nodes without a MAC address are filled in one step, because the editor
+    reloads the whole inventory after each step."""
     blank: dict[str, dict[str, Value]] = {}
     for name, nic in nics.items():
         node = inventory.nodes[name]

@@ -46,8 +46,7 @@ def _command_step(id_: str, text: str, own: OwnCommand, node: str, site: SiteAcc
 
 
 def command_argv(own: OwnCommand, node: str, inventory: Inventory) -> tuple[str, ...]:
-    """Return the command with its placeholders replaced for a node. It may only be run if `why_command_unusable` finds
-    nothing."""
+    """Return the command with its placeholders replaced for a node. Check `why_command_unusable` before running it."""
     return placeholders.filled(own.command, inventory.nodes[node])
 
 
@@ -60,8 +59,8 @@ def why_command_unusable(label: str, own: OwnCommand, node: str, inventory: Inve
 async def complete_plans(
     order: OwnOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Skip all nodes if the inventory has no such action, and name the actions that it has. Skip nodes that lack
-    the value of a placeholder."""
+    """Skip the nodes that lack a value for one of the action's placeholders. If the inventory has no such action, skip
+    all nodes with a message that lists the existing actions."""
     actions = site.inventory().actions
     if order.name in actions:
         own, label = actions[order.name], f"actions.{order.name}"
@@ -92,7 +91,7 @@ async def run_action(work: NodeWork, order: OwnOrder) -> None:
 
 
 async def run_installed_hook(work: NodeWork) -> None:
-    """Run `installed_hook_steps`.
+    """Run the inventory's `installed` hook for the node, if it is defined.
 
     Raises:
         NodeFailedError: "command-failed"; "inventory": a placeholder has no value.
@@ -108,7 +107,8 @@ async def _run_command_step(work: NodeWork, id_: str, own: OwnCommand) -> None:
 
 
 class CustomCommandJob:
-    """A step's command as a job that keeps running when the engine ends. `error_id` is the error id if it fails."""
+    """Runs a custom command as a detached job, which survives an engine restart. `error_id` is the id of the error that
+    is raised if the command fails."""
 
     def __init__(self, work: NodeWork, id_: str, own: OwnCommand, error_id: str) -> None:
         self._work = work
@@ -127,7 +127,8 @@ class CustomCommandJob:
         self._raise_if_failed((await self._job.start(self._argv, dict(os.environ), parsed=False)).code)
 
     async def attach(self) -> bool:
-        """Follow the job that an earlier engine started to its end. Return False if there is none."""
+        """Attach to the job that an earlier engine started, and wait for it to end. Return False if there is no such
+        job. Raises NodeFailedError if it fails."""
         ending = await self._job.attach()
         if ending is not None:
             self._raise_if_failed(ending.code)
@@ -158,13 +159,13 @@ def _check_placeholders(work: NodeWork, label: str, own: OwnCommand) -> None:
 
 
 def health_hooks(work: NodeWork) -> dict[str, OwnCommand]:
-    """Return the node's hooks `healthy` by their place in the inventory."""
+    """Return the node's `healthy` hooks, keyed by their path in the inventory."""
     found = hooks.hooks_of(work.site.inventory(), work.node).items()
     return {hooks.label(service, "healthy"): each["healthy"] for service, each in found if "healthy" in each}
 
 
 async def run_health_hooks(work: NodeWork) -> str:
-    """Run the hooks `healthy`. Return why the node is not healthy, or "" if it is or there is no such hook.
+    """Run the node's `healthy` hooks. Return why the node is not healthy, or "" if it is or there is no such hook.
 
     Raises:
         NodeFailedError: "inventory": a placeholder has no value.

@@ -1,2 +1,1 @@
-"""What a running node reports about its disks and file systems. Monitoring, the health gate and plans all read it
-here."""
+"""Reads the state of a running node's disks and file systems, for monitoring, the health gate and plans."""

@@ -1,4 +1,4 @@
-"""What is on a disk, and whether a mirror has another copy of it. This is read only for a disk that has a fault.
+"""Finds out what is stored on a faulty disk, and whether a mirror has another copy of it.
 
 Formats: lsblk(8), md(4), zpool-status(8), btrfs-filesystem(8).
 """
@@ -54,8 +54,8 @@ class _LsblkOutput(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class DiskContents:
-    """What a disk holds. `kernel_name` is the kernel's name of the disk, "" if Linux does not see it. `description` is
-    a clause about what it holds."""
+    """The contents of a disk. `kernel_name` is "" if Linux does not see the disk. `description` is a clause for a
+    message, such as "it holds no file system"."""
 
     kernel_name: str
     description: str
@@ -93,7 +93,8 @@ class StorageLayout:
         return DiskContents(clean_line(blocks[0].name, 80), text)
 
     def _uses_of(self, block: _LsblkDevice, *, is_covered: bool | None) -> Iterator[tuple[str, bool | None]]:
-        """Yield what is stored on a block device, and whether it would outlive the disk."""
+        """Yield each file system, pool or array on a block device, and whether redundancy would preserve it if the disk
+        failed (None if unknown)."""
         array = raid_status.md_array_without(self.mdstat, block.name)
         if array is not None:
             is_covered = is_covered or array.survives
@@ -125,7 +126,8 @@ class StorageLayout:
 
 
 async def read_storage_layout(host: Host, faulty: Sequence[DiskHealth]) -> StorageLayout:
-    """Read what is needed to describe these disks. Raises `CommandError`."""
+    """Read a node's block devices and arrays, as far as they are needed to describe the contents of the `faulty` disks.
+    Raises `CommandError`."""
     listed, md = await run_isolated_queries(host, (LSBLK_ARGV, raid_status.MDSTAT_ARGV))
     try:
         disks = msgspec.json.decode(output_of(listed), type=_LsblkOutput).blockdevices

@@ -19,7 +19,8 @@ _VIRTUAL_DEVICE_RE: Final = re.compile(r"dm-|loop|nbd")
 
 
 class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Storage that a node is expected to have. For the first three attributes, see `StoragePresence`.
+    """The mounts, md arrays and ZFS pools that a node is expected to have. For `mounted`, `arrays` and `pools`, see
+    `StoragePresence`.
 
     `came_up`: the mount points that any boot was seen to bring up by itself.
     """
@@ -46,7 +47,7 @@ class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
         return sorted(name for name in self.pools if name not in now.pools and now.imports_at_boot(name))
 
     def present_in(self, now: StoragePresence) -> Holdings:
-        """Return the part that the node has now."""
+        """Return the expected mounts, arrays and pools that are present in `now`."""
         return Holdings(
             tuple(path for path in self.mounted if path in (now.mounted or ())),
             {name: members for name, members in self.arrays.items() if name in (now.arrays or ())},
@@ -61,7 +62,7 @@ def expected_storage(now: StoragePresence, earlier: Holdings, data_disks: Collec
     person or a job has ever mounted or imported is not expected.
 
     Args:
-        earlier: the answer at the last reading. What has gone missing since stays expected.
+        earlier: this function's result for the last reading. What has gone missing since stays expected.
         data_disks: mount points that the inventory names.
     """
     arrays = _expected_arrays(now, earlier)
@@ -82,11 +83,11 @@ def manual_mounts_to_keep(
 ) -> dict[str, tuple[str, ...]]:
     """Return the file systems that a person has mounted and that must not vanish, each with its disks.
 
-    The person may unmount one again, or unplug a USB disk. So one that is gone stays in the answer only if a built-in
+    The person may unmount one again, or unplug a USB disk. So one that is gone stays in the result only if a built-in
     disk has gone with it.
 
     Args:
-        earlier: the answer at the last reading of the same boot.
+        earlier: this function's result for the last reading of the same boot.
         devices: the kernel's names of the node's disks. Empty if they could not be read.
     """
     if now.mounted is None or not devices:
@@ -104,8 +105,8 @@ def _expected_arrays(now: StoragePresence, earlier: Holdings) -> dict[str, tuple
 
 
 def _arrays_on_real_disks(arrays: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
-    """Return the arrays that are not made of virtual devices only. udev assembles an array of disks at each boot. One
-    of unlocked devices or of images may need a person first, so only the file system on it counts."""
+    """Return the md arrays that have at least one real disk, which udev assembles at each boot. An array of unlocked
+    LUKS devices or disk images may need manual steps first, so only its file system is checked."""
     return {
         name: members
         for name, members in arrays.items()
@@ -122,7 +123,8 @@ def _expected_pools(now: StoragePresence, earlier: Holdings, mounted: Collection
 
 
 def lost(expected: Holdings, now: StoragePresence) -> dict[str, str]:
-    """Return a sentence for each thing that a node lacks after a change, by its name."""
+    """Return a message for each expected array, pool or mount that is missing in `now`, keyed by its name or mount
+    point."""
     found = {name: f"the array {name} is not assembled any more" for name in expected.missing_arrays(now)}
     found |= {name: f"the pool {name} is not imported any more" for name in expected.missing_pools(now)}
     for entry in expected.missing_mounts(now):

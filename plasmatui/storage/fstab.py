@@ -54,7 +54,7 @@ class FstabEntry:
 
     @property
     def boot_units(self) -> tuple[str, ...]:
-        """The units that may fail at a boot if its disk is absent or locked."""
+        """The systemd units that may fail at boot if this file system's disk is absent or locked."""
         mount = f"{_systemd_escape(self.path.lstrip('/'))}.mount"
         if self.pool:
             return mount, f"zfs-import-{self.pool}.service"

@@ -56,7 +56,8 @@ class Mount:
 
 @dataclass(frozen=True)
 class CurrentBoot:
-    """The present boot. Its times are microseconds after the kernel's start, or 0 if they have not come yet.
+    """The timeline and configuration of a node's current boot. Times are microseconds since the kernel started, or 0 if
+    the event has not happened yet.
 
     Attributes:
         services_started_at: when it reached multi-user.target, which waits for no file system with `nofail`.
@@ -76,7 +77,7 @@ class CurrentBoot:
 
 @dataclass(frozen=True)
 class ManualMount:
-    """What is known of a file system that the boot has not mounted by itself.
+    """Details of a file system that was mounted by a person or a job, and not by the boot.
 
     Attributes:
         needs_person: crypttab says that no boot can unlock it.
@@ -96,7 +97,7 @@ class DeviceLayers:
 
 
 def is_mounted_by_hand(mount: Mount, boot: CurrentBoot) -> bool:
-    """Whether the present boot has not mounted this file system by itself."""
+    """Whether a person or a job mounted this file system, as opposed to the boot or a system update."""
     if boot.is_before_services(mount.active_at):
         return False
     if not mount.is_mounted_by_systemd:
@@ -144,7 +145,8 @@ def parse_layers(output: str) -> DeviceLayers:
 
 
 async def read_manual_mounts(host: Host, sources: Mapping[str, str]) -> dict[str, ManualMount]:
-    """Return those of these mount points that `is_mounted_by_hand`. Raises `CommandError`.
+    """Return details of the mount points in `sources` that a person or a job has mounted, and not the boot. Raises
+    `CommandError`.
 
     Args:
         sources: the device of each mount point, as the kernel lists them.

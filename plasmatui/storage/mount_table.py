@@ -8,7 +8,8 @@ from typing import Final
 MOUNTS_ARGV: Final = ("cat", "/proc/self/mountinfo")
 
 MOUNT_LINE_RE: Final = re.compile(r"^\d+ \d+ (\d+:\d+) (\S+) (/\S*) (\S+) (?:\S+ )*?- (\S+) (\S*) (\S+)", re.MULTILINE)
-"""A line. Its groups: device, root, mount point, options of the mount, type, source, options of the file system."""
+"""Matches a line of mountinfo. Its groups are: device, root, mount point, options of the mount, type, source, options
+of the file system."""
 
 
 def unescape(field: str) -> str:

@@ -1,4 +1,4 @@
-"""Which file systems, arrays and pools a node has, and which its configuration names."""
+"""Reads which file systems, md arrays and ZFS pools are present on a node, and which its configuration lists."""
 
 from __future__ import annotations
 
@@ -37,20 +37,20 @@ PRESENCE_ARGVS: Final = (
 
 _MAX_PATHS: Final = 256
 _POOL_IMPORT_UNIT_RE: Final = re.compile(r"zfs-import[-@](?!cache\.|scan\.)(.+)\.service")
-"""NixOS has such a unit for each pool of its configuration."""
+"""Matches the systemd unit that imports one ZFS pool. NixOS has one for each pool in its configuration."""
 
 _IMPORT_ALL_POOLS_UNITS: Final = ("zfs-import-cache.service", "zfs-import-scan.service")
-"""Other distributions have these units instead, which import all pools."""
+"""The units that import all ZFS pools. Other distributions use them instead of one unit for each pool."""
 
 
 @dataclass(frozen=True)
 class StoragePresence:
-    """What a node has now. None stands for a list that could not be read.
+    """The mounts, md arrays and ZFS pools that a node has now, and its fstab. A field is None if it could not be read.
 
     Attributes:
         mounted: the device of each mount point, also under the names that fstab has for them.
         arrays: the members of each md array, by the array's stable name.
-        configured_pools: those that the node's configuration imports. None: a boot imports all that it had before.
+        configured_pools: the pools that its configuration imports, or None if a boot imports all known pools.
         is_container: systemd mounts no device of fstab there (systemd-fstab-generator(8)).
         mounted_by_hand: the mount points of `optional_paths` that the boot has not brought up.
     """
@@ -145,7 +145,7 @@ async def _resolve_real_paths(host: Host, paths: Sequence[str]) -> dict[str, str
 
 
 async def read_presence(host: Host, units: UnitsSnapshot) -> StoragePresence:
-    """Ask a node what it has. Raises `CommandError`."""
+    """Read a node's mounts, fstab, md arrays and ZFS pools. Raises `CommandError`."""
 
     async def ask() -> StoragePresence:
         answers = await run_isolated_queries(host, PRESENCE_ARGVS)
@@ -158,7 +158,8 @@ async def read_presence(host: Host, units: UnitsSnapshot) -> StoragePresence:
 
 
 async def read_mounts_without_disk(host: Host, entries: Sequence[FstabEntry]) -> frozenset[str]:
-    """Return the mount points of those entries whose disk the node says it lacks. Raises `CommandError`."""
+    """Return the mount points of the fstab `entries` whose disk device does not exist on the node. Raises
+    `CommandError`."""
     asked = [entry for entry in entries if entry.disk_device][:_MAX_PATHS]
     answers = await run_isolated_queries(host, [("test", "-e", entry.disk_device) for entry in asked]) if asked else []
     statuses = (None if done is None or done.err else done.status for done in answers)

@@ -79,7 +79,8 @@ _DEVICE_TYPE_RE: Final = re.compile(r"\w[\w+,/]{0,40}", re.ASCII)
 
 @dataclass(frozen=True)
 class SmartDevice:
-    """A disk as smartctl addresses it. `device_type`: its option `-d`; "" lets smartctl find out."""
+    """A disk as smartctl addresses it. `device_type` is the value for smartctl's `-d` option, or "" to let smartctl
+    detect it."""
 
     path: str
     device_type: str = ""
@@ -102,7 +103,7 @@ class SmartDevice:
 
 
 class SmartAnswer(Enum):
-    """How a disk has answered."""
+    """The kind of result that smartctl got from a disk."""
 
     STATUS = auto()
     ASLEEP = auto()
@@ -112,7 +113,7 @@ class SmartAnswer(Enum):
 
 @dataclass(frozen=True)
 class SmartReport:
-    """One disk's answer.
+    """The result of reading one disk's SMART data.
 
     Attributes:
         damage_counts: its counters of damaged sectors, by their names in words.
@@ -153,7 +154,8 @@ def parse_scan(output: bytes) -> list[SmartDevice] | None:
 
 
 async def read_disk_reports(host: Host, devices: Sequence[SmartDevice]) -> list[SmartReport]:
-    """Ask each disk by itself, so that one which hangs costs only its own answer. Raises `CommandError`."""
+    """Run smartctl separately for each disk, so that a hanging disk does not block the others' reports. Raises
+    `CommandError`."""
     turns = asyncio.Semaphore(MAX_PARALLEL_DISKS)
 
     async def ask(device: SmartDevice) -> Completed | None:
@@ -177,8 +179,8 @@ async def read_disk_reports(host: Host, devices: Sequence[SmartDevice]) -> list[
 
 
 def parse_report(device: SmartDevice, done: Completed | None) -> SmartReport:
-    """Read the result of `SmartDevice.smartctl_argv`; None if it has hung. The exit status is of no use, since it also
-    stands for old entries of a log, and for a command that the disk lacks."""
+    """Parse the result of `SmartDevice.smartctl_argv`. `done` is None if smartctl timed out. Its exit status does not
+    indicate health, since old log entries and unsupported commands also set it."""
     if done is None:
         return _unknown_report(device, SmartAnswer.TIMED_OUT, why_failed("smartctl", done))
     if done.status == NOT_INSTALLED_EXIT_CODE:
@@ -237,7 +239,8 @@ def _unknown_report(device: SmartDevice, answer: SmartAnswer, reason: str) -> Sm
 
 
 def _failures_and_remarks(body: object) -> tuple[list[str], list[str]]:
-    """Return why the disk must be replaced, and what else has made smartctl call it failed."""
+    """Return two lists: the SMART failures that require replacing the disk, and the other causes of a failed status,
+    such as its temperature."""
     bits = _int_at(body, "nvme_smart_health_information_log", "critical_warning")
     bits = bits or _int_at(body, "smart_status", "nvme", "value")
     if bits:

@@ -1,4 +1,4 @@
-"""When a file system or pool counts as full."""
+"""The free-space threshold below which a file system or pool counts as full."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""Ask a node whether its next boot opens the encrypted volumes that it uses now, without a person.
+"""Checks whether a node's next boot will unlock its encrypted volumes automatically, or will need a passphrase.
 
 Sources: crypttab(5), cryptsetup-luksDump(8), systemd-cryptenroll(1), and zfsprops(7).
 """
@@ -27,7 +27,8 @@ _TPM_PIN_RE: Final = re.compile(r"^\s+tpm2-pin:\s+true$", re.MULTILINE)
 
 
 class UnlockMethod(Enum):
-    """How the volumes of a node are opened. The first that applies to any of them counts."""
+    """How a node's encrypted volumes are unlocked at boot. If they differ, the first member that applies to any volume
+    counts."""
 
     LUKS_PASSPHRASE = auto()
     ZFS_PASSPHRASE = auto()

@@ -137,7 +137,8 @@ def _parse_status(output: str) -> Iterator[_Pool]:
 
 
 def _members_with_substitute(vdevs: Iterable[_Vdev], prefix: str) -> frozenset[str]:
-    """Return the members of those groups with this prefix in which a disk is online."""
+    """Return the member names of the vdev groups whose names start with `prefix` ("replacing-" or "spare-") and that
+    have a disk online."""
     groups = (each.children for each in vdevs if each.name.startswith(prefix))
     working = (members for members in groups if any(each.state == "ONLINE" for each in members))
     return frozenset(each.name for members in working for each in members)
@@ -217,7 +218,8 @@ def _disk_faults(pool: _Pool, names: DiskNames, role: ArrayRole, failed_before: 
 
 
 def _state_without_disk(disk: _Vdev, pool: _Pool) -> ArrayState:
-    """Return what it means for a pool that this disk is not online."""
+    """Return the pool's state as a result of `disk` being offline: degraded, rebuilding, running on a spare, or only
+    missing a cache or spare disk."""
     if disk.section in ("cache", "spares"):
         return ArrayState.AUXILIARY_LOST
     if pool.resilver_progress and (disk.name in pool.disks_with_replacement or disk.name in pool.disks_with_spare):
@@ -260,7 +262,7 @@ def parse_imported_pools(done: Completed | None) -> frozenset[str] | None:
 
 @dataclass(frozen=True)
 class PoolSpace:
-    """The bytes that a pool offers to its datasets, and those that are left."""
+    """A ZFS pool's usable size and free space, in bytes."""
 
     size_bytes: int
     free_bytes: int

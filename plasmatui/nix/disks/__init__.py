@@ -1,4 +1,4 @@
-"""Disk layouts: what disko would do, and whether it fits and destroys nothing."""
+"""Disk layouts: predicts what disko would do, and checks that a layout fits the disks and destroys no other data."""
 
 
 def __getattr__(name: str) -> object:

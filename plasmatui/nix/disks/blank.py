@@ -27,7 +27,8 @@ class Occupancy(Enum):
 
 
 async def occupancy_of(device: BlockDevice, succeeds: CommandRunner) -> Occupancy:
-    """Return whether a device is blank. One that cannot be read is `UNKNOWN`, like one with unrecognised data."""
+    """Return whether a device is blank or in use. The result is `UNKNOWN` if the device cannot be read or holds
+    unrecognised data."""
     if device.is_recognised:
         return Occupancy.IN_USE
     if device.size == 0:
@@ -39,7 +40,8 @@ async def occupancy_of(device: BlockDevice, succeeds: CommandRunner) -> Occupanc
 
 
 def blanking_command(device: BlockDevice, name: str) -> str:
-    """Return the shell command with which a person makes a device blank on purpose. `name`: a path of the device."""
+    """Return a shell command that the user can run to zero the start and the end of a device, so that it counts as
+    blank. `name` is the device path to use in the command."""
     commands = (
         ("blkdiscard", "-fz", "-o", str(offset), "-l", str(length), name) for offset, length in _edge_ranges(device)
     )

@@ -1,4 +1,4 @@
-"""Find where an old signature would show through in a new partition. `erase.sh clear` writes zeros there.
+"""Finds the disk ranges in which an old signature could reappear inside a new partition. `erase.sh clear` zeroes them.
 
 disko wipes only the partitions that a disk has now, and skips `mkfs` where a new one shows any signature. A hook of
 the layout would come too late, since udev assembles an old array as soon as its partition appears. It would also run
@@ -22,7 +22,8 @@ MAX_MD_DATA_OFFSET_BYTES: Final = 256 << 20
 
 
 def clear_script_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterator[str]:
-    """Yield the script's arguments for those of the confirmed disks that the layout wipes."""
+    """Yield the arguments of `erase.sh clear` (path, serial number, size, byte ranges) for each `confirmed` disk that
+    the layout wipes."""
     for part in layout.disk.values():
         for disk in find_disk(part.device, confirmed) if part.destroy else ():
             edges = sorted(set(_edge_ranges(layout, part, 0, disk.size)))
@@ -34,7 +35,8 @@ def clear_script_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterato
 
 
 def _edge_ranges(layout: Layout, part: LayoutPart, start: int, end: int) -> Iterator[tuple[int, int]]:
-    """Yield the first and the last possible place of each edge. lvcreate wipes its new volumes itself."""
+    """Yield the lowest and the highest possible byte offset of each partition or array boundary. Logical volumes are
+    omitted, since lvcreate wipes them itself."""
     yield from ((start, start), (end, end))
     content = part.content or LayoutPart()
     if content.type == "mdraid":

@@ -41,7 +41,8 @@ _STANDARD_ID_PREFIXES: Final = (
 )
 """Prefixes of the names that systemd's 60-persistent-storage.rules makes. Others, such as google-, need more rules."""
 _SCSI_ID_PREFIXES: Final = ("scsi-3", "scsi-2", "scsi-1", "scsi-0", "scsi-")
-"""systemd makes only the first of these that a disk offers (scsi_id). The rules of sg3_utils make all of them."""
+"""Prefixes of SCSI disk names. systemd creates a link only for the first kind that a disk offers (scsi_id), but the
+udev rules of sg3_utils create all of them."""
 
 MIN_DISK_BYTES: Final = 4_000_000_000
 """Smallest disk in bytes on which NixOS fits."""
@@ -50,7 +51,8 @@ INSTALL_MOUNT_POINT: Final = "/mnt"
 """Mount point at which disko mounts the new system. A disk that is mounted only there is from an earlier attempt."""
 
 _VIRTUAL_MEDIA_WORDS: Final = ("virtual", "idrac", "aten", "lenovo xclarity", "ilo ")
-"""Words in the models of a BMC's media. They count only on USB: RAID volumes and disks of VMs have them, too."""
+"""Words in the model names of a BMC's virtual media. They count only for USB devices, because RAID volumes and VM disks
+use them too."""
 
 _SHARED_FILE_SYSTEMS: Final = {
     **dict.fromkeys(("gfs", "gfs2"), "GFS2"),
@@ -78,8 +80,8 @@ _GROUP_KIND_BY_FSTYPE: Final = {
 
 
 class StorageGroup(msgspec.Struct, frozen=True):
-    """Storage that may span disks. `id` is the same on all of them, or "" if it is not known. `member` is the path of
-    the partition, or of the whole disk, through which a disk belongs to it."""
+    """A volume group, array or pool, which may span several disks. `id` is the same on all these disks, or "" if it is
+    unknown. `member` is the path of the partition or whole disk that belongs to the group."""
 
     kind: StorageGroupKind
     name: str
@@ -95,7 +97,8 @@ class FileSystem(msgspec.Struct, frozen=True):
 
 
 class BlockDevice(msgspec.Struct, frozen=True):
-    """A whole disk or a partition. `is_recognised`: it has a signature, a partition table, a holder or a mount."""
+    """A whole disk or a partition. `is_recognised` says that it has a signature, a partition table, a holder or a
+    mount."""
 
     path: str
     size: int
@@ -230,7 +233,8 @@ def parse_disk_links(output: str) -> dict[str, tuple[str, ...]]:
 
 
 def stable_name(disk: Disk) -> str:
-    """Return the disk's name by serial number, or else by another unique id. It is one that NixOS has, too."""
+    """Return the disk's /dev/disk/by-id path, preferably the one with its serial number, or "" if it has none. Only
+    names that NixOS also creates are considered."""
     names = [link.removeprefix(BY_ID_PREFIX) for link in disk.links if link.startswith(BY_ID_PREFIX)]
     standard = [name for name in names if name.startswith(_STANDARD_ID_PREFIXES)]
     standard += next(
@@ -241,7 +245,8 @@ def stable_name(disk: Disk) -> str:
 
 
 def is_stable_name(name: str) -> bool:
-    """Whether a name means the same disk in every boot. One that is no path is a serial number."""
+    """Whether `name` identifies the same disk after every boot: a /dev/disk/by-id path, or a serial number (any name
+    that is not a path)."""
     return name.startswith(BY_ID_PREFIX) or not name.startswith("/")
 
 

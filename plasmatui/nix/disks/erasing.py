@@ -15,7 +15,7 @@ from plasmatui.nix.disks.disks import Disk, find_disk, is_stable_name
 from plasmatui.text import clean_line
 
 ERASE_SCRIPT_PATH: Final = "/run/plasmatui-erase/erase.sh"
-"""Where the script is stored in the installer. It keeps its jobs beside it."""
+"""Path of the erase script in the installer. The script keeps the state of its jobs in the same directory."""
 
 SAMPLE_BLOCK_COUNT: Final = 64
 """Blocks that the script marks before an erase, and reads back after it."""
@@ -25,7 +25,7 @@ _NETWORK_TRANSPORTS: Final = ("fc", "fcoe", "iscsi", "srp")
 
 
 class EraseMethod(StrEnum):
-    """What the script can try on a disk, by its name there."""
+    """A way to erase a disk. The values are the names that `erase.sh` uses."""
 
     NVME_BLOCK = "nvme-block"
     NVME_CRYPTO = "nvme-crypto"
@@ -52,12 +52,12 @@ DESCRIPTION_BY_METHOD: Final[dict[str, str]] = {
 
 
 class EraseSelection(msgspec.Struct, frozen=True):
-    """The disks of a machine, sorted for an erase.
+    """A machine's disks, grouped by whether an erase may touch them.
 
     Attributes:
-        named: those that the inventory names. unsure: those of them whose name may mean another disk in each boot.
-        others: disks in the machine that it does not name.
-        outside: other devices, each with what it is. They are never erased.
+        named: disks that the inventory names. unsure: named disks whose name may change at a reboot.
+        others: disks in the machine that the inventory does not name.
+        outside: devices that are never erased, each with the reason.
         missing: disks that the plan saw, and that are not there now.
         problems: why nothing may be erased.
     """
@@ -76,8 +76,9 @@ def select_disks(
     present_disks: Sequence[Disk],
     earlier: Iterable[system.Disk] = (),
 ) -> EraseSelection:
-    """Find the disks that the inventory names. One that the plan showed is found by its serial number, whatever the
-    kernel calls it now. `earlier`: all disks that the plan saw."""
+    """Select the disks to erase from `names`, the disks in the inventory. A disk that was `confirmed` in the plan is
+    found by its serial number, even if its kernel name has changed. `earlier` lists all disks that were present at
+    planning."""
     present_disks, missing = _compare_with_plan(present_disks, earlier)
     shown = {disk.name: disk for disk in confirmed if disk.serial}
     named: list[Disk] = []
@@ -104,8 +105,8 @@ def select_disks(
 
 
 def _compare_with_plan(there: Sequence[Disk], earlier: Iterable[system.Disk]) -> tuple[list[Disk], tuple[Disk, ...]]:
-    """Return the disks that are there, and those that are gone. The running system may have seen a shared file system
-    inside a volume that the installer has not opened."""
+    """Return the present disks, and the disks that have disappeared since planning. A present disk keeps the shared
+    file system that the plan found on it, which may be inside a volume that the installer has not opened."""
     unmet = [Disk(disk.name, disk.path, (), disk.model, disk.serial, disk.size, shared=disk.shared) for disk in earlier]
     found = []
     for disk in there:
@@ -126,8 +127,8 @@ def can_hold_data(device: Disk) -> bool:
 
 
 def _why_not_erasable(disk: Disk, *, sure: bool) -> str:
-    """Return why a device must not be erased. `sure` says that a person has identified it by more than its device
-    path."""
+    """Return why a device must not be erased, or "" if it may be. `sure` says that the user has identified it by more
+    than its device path."""
     if disk.transport in _NETWORK_TRANSPORTS:
         return f"is reached over the network ({disk.transport}), where other machines may use it"
     if disk.virtual:
@@ -160,7 +161,8 @@ class _NvmeNamespaces(msgspec.Struct):
 
 
 def nvme_erase_methods(controller: bytes, attached: bytes, allocated: bytes) -> tuple[tuple[EraseMethod, ...], str]:
-    """Return the drive's own commands that reach only this namespace, the best first, or why there is none.
+    """Return the NVMe drive's built-in erase commands that affect only this namespace, best first, and the reason if
+    there are none.
 
     Args:
         controller, attached, allocated: the JSON of `nvme id-ctrl`, `nvme list-ns` and `nvme list-ns --all`.
@@ -188,8 +190,8 @@ def nvme_erase_methods(controller: bytes, attached: bytes, allocated: bytes) -> 
 
 
 def ata_erase_methods(identity: bytes) -> tuple[tuple[EraseMethod, ...], str]:
-    """Return an ATA drive's own erase commands, the best first, or why there is none, from the output of `hdparm
-    -I`."""
+    """Return an ATA drive's built-in erase commands, best first, and the reason if there are none. `identity` is the
+    output of `hdparm -I`."""
     text = identity.decode(errors="replace")
     section = re.search(r"^Security:.*\n((?:[ \t].*\n)*)", text, re.MULTILINE)
     security = {" ".join(line.split()) for line in (section[1] if section else "").splitlines()}
@@ -208,7 +210,8 @@ def ata_erase_methods(identity: bytes) -> tuple[tuple[EraseMethod, ...], str]:
 
 
 class EraseTask(msgspec.Struct, frozen=True):
-    """A disk with the drive's own commands to try before it is overwritten. `why`: the reason that there is none."""
+    """A disk to erase, with the built-in erase commands to try before falling back to overwriting. `why` is the reason
+    if `methods` is empty."""
 
     disk: Disk
     methods: tuple[EraseMethod, ...] = ()

@@ -19,11 +19,12 @@ _SIGNATURE_BY_DISKO_TYPE: Final = {
     "btrfs": "btrfs",
     "swap": "swap",
 }
-"""Names in lsblk by type in disko."""
+"""The signature that lsblk reports for each disko content type."""
 
 
 def why_data_at_risk(name: str, layout: LayoutPart, disk: Disk) -> str:
-    """Return why the disk's data may not survive, or "" if it will. For what has no signature, see `devices_to_format`.
+    """Return why the disk's data may not survive, or "" if it will. For devices without a signature, see
+    `devices_to_format`.
 
     Args:
         name: the name of the disk in the layout.

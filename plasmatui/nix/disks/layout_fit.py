@@ -47,7 +47,8 @@ def sorted_by_priority(parts: Mapping[str, LayoutPart]) -> list[tuple[str, Layou
 
 
 def _why_partitions_do_not_fit(disk: str, part: LayoutPart, size: int | None, groups: dict[str, int | None]) -> str:
-    """Calculate the sizes of a disk's partitions, and add them to volume groups. Return why one does not fit."""
+    """Return why a partition does not fit on the disk, or "". Also add the sizes of LVM physical volumes to
+    `groups`."""
     table = part.content
     if table is None or not isinstance(table.partitions, dict):
         _add_extents_to_group(table, size, groups)
@@ -76,7 +77,8 @@ def _partition_bytes(partition: LayoutPart, left: int) -> int | None:
 
 
 def _add_extents_to_group(content: LayoutPart | None, size: int | None, groups: dict[str, int | None]) -> None:
-    """Add a device's extents to its volume group, if it has one. Without `size`, the group's size is unknown, too."""
+    """Add a device's extents to its volume group in `groups`, if it belongs to one. If `size` is None, the group's size
+    becomes unknown."""
     if content is None:
         return
     if content.type == "lvm_pv":
@@ -93,7 +95,7 @@ def _add_extents_to_group(content: LayoutPart | None, size: int | None, groups: 
 
 
 def _why_volumes_do_not_fit(group: str, part: LayoutPart, extents: int | None) -> str:
-    """Calculate the sizes of a group's logical volumes, as lvcreate does. Return why one does not fit."""
+    """Return why a logical volume does not fit in its volume group, or "". Sizes are calculated as lvcreate does."""
     if extents is None or any(volume.lvm_type for volume in part.lvs.values()):
         return ""
     left = extents

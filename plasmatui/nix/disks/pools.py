@@ -1,4 +1,4 @@
-"""Find the ZFS pools that a new system would fail to find.
+"""Finds the ZFS pools that a new system could not import at boot.
 
 NixOS imports a pool only from the folder `boot.zfs.devNodes` (nixos/modules/tasks/filesystems/zfs.nix). That is
 /dev/disk/by-id by default, where udev gives no name to a disk without a serial number, such as many a virtio disk.
@@ -18,11 +18,12 @@ POOL_FOLDERS_NIX_FUNCTION: Final = """(config: let
     folder = each: let name = b.head (b.split "/" each.device); in
       { inherit name; value = toString (zfs.pools.${name}.devNodes or zfs.devNodes or ""); };
   in b.listToAttrs (map folder (b.filter is_needed (b.attrValues (config.fileSystems or { })))))"""
-"""A nix function that returns the folder of each pool that a boot needs. `b` stands for nix's builtins."""
+"""A nix function that returns the device directory (`devNodes`) of each ZFS pool that is needed to boot. `b` stands for
+nix's builtins."""
 
 
 def pool_obstacles(folders: Mapping[str, str], layout: Layout, present_disks: Sequence[Disk]) -> Iterator[str]:
-    """Yield why the system would not find a pool on these disks. `folders`: the result of
+    """Yield the reasons why the new system would not find a ZFS pool on `present_disks`. `folders` is the result of
     `POOL_FOLDERS_NIX_FUNCTION`."""
     for part in layout.disk.values():
         pools = [pool for pool in _pools_directly_on(part) if f"{folders.get(pool, '').rstrip('/')}/" == BY_ID_PREFIX]
@@ -35,8 +36,8 @@ def pool_obstacles(folders: Mapping[str, str], layout: Layout, present_disks: Se
 
 
 def _pools_directly_on(disk: LayoutPart) -> list[str]:
-    """Return the pools on the disk itself or on its partitions. A device of LUKS, LVM or md has a name by id of its
-    own."""
+    """Return the ZFS pools directly on the disk or its partitions. Pools on LUKS, LVM or md are omitted, because those
+    devices have their own /dev/disk/by-id names."""
     table = disk.content or LayoutPart()
     partitions = table.partitions.values() if isinstance(table.partitions, dict) else table.partitions
     contents = (table, *(partition.content for partition in partitions))

@@ -15,7 +15,8 @@ from plasmatui.nix.disks.layout import Layout, LayoutPart
 
 
 def group_clashes(layout: Layout, present_disks: Sequence[Disk]) -> Iterator[tuple[Disk, StorageGroup, str]]:
-    """Yield each endangered disk with its group, and the end of a sentence about that group."""
+    """Yield each disk that is not wiped but is at risk through its volume group, array or pool. Each item is the disk,
+    the group, and a clause that explains the risk."""
     wiped = [disk for device in layout.devices if device.destroy for disk in find_disk(device.device, present_disks)]
     lost = {(group.kind, group.id): disk for disk in wiped for group in disk.groups}
     new_names = set(_group_names_on(layout, (part for part in layout.disk.values() if part.destroy)))
@@ -36,7 +37,8 @@ def group_clashes(layout: Layout, present_disks: Sequence[Disk]) -> Iterator[tup
 
 
 def _group_names_on(layout: Layout, disks: Iterable[LayoutPart]) -> Iterator[tuple[StorageGroupKind, str]]:
-    """Yield the groups that the layout puts on these disks, also on top of other groups."""
+    """Yield the kind and name of each storage group that the layout creates on `disks`, including groups nested in
+    other groups."""
     for part in (part for disk in disks for part in disk.walk()):
         for type_, kind, key, groups in (
             ("lvm_pv", StorageGroupKind.LVM, part.vg, layout.lvm_vg),
@@ -52,7 +54,8 @@ def _group_names_on(layout: Layout, disks: Iterable[LayoutPart]) -> Iterator[tup
 
 
 def disks_in_arguments(layout: Layout, present_disks: Sequence[Disk]) -> list[Disk]:
-    """Return other disks that the layout hands to a program such as mkfs.btrfs, whole or by a partition."""
+    """Return the disks outside the layout that it still passes, whole or as a partition, to a program such as
+    mkfs.btrfs."""
     words = " ".join(f"{part.device} {part.arguments}" for part in layout.walk())
     return [
         disk

@@ -1,4 +1,4 @@
-"""Data classes for rules."""
+"""Data classes for the rules that recognise error messages of nix and its tools."""
 
 from __future__ import annotations
 

@@ -60,7 +60,8 @@ MIN_FREE_BYTES: Final = 64 * 1024 * 1024
     BackupOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves, is_prerequisite=True
 )
 async def back_up(work: NodeWork, order: BackupOrder) -> None:
-    """Back up the node. On a failure, restore its earlier state and mark the written files as partial."""
+    """Back up the node. On a failure, start any stopped service again, and leave the node's backup marked as
+    incomplete."""
     found = await work.run_cached_read_step("check-node", lambda: _check_node(work, order), NodeData)
     place = await _wait_for_turn(work, order)
     for service in services_to_back_up(order, work.node, work.site):
@@ -224,8 +225,8 @@ async def _restart_service(
 
 
 async def _read_raft_state(work: NodeWork, order: BackupOrder, service: str) -> RaftSeen | None:
-    """Return what the members of the service's raft group report about this one; None for a service without a group.
-    Write a marker key into Chainfire by which a restore can recognise this backup."""
+    """Return this node's role in the service's raft group, with the leader and the voters, or None if the service has
+    no group. For Chainfire, also write the marker key by which a restore can recognise this backup."""
     from plasmatui.cluster.members import read_group
 
     if not work.site.inventory().services[service].raft:

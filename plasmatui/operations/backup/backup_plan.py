@@ -148,7 +148,7 @@ def plan_waves(order: BackupOrder, nodes: tuple[str, ...], site: SiteAccess) -> 
 async def complete_plans(
     order: BackupOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Choose the backup's name. Add to each plan what the node's backup contains. Skip nodes that cannot be backed
+    """Choose the backup's name, and add notes about each node's data to its plan. Skip nodes that cannot be backed
     up."""
     from plasmatui.cluster.members import read_groups
 

@@ -1,4 +1,4 @@
-"""Consul's own snapshots: saved from a running server, and loaded into a new, empty group.
+"""Saves snapshots from a running Consul server, and loads them into a new, empty Consul cluster.
 
 https://developer.hashicorp.com/consul/api-docs/snapshot
 """
@@ -58,8 +58,8 @@ def load_snapshot_step(name: str) -> Step:
 
 
 async def _find_leader(site: SiteAccess, name: str, asked: Iterable[str]) -> str:
-    """Return the leader's node. Only the leader makes snapshots, and a server that forwards such a request hides why it
-    fails. Needs no token. Raises `ServiceError`."""
+    """Return the node that leads Consul, asking the nodes in `asked`. Only the leader takes snapshots, and a follower
+    that forwards the request hides why it failed. Needs no token. Raises `ServiceError`."""
     from plasmatui.cluster.consul import LEADER
     from plasmatui.cluster.errors import REJECTED, ServiceError
     from plasmatui.cluster.raft import node_of
@@ -73,7 +73,8 @@ async def _find_leader(site: SiteAccess, name: str, asked: Iterable[str]) -> str
 
 
 async def why_no_snapshot(site: SiteAccess, name: str) -> str:
-    """Return why Consul gives no snapshot, or "" if it does. Only a management token gets one."""
+    """Request a snapshot from Consul as a test. Return why it is refused, or "" if it works. Snapshots require a
+    management token."""
     from plasmatui.cluster.errors import ServiceError
 
     clients = site.cluster()
@@ -91,7 +92,8 @@ def _is_permission_denied(error: ServiceError) -> bool:
 
 
 async def read_raft_state(work: NodeWork, name: str) -> RaftSeen:
-    """Return the group's state. `member` is the server's node ID, which it needs again after a recovery."""
+    """Return the state of Consul's raft group. Its `member` is this server's node ID, which the server needs again
+    after a recovery."""
     from plasmatui.cluster.members import read_group
 
     group = await read_group(work.site.cluster(), name)
@@ -115,7 +117,8 @@ async def stream_snapshot(work: NodeWork, name: str) -> AsyncIterator[bytes]:
 
 
 async def make_empty_data_directory(work: NodeWork, into: str, old: str, raft: RaftSeen) -> None:
-    """Make a data directory that has only the server's node ID: the snapshot reserves its name for that ID."""
+    """Create the Consul data directory `into`, with the same owner as `old`. It contains only the server's node ID,
+    because the snapshot reserves the server's name for that ID."""
     host = system_host(work)
     await host.run(("mkdir", "-m", "700", "--", into), timeout=COMMAND_TIMEOUT, check=True)
     with contextlib.suppress(ValueError):
@@ -127,9 +130,9 @@ async def make_empty_data_directory(work: NodeWork, into: str, old: str, raft: R
 
 
 async def load_snapshot(work: NodeWork, name: str, file: Path) -> None:
-    """Load a snapshot into the new group. Its ACLs are empty, so it knows the inventory's token only if that is in the
-    servers' configuration; if it has none at all, its first token is made for this. The snapshot brings the old
-    ones back.
+    """Load a snapshot into the new Consul cluster. Its ACLs are empty, so it accepts the inventory's token only if the
+    servers' configuration contains that token. If the token is refused, bootstrap the ACLs to get one. The snapshot
+    restores the old tokens.
 
     Raises:
         NodeFailedError: "restore-failed".

@@ -25,8 +25,8 @@ POLL_INTERVAL: Final = 0.1
 
 
 async def write_marker(clients: ClusterClients, group: RaftGroup, node: str, value: str) -> str:
-    """Write the value at the leader. Return its digest once `node` has it, or "" if that cannot be verified. Raises
-    nothing."""
+    """Write `value` to the marker key through the raft leader. Return its digest once it has replicated to `node`, or
+    "" if that cannot be verified. Never raises."""
     from plasmatui.cluster.errors import ServiceError
 
     writer = group.leader_node or next(iter(group.asked), "")

@@ -38,8 +38,8 @@ class ServiceData(msgspec.Struct, frozen=True):
 
 
 class NodeData(msgspec.Struct, frozen=True):
-    """What a backup of a node contains. `codec`: a compressor that both the node and this host have. `nixos`: real path
-    of /etc/nixos, which may be a link to a repository; "" if the node has none."""
+    """The data that a backup of a node contains. `codec` is a compressor that both the node and this host have. `nixos`
+    is the real path of /etc/nixos, which may be a link to a repository, or "" if the node has none."""
 
     codec: str
     generation: str

@@ -46,8 +46,8 @@ from plasmatui.operations.runner.node_work import NodeWork
     confirm_by_cluster_name=True,
 )
 async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
-    """Recover the node. Until all nodes are ready, each can still return to its old data. After the first start, all
-    continue."""
+    """Restore the node's data as part of recovering the cluster. Until all nodes are ready, a failure puts the old data
+    back. Once services have begun to start, there is no rollback."""
     items = await prepare_restore(work, order.backup, (), group=True)
     if not any(_was_step_begun(work, "start", item) for item in items):
         await _prepare_for_joint_start(work, order, items)
@@ -144,7 +144,7 @@ async def _wait_for_other_nodes(work: NodeWork) -> None:
 async def _roll_back(
     work: NodeWork, items: tuple[RestoreItem, ...], error: NodeFailedError | NodeCancelledError
 ) -> NodeFailedError | NodeCancelledError:
-    """Put the old data back. Return the error that says so."""
+    """Put the node's old data back. Return a copy of `error` whose message also says whether that worked."""
     touched = [item for item in items if work.history.started_at(f"stop-{item.part.service}")]
     problems = []
     with work.defer_cancel():

@@ -111,7 +111,8 @@ def choose_backup(order: RecoverClusterOrder, nodes: Collection[str], site: Site
 async def complete_plans(
     order: RecoverClusterOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Choose the backup. Add to each plan what the node gets. Skip nodes that the backup does not contain."""
+    """Choose the backup, and add to each plan the archives that the node will restore. Skip nodes that the backup does
+    not contain."""
     names = tuple(plan.node for plan in plans)
     order = RecoverClusterOrder(order.backup or default_backup_directory(site.inventory()))
     try:
@@ -159,7 +160,8 @@ async def guard_against_live_cluster(nodes: tuple[str, ...], site: SiteAccess) -
 
 
 def why_cluster_is_alive(groups: tuple[RaftGroup, ...]) -> str:
-    """Return in words which group has a leader or could elect one, or "" if all are lost. Pure."""
+    """Return a message about the first raft group that has a leader or could elect one, or "" if all groups are lost.
+    Pure."""
     for group in groups:
         healthy = [member.node for member in group.voters if member.healthy and member.answers]
         if group.leader:

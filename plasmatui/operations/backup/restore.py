@@ -46,7 +46,7 @@ MIN_FREE_BYTES: Final = 64 * 1024 * 1024
 
 
 class RestoreTarget(msgspec.Struct, frozen=True):
-    """Where a service's data is restored to. `active`: the service was running before."""
+    """Where a service's data is restored to. `active` says that the service was running before the restore."""
 
     service: str
     path: str
@@ -55,8 +55,8 @@ class RestoreTarget(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class RestoreItem:
-    """One archive to restore. `timestamp` and `operation_mark` are part of the names of the directories beside the
-    data."""
+    """One archive to restore, with its target. `timestamp` and `operation_mark` make the names of the staging, old and
+    failed data directories unique."""
 
     part: Part
     contents: Contents
@@ -152,7 +152,8 @@ async def _verify_backup(
 
 
 def _source_archive(backup: str, node: str, part: Part) -> tuple[Path, Part]:
-    """Return the file to restore a part from. All nodes use the same snapshot."""
+    """Return the archive file to restore `part` from, and its manifest entry. For a snapshot, all nodes use the same
+    file, which may be another node's."""
     snapshot = read_backup(Path(backup)).snapshot(part.service) if part.codec == SNAPSHOT else None
     node, part = snapshot if snapshot is not None else (node, part)
     return Path(backup) / node / part.file, part
@@ -355,8 +356,8 @@ def _format_as_find_entry(member: object) -> str:
 
 
 async def swap_in_restored_data(work: NodeWork, item: RestoreItem) -> None:
-    """Run the step `place-NAME`. Each move is checked before it is made, so that an interrupted swap can be
-    completed."""
+    """Run the step `place-NAME`: move the current data aside, and move the restored data into its place. Each move is
+    checked first, so that an interrupted swap can be resumed."""
 
     async def do() -> None:
         host = system_host(work)
@@ -374,7 +375,7 @@ async def swap_in_restored_data(work: NodeWork, item: RestoreItem) -> None:
 
 
 async def roll_back_and_fail(work: NodeWork, item: RestoreItem, error: NodeFailedError) -> None:
-    """Put the old directory back, and start the service again if it was running.
+    """Put the old data back, restart the service if it was running, and then raise `error` with the outcome added.
 
     Raises:
         NodeFailedError: always: with the original failure, and whether the earlier state was restored.
@@ -388,8 +389,8 @@ async def roll_back_and_fail(work: NodeWork, item: RestoreItem, error: NodeFaile
 
 
 async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: bool) -> None:
-    """Run the step `put-back-NAME`, which cannot be cancelled. With `wait_for_health`, the service must be healthy
-    afterwards, if it was running.
+    """Run the step `put-back-NAME`, which cannot be cancelled: stop the service, move its old data back, and start it
+    again if it was running. With `wait_for_health`, also wait until it is healthy.
 
     Raises:
         NodeFailedError: the earlier state was not restored.
@@ -428,7 +429,8 @@ async def _exists(host: Host, path: str) -> bool:
 
 
 async def _rename_if_exists(host: Host, old: str, new: str) -> None:
-    """Rename a directory if it exists. It is never moved into another directory."""
+    """Rename `old` to `new` on the node, if `old` exists. If `new` is an existing directory, `old` is never moved into
+    it."""
     if await _exists(host, old):
         await host.run(("mv", "-T", "--", old, new), timeout=COMMAND_TIMEOUT, check=True)
 

@@ -106,7 +106,8 @@ def initial_check_steps(backup: str, node: str) -> tuple[Step, ...]:
 
 
 def _parts_for_plan(backup: str, node: str, services: tuple[str, ...], site: SiteAccess) -> tuple[Part, ...]:
-    """Return the backup's content for a plan. If the backup cannot be read, `complete_plans` reports it."""
+    """Return the archives that the plan would restore, or none if the backup cannot be read. `complete_plans` reports
+    that error."""
     try:
         return parts_to_restore(read_node_manifest(backup, node, site), services)
     except BackupError:
@@ -189,7 +190,7 @@ def start_steps(part: Part, unit: str, ssh: str, *, loaded: bool = False) -> tup
 
 
 def stop_step(part: Part, unit: str, ssh: str, *, guarded: bool) -> Step:
-    """Return the step that stops the service. `guarded`: its raft group must keep its majority."""
+    """Return the step that stops the service. With `guarded`, its raft group must keep quorum without it."""
     name = part.service
     return Step(
         f"stop-{name}",
@@ -276,7 +277,8 @@ def _complete_plan(order: RestoreOrder, plan: NodePlan, site: SiteAccess) -> Nod
 
 
 def restore_notes(node: str, manifest: NodeManifest, parts: tuple[Part, ...], *, alone: bool = True) -> tuple[str, ...]:
-    """Return notes for the user about the restored data. `alone`: the other members of its groups keep their data."""
+    """Return the plan's notes about the data to restore. `alone` says that only this node is restored, while the other
+    raft members keep their data."""
     notes = [f"{node}: backed up {manifest.end}, generation {manifest.generation or 'unknown'}"]
     for part in parts:
         how = (

@@ -1,4 +1,4 @@
-"""Data streams between this host and a node. They end on a cancel, or when no data has moved for too long."""
+"""Aborts a data transfer between this host and a node when the operation is cancelled or the transfer stalls."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ STALL_TIMEOUT: Final = 300.0
 
 
 class StallWatchdog:
-    """Cancels the enclosed code when no data has moved for a while."""
+    """Context manager that fails its block with a "stalled" error if `note_progress` is not called for `STALL_TIMEOUT`
+    seconds."""
 
     def __init__(self, work: NodeWork, label: str) -> None:
         self._work = work
@@ -71,7 +72,7 @@ class CancellableCopy:
         """Run the copy.
 
         Raises:
-            NodeLeftError: the operation was cancelled.
+            NodeCancelledError: the operation was cancelled.
             NodeFailedError: "quorum-lost": `abort_for_quorum` was called.
         """
         self._task = asyncio.create_task(self._run_copy(), name=f"copy {self._service} of {self._work.node}")

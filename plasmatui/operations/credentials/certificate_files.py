@@ -45,7 +45,8 @@ class FileOwnership:
 
 @dataclass(frozen=True)
 class CertificatePaths:
-    """Paths on the node for the operation with this `operation_mark`."""
+    """The paths of a node's TLS key and certificate on the node. The names of their staged and backup copies contain
+    `operation_mark`."""
 
     node: str
     operation_mark: str
@@ -161,7 +162,8 @@ async def restore_old_files(host: Host, files: CertificatePaths) -> None:
 
 
 async def remove_leftover_files(host: Host, files: CertificatePaths) -> None:
-    """Remove the files beside those in use, including leftovers of a cancelled operation. Raises CommandError."""
+    """Remove all staged (`.new-*`) and backup (`.old-*`) copies of the key and certificate, including those of a
+    cancelled operation. Raises CommandError."""
     await _run_script(host, _REMOVE_SCRIPT, files.key, files.certificate)
 
 

@@ -70,8 +70,8 @@ async def presented_certificate(site: SiteAccess, node: str, service: str) -> by
 async def load_certificate(
     work: NodeWork, service: str, expected: ExpectedCertificate, *, is_rollback: bool = False
 ) -> str:
-    """Make a running service load the certificate that is in place. Return "" if it did, or why it was left
-    unchanged.
+    """Reload a running service, or restart it if necessary, so that it uses the installed certificate. Return "" if it
+    does, or the reason why the service was skipped.
 
     Args:
         is_rollback: restore the old certificate after a failure. The guard is not asked, because the node already
@@ -79,7 +79,7 @@ async def load_certificate(
 
     Raises:
         NodeFailedError: "service-unhealthy": the service does not recover with it; "refused": by the guard.
-        NodeLeftError: the operation was cancelled.
+        NodeCancelledError: the operation was cancelled.
     """
     if service not in expected.running_services:
         return f"{service} is not running; it will load the certificate when it starts"
@@ -130,7 +130,8 @@ async def check_all_services(work: NodeWork, expected: ExpectedCertificate) -> l
 
 
 async def _wait_for_guard(work: NodeWork, service: str) -> None:
-    """Wait until the raft groups can do without this member: the one before it has only just come back."""
+    """Wait until the quorum guard allows restarting this raft member. The previous member may have only just
+    rejoined."""
     async for _ in PollLoop(POLL_INTERVAL, RESTART_TIMEOUT * 0.5):
         refusal = (await work.site.guard.check_plan((work.node,))).refused
         if not refusal:
@@ -210,7 +211,7 @@ async def _wait_until_healthy(work: NodeWork, service: str, wanted: str) -> None
 
 
 async def _why_unhealthy(work: NodeWork, service: str) -> str:
-    """Return what the service still needs to be healthy, checked over verified TLS, or "".
+    """Return why the service is unhealthy, or "" if it is healthy. The check uses verified TLS.
 
     If the guard is overridden, its raft group is not checked: the other members may be the unhealthy ones.
     """

@@ -123,8 +123,9 @@ def expected_certificate(found: CertificateState, pair: Pair) -> ExpectedCertifi
 
 
 def _is_foreign_certificate(shown: bytes, current: Certificate, trusted: tuple[Certificate, ...]) -> bool:
-    """Whether a certificate never belonged to this node. A service that was not restarted since its file was renewed
-    presents an older one, which does belong to it."""
+    """Whether the certificate `shown` by a service was not issued for this node: its subject differs from that of
+    `current`, or no `trusted` CA signed it. An older certificate of this node, which a service presents until it
+    restarts, is not foreign."""
     try:
         found = parse_der(shown)
     except CertificateError:  # the cluster's CA issues none with odd parts

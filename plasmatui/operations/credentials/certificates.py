@@ -1,5 +1,5 @@
-"""New certificates for nodes. `certificate_rotation` is imported on first use, because it adds 50 ms to the engine's
-start."""
+"""Registers the operation that rotates the certificates of nodes. `certificate_rotation` is imported on first use,
+because it adds 50 ms to the engine's start."""
 
 from __future__ import annotations
 

@@ -140,7 +140,8 @@ MANAGED_SERVICE_KINDS: Final = ("", "chainfire")
 
 
 def services_to_rotate(node: str, site: SiteAccess) -> tuple[str, ...]:
-    """Return the node's services whose certificate can be checked: those of `RESTART_ORDER` first."""
+    """Return the node's services that use its certificate and have a health port to check it on. Those in
+    `RESTART_ORDER` come first."""
     from plasmatui.cluster.services import RESTART_ORDER
 
     names = [

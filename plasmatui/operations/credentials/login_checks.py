@@ -15,7 +15,7 @@ from plasmatui.pxe.images.store import Manifest, Store, StoreError
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 
 AUTHORIZED_KEYS_SUBPATH = "etc/ssh/authorized_keys.d/root"
-"""Path below a system's store path where NixOS puts the authorized keys of its configuration."""
+"""Path of root's authorized keys file, relative to the store path of a NixOS system."""
 
 
 def why_login_refused(node: str, inventory: Inventory, configuration: Configuration | None, *, boots: bool) -> str:
@@ -50,8 +50,8 @@ def why_login_refused(node: str, inventory: Inventory, configuration: Configurat
 
 
 def advice_after_rotation(node: str, inventory: Inventory) -> str:
-    """Return what to do after a rotation of `ssh.key` before nodes can be installed again, or "" for nothing. Reads
-    files."""
+    """Return the steps that the user must take after rotating `ssh.key` before nodes can be installed again, or "" if
+    there are none. Reads files."""
     public = _public_key(inventory)
     if not public or not inventory.flake:
         return ""
@@ -65,8 +65,8 @@ def advice_after_rotation(node: str, inventory: Inventory) -> str:
 
 
 def replace_key_in_flake(inventory: Inventory, old: str, new: str) -> bool:
-    """Put the new key in the old one's place, and keep other keys. Return False for a flake that is the user's own.
-    Raises OSError."""
+    """Replace the public key `old` with `new` in the generated flake's `authorized_keys`, and keep the other keys.
+    Return False without a change if plasmatui did not generate the flake. Raises OSError."""
     if not is_generated(inventory):
         return False
     file = (place_of(inventory) / "authorized_keys").resolve()
@@ -77,7 +77,8 @@ def replace_key_in_flake(inventory: Inventory, old: str, new: str) -> bool:
 
 
 def _image_renewal_commands(inventory: Inventory, node: str) -> str:
-    """Return the commands that give the node's installer the present key. Only a fetched image lists its keys."""
+    """Return the commands that the user runs to get a netboot image that accepts the current key. A fetched image is
+    recognised by the keys in its manifest."""
     image = _active_image(inventory, inventory.nodes[node].profile) or _active_image(inventory, FALLBACK_IMAGE)
     is_fetched = bool(image.authorized_keys) if image is not None else inventory.pxe.builtin
     return "`plasmatui images fetch`" if is_fetched else "`plasmatui images build` and `plasmatui images deploy`"
@@ -95,7 +96,8 @@ def _public_key(inventory: Inventory) -> str:
 
 
 def _keys_file(inventory: Inventory) -> str:
-    """Return the file from which rendered configurations take keys."""
+    """Return the path of the flake's `authorized_keys` file for a message, or a general phrase if there is no such
+    file."""
     directory = inventory.flake_directory
     beside = directory / "authorized_keys" if directory is not None else None
     return str(beside) if beside is not None and beside.is_file() else "the flake's authorized keys"

@@ -1,5 +1,5 @@
-"""Changes the password of a BMC. At every moment, the one that works is in the inventory or in a file that the
-operation names."""
+"""Changes the password of a BMC. The working password is never lost: at every moment it is in the inventory, or in a
+file that the operation reports."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ RESTORE_SETTLE_DELAY = 2.0
 
 
 def new_password() -> str:
-    """Return a random password that the usual rules accept: a letter first, all kinds of characters, none twice in a
-    row."""
+    """Return a random password that common BMC password rules accept: it starts with a letter, has characters of every
+    class, and never repeats a character twice in a row."""
     while True:
         found = "".join(secrets.choice("".join(_CHARACTER_CLASSES)) for _ in range(PASSWORD_CHARS))
         doubled = any(found[index] == found[index - 1] for index in range(1, PASSWORD_CHARS))
@@ -146,7 +146,8 @@ async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
 
 
 async def _find_earlier_password_file(work: NodeWork, order: SetBmcPasswordOrder) -> str:
-    """Return the file of a failed change if the BMC has its password, and "" if it has the inventory's.
+    """Check whether an earlier, failed change did set its password on the BMC. Return that password's file if so, or ""
+    if the inventory's password still works.
 
     Raises:
         BmcError, NodeFailedError: no login works, so nothing is sent.
@@ -220,8 +221,8 @@ async def _adopt_password_file(work: NodeWork, file: str) -> None:
 
 
 def _write_password_file(work: NodeWork, directory: Path) -> str:
-    """Write a new password to this operation's own file, and wait until both are on the disk. One that an
-    interrupted run has written is kept."""
+    """Write a new password to this operation's own file, sync it to disk, and return its path. If an interrupted run
+    has already written the file, keep it."""
     path = directory / f"{work.node}-{work.operation_mark}"
     try:
         make_private(directory)
@@ -266,7 +267,8 @@ async def _verify_new_password(
 
 
 async def _which_password_works(work: NodeWork, session: Controller, new: Secret, answer: ChangeReply) -> WhichPassword:
-    """Return the password that the BMC has. Raises `NodeFailedError` if no login works."""
+    """Return whether the BMC accepts the new or the old password. If it rejects both, try to set the old one again
+    through `session`. Raises `NodeFailedError` if no login works."""
     found = await password_check.find_working_password(
         lambda which: _login_error(work, new if which is WhichPassword.NEW else None), answer, work.show_progress
     )
@@ -284,8 +286,8 @@ async def _which_password_works(work: NodeWork, session: Controller, new: Secret
 
 
 async def _restore_old_password(work: NodeWork, session: Controller) -> bool:
-    """Set the old password again, and return whether it works. The BMC may have truncated the new one, and kept the
-    session."""
+    """Set the old password again through the open `session`, and return whether it works. This helps if the BMC has
+    truncated the new password but kept the session open."""
     try:
         await session.set_password(await read_login_secret(session.target.password, work.node))
     except BmcError as error:

@@ -81,8 +81,8 @@ def _why_cannot_rotate(order: SshKeysRotateOrder) -> str:
 
 
 async def _complete_plan(order: SshKeysRotateOrder, plan: NodePlan, site: SiteAccess) -> NodePlan:
-    """Query one node. Skip it if it does not answer: otherwise it would stop the others. If it refuses the old key it
-    stays in the plan: its part fails, and the key is not switched."""
+    """Read a node's authorized keys and add a note to its plan. Skip an unreachable node, which would otherwise block
+    the others. A node that refuses the old key stays in the plan, where it fails and prevents the key switch."""
     from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
     steps = ssh_keys_plan.plan_steps(order, plan.node, site)
@@ -225,7 +225,8 @@ async def _verify_login(work: NodeWork, key: str) -> None:
 
 
 async def _wait_for_other_nodes(work: NodeWork, order: SshKeysRotateOrder) -> None:
-    """Wait until all nodes of the set accept the new key. All but the first then wait until the first has switched.
+    """Wait until all nodes of the operation accept the new key. The first node then switches `ssh.key` in the
+    inventory, and the others wait for that.
 
     Raises:
         NodeFailedError: "peers": a node does not accept it.
@@ -245,11 +246,11 @@ async def _wait_for_other_nodes(work: NodeWork, order: SshKeysRotateOrder) -> No
 
 
 async def _switch_inventory_key(work: NodeWork, order: SshKeysRotateOrder) -> None:
-    """Name the new key in the inventory, if no host would refuse it.
+    """Set `ssh.key` in the inventory to the new key, after checking that the hosts outside the operation accept it.
 
     Raises:
         NodeFailedError: "peers": a host outside the set refuses the new key; "inventory": it cannot be edited.
-        NodeLeftError: a person chose to stop.
+        NodeCancelledError: a person chose to stop.
     """
     if _inventory_uses_new_key(work, order):
         return
@@ -263,7 +264,7 @@ async def _switch_inventory_key(work: NodeWork, order: SshKeysRotateOrder) -> No
 
 
 def _format_like_old_path(work: NodeWork, path: str) -> str:
-    """Return the path written like the old one: with ~ if that has one."""
+    """Return `path` with `~` for the home directory if the current `ssh.key` is written that way."""
     home = Path.home()
     if work.site.inventory().ssh.key.startswith("~") and Path(path).is_relative_to(home):
         return f"~/{Path(path).relative_to(home)}"
@@ -309,7 +310,8 @@ async def _answer_or_error(ask: Callable[[], Awaitable[bool]]) -> bool | str:
 
 
 async def _remove_old_key(work: NodeWork, order: SshKeysRotateOrder, old: str) -> None:
-    """Remove the old key. The connection stays open until a second one has shown that the new key is accepted.
+    """Remove the old key from the node's authorized keys. The connection stays open until a second login has proved
+    that the new key works, so that the old key can be put back.
 
     Raises:
         NodeFailedError: "ssh-refused": it is not accepted; the old key was put back.

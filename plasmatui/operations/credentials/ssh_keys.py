@@ -1,5 +1,5 @@
-"""Rotates the provisioning key. `ssh_key_rotation` is imported on first use, because it adds 50 ms to the engine's
-start."""
+"""Registers the operation that rotates the provisioning SSH key. `ssh_key_rotation` is imported on first use, because
+it adds 50 ms to the engine's start."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Sends the host key of its initrd to a node that was installed without one, once its profile says `disk_unlock: ssh`.
+"""Copies the initrd's SSH host key to a node that was installed without one, after its profile is changed to
+`disk_unlock: ssh`.
 
 NixOS cannot write the boot loader's entries for a system whose initrd lacks that file (install-grub.pl: "failed to
 create initrd secrets").
@@ -27,7 +28,8 @@ _INITRD_KEY_STEP = "initrd-key"
 
 
 def initrd_key_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the step of `send_initrd_key`, if the node needs it."""
+    """Return the plan step for `send_initrd_key`, or no steps unless the node unlocks its disk over SSH and the
+    inventory has `secrets`."""
     inventory = site.inventory()
     if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) != initrd.OVER_SSH:
         return ()
@@ -37,7 +39,8 @@ def initrd_key_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 async def send_initrd_key(work: NodeWork) -> None:
-    """Run the step, unless the node is being changed already and may not answer.
+    """Copy the initrd's SSH host key to the node if it lacks one. Do nothing if the step is not planned, or if the
+    operation has already begun to change the node, which may then be unreachable.
 
     Raises:
         NodeFailedError: "secrets": the key cannot be kept on this host.
@@ -65,7 +68,8 @@ async def _send_key_if_missing(work: NodeWork) -> None:
 
 
 async def _node_has_key(work: NodeWork) -> bool:
-    """Whether the node has the key. Only a clear "no" lets a key be written."""
+    """Whether the node has an initrd host key. An unclear result raises an error, so that an existing key is never
+    overwritten."""
     argv = ("test", "-s", initrd.HOST_KEY_PATH)
     ran = await run_with_retries(system_host(work), argv, timeout=QUERY_TIMEOUT)
     if ran.status not in (0, 1):
@@ -74,7 +78,8 @@ async def _node_has_key(work: NodeWork) -> bool:
 
 
 async def _warn_if_key_differs(work: NodeWork) -> None:
-    """Warn if this host would not recognise the node's initrd. Another host may, so the node's key stays."""
+    """Warn if the node's initrd host key is not the one in this host's secrets. The node's key is kept, because another
+    management host may trust it."""
     from plasmatui.flake.deployed import text_of
     from plasmatui.nix.recipients import ssh_public_key_of
 

@@ -1,4 +1,5 @@
-"""Waits for a booting system whose disk may be encrypted. A passphrase prompt is answered, or holds the node."""
+"""Waits for a node to boot when its disk may be encrypted. At a passphrase prompt, it unlocks the disk automatically,
+or else pauses and asks the operator."""
 
 from __future__ import annotations
 
@@ -27,7 +28,8 @@ _MAYBE_AT_PROMPT_TEXT: Final = (
 )
 
 PROMPT_GRACE: Final = 30.0
-"""Seconds that a prompt may be shown before the node is held. Clevis answers it by itself, once the network is up."""
+"""Seconds that a prompt may be shown before the operator is asked. Clevis answers it by itself, once the network is
+up."""
 
 UNLOCK_GRACE: Final = 180.0
 """Seconds that a prompt may be shown while we try to unlock the disk. A switch port blocks for 30 s after the link
@@ -36,13 +38,15 @@ firmware first."""
 
 
 class _NeedsOperatorError(Exception):
-    """Ends a wait so that the node can be held. The message says what was seen."""
+    """Interrupts the wait for a boot so that the operator can be asked to enter the passphrase. The message describes
+    the prompt."""
 
 
 async def wait_while_checking_boot(
     work: NodeWork, answers: Coroutine[object, object, None], check_boot: Callable[[], None]
 ) -> None:
-    """Wait until the machine answers, and check its boot whenever that changes.
+    """Await the coroutine `answers`, which ends when the machine responds. Meanwhile, call `check_boot` whenever the
+    boot's state changes, and at least once a second.
 
     Raises: whatever `answers` or `check_boot` raises.
     """
@@ -69,12 +73,12 @@ async def wait_for_system(
     check_boot: Callable[[], None] = lambda: None,
     on_try: AttemptCallback = lambda _: None,
 ) -> None:
-    """Wait until the installed system answers on SSH, and open its disk on the way. The time for which the node is held
-    does not count. For a boot that an operation has started, use `wait_for_boot`.
+    """Wait until the installed system answers on SSH, unlocking its encrypted disk if necessary. Time spent waiting for
+    the operator does not count towards `timeout`. For a boot that an operation has started, use `wait_for_boot`.
 
     Args:
-        other_than: the id of the boot before. check_boot: checks the boot, as in `wait_while_checking_boot`; not while
-            it is locked.
+        other_than: the previous boot id, which is not accepted. check_boot: checks the boot, as in
+            `wait_while_checking_boot`; not called while the disk is locked.
 
     Raises:
         NodeFailedError: `DISK_LOCKED_FINDING`: a person has ended the wait at the prompt; or what `check_boot` raises.
@@ -84,7 +88,8 @@ async def wait_for_system(
 
 
 async def run_while_unlocking(work: NodeWork, watch: Coroutine[object, object, None]) -> None:
-    """Run `watch`, which follows the boot of a machine that was just restarted, and open its disk meanwhile."""
+    """Await `watch`, which follows the boot of a machine that was just restarted, while trying to unlock its encrypted
+    disk in the background."""
     prompted = asyncio.Event()
 
     def look() -> None:
@@ -97,7 +102,7 @@ async def run_while_unlocking(work: NodeWork, watch: Coroutine[object, object, N
 
 @contextlib.asynccontextmanager
 async def in_background(work: Coroutine[object, object, None], name: str) -> AsyncIterator[asyncio.Task[None]]:
-    """Run a task for as long as the block lasts."""
+    """Run the coroutine `work` as a task during the `async with` block, and cancel it when the block ends."""
     task = asyncio.create_task(work, name=name)
     try:
         yield task
@@ -158,7 +163,8 @@ class _SystemWaiter:
         self._has_answered = True
 
     def _describe_prompt(self) -> str:
-        """Return in words that the node asks for its passphrase, or "" if nothing shows that."""
+        """Return a phrase that says that the node is waiting for its disk passphrase, or "" if there is no sign of a
+        prompt."""
         boot = self._work.site.boots.current_boot(self._work.node)
         if boot is not None and boot.passphrase_prompt and self._went_down.is_set():
             return f'is waiting for the passphrase of its disk ("{boot.passphrase_prompt}")'
@@ -168,7 +174,8 @@ class _SystemWaiter:
         )
 
     def _is_locked(self) -> bool:
-        """Whether the node asks for its passphrase. Raises `_NeedsOperatorError` if nothing else will answer."""
+        """Whether the node is waiting for its disk passphrase. Raises `_NeedsOperatorError` once the grace period for
+        automatic unlocking has passed."""
         if not (seen := self._describe_prompt()):
             self._prompted_at = None
             return False
@@ -184,8 +191,8 @@ class _SystemWaiter:
         return True
 
     def _may_be_locked(self, error: CommandError) -> bool:
-        """Whether a node that the wait has given up on is waiting at a prompt, or may do so where no console shows
-        it."""
+        """Whether the failed wait for SSH may be due to a passphrase prompt: one is visible, or the disk is encrypted
+        and the console shows nothing of this boot."""
         if self._describe_prompt():
             return True
         work, inventory = self._work, self._work.site.inventory()
@@ -202,7 +209,8 @@ class _SystemWaiter:
         )
 
     async def _hold_for_operator(self, seen: str, error_if_no_prompt: Exception | None, hold_timeout: float) -> None:
-        """Hold the node until it answers, its prompt is gone, or a person decides.
+        """Ask the operator to type the passphrase. Wait until the node answers on SSH, the prompt disappears, or the
+        operator replies.
 
         Args:
             error_if_no_prompt: where no prompt was seen, the error to raise if the person finds none either.

@@ -39,7 +39,7 @@ UNLOCK_TIMEOUT: Final = 120.0
 
 @dataclass(frozen=True)
 class UnlockKeys:
-    """What opens a node's disk over SSH.
+    """The secrets that are needed to unlock a node's disk over SSH.
 
     Attributes:
         host_key: the public host key of its initrd. passphrase: as disko gave it to cryptsetup.
@@ -51,7 +51,8 @@ class UnlockKeys:
 
 
 def has_unlock_keys(inventory: Inventory, node: str) -> bool:
-    """Whether the node's secrets have both keys, and its profile does not forbid their use."""
+    """Whether the node's secrets contain its initrd host key and its disk passphrase, and its profile does not require
+    unlocking on the console."""
     if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) == initrd.ON_CONSOLE:
         return False
     with contextlib.suppress(OSError):
@@ -60,7 +61,8 @@ def has_unlock_keys(inventory: Inventory, node: str) -> bool:
 
 
 def read_unlock_keys(inventory: Inventory, node: str) -> UnlockKeys:
-    """Read the keys of a node that `has_unlock_keys`.
+    """Read a node's initrd host key and disk passphrase, and register the passphrase for masking. Check
+    `has_unlock_keys` first.
 
     Raises:
         CommandError: "secrets": one cannot be read or used.
@@ -81,7 +83,7 @@ def read_unlock_keys(inventory: Inventory, node: str) -> UnlockKeys:
 
 
 def unlock_hooks_of(inventory: Inventory, node: str) -> dict[str, OwnCommand]:
-    """Return the node's hooks `unlock` by their place in the inventory."""
+    """Return the node's `unlock` hooks, keyed by their path in the inventory."""
     found = hooks.hooks_of(inventory, node).items()
     return {hooks.label(service, "unlock"): each["unlock"] for service, each in found if "unlock" in each}
 
@@ -119,12 +121,12 @@ async def initrd_asks_for_passphrase(node: str, inventory: Inventory, hosts: Cal
 
 
 class Unlocker:
-    """Tries to open the disk during one boot.
+    """Tries to unlock a node's encrypted disk during one boot, over SSH to the initrd and with the `unlock` hooks.
 
     Attributes:
         is_unlocked: the initrd has confirmed that the disk is open.
         is_passphrase_rejected: it has refused the passphrase that we hold. That one is not sent again.
-        failure_by_method: why the last attempt of each way failed.
+        failure_by_method: why the last attempt of each unlock method failed.
     """
 
     def __init__(self, work: NodeWork) -> None:
@@ -138,7 +140,8 @@ class Unlocker:
         return bool(self._rejected_passphrase) and not self.is_unlocked
 
     async def run(self, prompted: asyncio.Event) -> None:
-        """Try every way until it succeeds. `prompted` is set when the console shows the prompt."""
+        """Run all available unlock methods concurrently, retrying each until it succeeds. The caller sets `prompted`
+        when the console shows the passphrase prompt."""
         inventory, node = self._work.site.inventory(), self._work.node
         async with asyncio.TaskGroup() as ways:
             if has_unlock_keys(inventory, node):

@@ -28,12 +28,13 @@ POLL_INTERVAL: Final = 1.0
 
 ENV_FILE_TEMPLATE: Final = "/run/plasmatui/{}.env"
 DROP_IN_PATH_TEMPLATE: Final = "/run/systemd/system/{}.d/50-plasmatui-join.conf"
-"""The systemd drop-in that loads the settings. The settings last until the next boot. An etcd that already has data
-ignores these variables."""
+"""Path of the systemd drop-in that gives etcd its settings for joining. It lasts until the next boot. An etcd that
+already has data ignores these settings."""
 
 
 def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return two steps for each etcd in which the node votes. An etcd that systemd does not run is skipped."""
+    """Return a join step and a promote step for each etcd service in which the node is a voter. An etcd that systemd
+    does not run is skipped."""
     found: list[Step] = []
     for service in etcd_services_to_join(node, site):
         name = service.name
@@ -76,15 +77,15 @@ def etcd_services_to_join(node: str, site: SiteAccess) -> tuple[Service, ...]:
 
 
 async def join(work: NodeWork) -> None:
-    """Run the steps of `join_steps`."""
+    """Join the node to each of its etcd groups as a learner, and then promote it to a voter."""
     for service in etcd_services_to_join(work.node, work.site):
         await work.run_change_step(f"join-{service.name}", partial(_add_learner_and_start, work, service))
         await work.run_change_step(f"promote-{service.name}", partial(_promote, work, service))
 
 
 async def _add_learner_and_start(work: NodeWork, service: Service) -> None:
-    """Add the member and start it. A member that is already listed by name has started before, or forms the group
-    with the others.
+    """Add the node to the etcd group as a learner, and start its service. Do nothing if it is already a started member,
+    or if the group has no leader yet and the node will form it with the other voters.
 
     Raises:
         NodeFailedError: "join-refused".

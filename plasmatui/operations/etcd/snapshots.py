@@ -1,4 +1,4 @@
-"""etcd snapshots: saved from a running member, and restored as the data of each member of a new group."""
+"""Saves a snapshot from a running etcd member, and restores it as the data of each member of a new group."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ COMMAND_TIMEOUT: Final = 60.0
 RESTORE_TIMEOUT: Final = 3600.0
 POLL_INTERVAL: Final = 1.0
 BUMP_REVISION_ARGUMENTS: Final = ("--bump-revision=1000000000", "--mark-compacted")
-"""Revisions must not go back, or clients that watch keep stale caches. A billion is a week of 1600 writes a
-second."""
+"""etcdutl arguments that raise the revision on a restore. If it decreased, watching clients would keep stale caches. A
+billion revisions cover a week of 1600 writes a second."""
 _CHECKSUM_BYTES: Final = 32
 """Length in bytes of the SHA-256 at the end of a snapshot."""
 
@@ -189,7 +189,8 @@ async def wait_for_revision(work: NodeWork, service: str, revision: int) -> None
 
 
 async def read_data_owner(host: Host, old: str) -> str:
-    """Return the owner of the existing data, or else of the parent directory."""
+    """Return the owner of the path `old` as `UID:GID`. If it is missing, return the owner of its parent directory, or
+    else root."""
     for path in (old, str(Path(old).parent)):
         ran = await host.run(("stat", "-c", "%u:%g", "--", path), timeout=COMMAND_TIMEOUT)
         if ran.status == 0:

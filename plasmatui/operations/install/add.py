@@ -39,7 +39,8 @@ def plan_steps(order: AddOrder, node: str, site: SiteAccess) -> tuple[Step, ...]
 async def complete_plans(
     order: AddOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Skip nodes that cannot join now. For the others, add which leader they would join through."""
+    """Skip nodes that cannot join or be installed now. Add a note to the other plans that names the leader through
+    which the node will join."""
     groups = await read_raft_groups(site)
     found = []
     for plan in plans:

@@ -32,7 +32,8 @@ _BOOTSTRAP_ONLY_KEYS = ("initial_peers", "flaredb_peers")
 
 
 async def secrets_adapted_for_join(work: NodeWork, source: NodeSecrets) -> dict[str, bytes]:
-    """Return the files of the node's secrets whose content must change now, by name. Empty if they are correct.
+    """Return a replacement for `cluster-config.json`, keyed by file name, that makes the node join the running cluster.
+    The result is empty if the file needs no change.
 
     Raises:
         NodeFailedError: "quorum-lost": it would bootstrap, but there is a cluster to join that has no leader.
@@ -79,8 +80,8 @@ async def _read_chainfire_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
 
 
 def cluster_exists_without(groups: tuple[RaftGroup, ...], node: str) -> bool:
-    """Whether a cluster exists that does not count the node as a member. If it lists the node as a member that never
-    started, it is still being formed and needs the node's file unchanged. Pure."""
+    """Whether a cluster exists in which the node is not a member. A cluster that lists the node as a member that never
+    started is still forming, and needs the node's `cluster-config.json` unchanged. Pure."""
     others = [group for group in groups if any(member.node != node for member in group.voters)]
     return any(group.member(node) is None for group in others)
 
@@ -124,7 +125,8 @@ def _read_config_text(source: NodeSecrets) -> str:
 
 
 async def join_note(node: str, site: SiteAccess) -> str:
-    """Return for a plan which node the new one would join through, or "" if there is no running cluster to join."""
+    """Return a plan note that names the leader through which the node will join, or "" if there is no running cluster
+    to join."""
     if site.inventory().installer_of(node):  # it installs no secrets
         return ""
     groups = await _read_chainfire_groups(site)

@@ -11,7 +11,8 @@ from plasmatui.operations.install.nix_calls import NixRunner
 
 
 async def defer_build_to_node(nix: NixRunner, toplevel: str) -> BuildResult | None:
-    """Return the system that the node's installer will build. Return None if this host builds it."""
+    """Return a `BuildResult` that makes nixos-anywhere build `toplevel` in the node's installer. Return None if this
+    host has to build it."""
     inventory = nix.site.inventory()
     if inventory.profile_of(nix.node).build != "node":
         return None

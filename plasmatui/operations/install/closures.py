@@ -60,8 +60,8 @@ def closure_steps(node: str, site: SiteAccess, *, substitute: bool = False) -> t
 
 
 async def build_closure(work: NodeWork, wanted: Sequence[str]) -> tuple[str, dict[str, Any] | None]:
-    """Return the store path of the node's system, and the `wanted` options of its configuration. After a restart, the
-    engine reuses what it built for this operation, and the options are None.
+    """Build the node's system. Return its store path, and the values of the `wanted` options of its configuration.
+    After an engine restart, the earlier build is reused, and the options are None.
 
     Raises:
         NodeFailedError: "install-flake-missing", "build-failed" ...
@@ -91,7 +91,8 @@ async def _nix_target_and_env(work: NodeWork) -> tuple[str, dict[str, str]]:
 
 
 async def copy_closure(work: NodeWork, toplevel: str, *, substitute: bool = False) -> None:
-    """Copy the system. The copy keeps running when the engine ends."""
+    """Copy the system `toplevel` and its dependencies to the node's store. The copy is a detached job, which survives
+    an engine restart."""
     log, pace = BuildLog(work.log), CopyRateMeter()
     counted = False
 
@@ -120,8 +121,8 @@ async def copy_closure(work: NodeWork, toplevel: str, *, substitute: bool = Fals
 
 
 async def _did_earlier_copy_succeed(run: StepJob) -> bool:
-    """Follow a copy that was started before the engine restarted. If there is none, a new one copies only what is
-    missing."""
+    """Wait for a copy that was started before the engine restarted, and return whether it succeeded. Return False if
+    there is none; a new copy then transfers only the missing paths."""
     ending = await run.attach()
     return ending is not None and ending.code == 0
 
@@ -145,8 +146,9 @@ async def _run_nix_copy(work: NodeWork, run: StepJob, log: BuildLog, toplevel: s
 
 
 async def pinned_ssh_environment(work: NodeWork, host: Host, later_port: int | None = None) -> dict[str, str]:
-    """Connect, and return the environment for programs that call ssh. Their ssh takes the same route, and accepts only
-    the host key that was checked here. `later_port`: see `write_wrapper`."""
+    """Connect to `host`, write an ssh wrapper for it, and return an environment in which programs such as nix use that
+    wrapper. It takes the same route, and accepts only the host key that was verified here. For `later_port`, see
+    `write_wrapper`."""
     directory, path = (
         work.site.jobs_dir / str(work.operation_number) / work.node / "ssh",
         tool_path(work.site.inventory()),

@@ -28,12 +28,12 @@ from plasmatui.pxe.render.site import SiteError
 
 
 async def add_node_files_to_source(work: NodeWork, *, written: bool) -> bool:
-    """Build from now on with the files that plasmatui wrote for the node: its hardware, and the configuration of a
-    generated flake. Return whether that changes the source. Locking the flake again would also pick up what others have
-    saved since, so the locked one is copied.
+    """Make later builds use a copy of the locked flake plus the files that plasmatui has written for the node: its
+    hardware file, and its configuration if the flake is generated. Return whether that changes the source. The flake is
+    copied because locking it again would also pick up other people's edits.
 
     Args:
-        written: the file was changed just now.
+        written: one of these files has just changed. This is the result if the flake is not locked.
     """
     directory, flake = work.site.inventory().flake_directory, work.flake
     if flake is None or directory is None:
@@ -58,7 +58,8 @@ async def add_node_files_to_source(work: NodeWork, *, written: bool) -> bool:
 
 
 def _changed_node_files(node: str, inventory: Inventory, directory: Path, locked: Path) -> dict[str, str]:
-    """Return our files of a node that differ in the locked flake. Its configuration is for the confirmed layout."""
+    """Return the node's generated files whose content differs from the `locked` flake, by relative path.
+    `configuration.nix` is generated for the disk layout that was confirmed."""
     hardware, configuration = f"nodes/{node}/{HARDWARE_FILE}", f"nodes/{node}/configuration.nix"
     files = {hardware: text} if (text := text_of(directory / hardware)).startswith(GENERATED_FILE_MARKER) else {}
     if is_generated(inventory):
@@ -85,8 +86,8 @@ async def record_installed_layout(work: NodeWork) -> None:
 
 
 def record_installed_system(work: NodeWork, built: str) -> str:
-    """Return and record the system that the step `install` has put on the disk. An earlier engine or an earlier try
-    may have built another one than `built`."""
+    """Return the store path of the system that the `install` step put on the disk, and save it as that step's value. It
+    may differ from `built` if an earlier engine or attempt ran the step."""
     if (recorded := work.saved_step_value("install", str)) is not None:
         return recorded
     argv = last_job_argv(work, "install")

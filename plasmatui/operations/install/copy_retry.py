@@ -1,4 +1,5 @@
-"""Repeats the copy of a system whose connection has broken. nix adds each path as a whole, and skips what is there."""
+"""Retries copying a system after the connection breaks. That is safe, because nix adds each store path atomically and
+skips those that exist."""
 
 from __future__ import annotations
 
@@ -30,7 +31,8 @@ async def copy_with_retry(
     copy: Callable[[], Awaitable[None]],
     is_harmless: Callable[[], Awaitable[bool]] = _always_true,
 ) -> None:
-    """Run `copy`, and again as often as the step declares. `is_harmless` is asked once the node answers again."""
+    """Run `copy`, and retry it after a connection error as often as `step` allows. Before each retry, the node must
+    answer again, and `is_harmless` must confirm that a retry is safe."""
     while True:
         try:
             await copy()

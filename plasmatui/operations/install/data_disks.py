@@ -1,4 +1,5 @@
-"""Protects the disks that a layout keeps (`destroy = false`). disko formats whatever has no signature on them."""
+"""Protects the disks that a layout keeps (`destroy = false`). disko formats such a disk, or a partition of it, if it
+has no file system or other signature."""
 
 from __future__ import annotations
 
@@ -49,7 +50,8 @@ async def read_occupancy(host: Host, device: BlockDevice) -> Occupancy:
 
 
 def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -> dict[str, Disk]:
-    """Return the disks that the layout does not wipe, by its device names.
+    """Check that the data on the disks that the layout keeps would survive. Return these disks by their device paths in
+    the layout.
 
     Raises:
         NodeFailedError: "data-disk-differs": data on a disk might be lost.
@@ -70,7 +72,8 @@ def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -
 
 
 async def read_devices_to_format(host: Host, layout: Layout, present_disks: Sequence[Disk]) -> list[DeviceToFormat]:
-    """Return what disko would format on the disks that the layout keeps. Raises CommandError."""
+    """Return the devices that disko would format on the disks that the layout keeps, and check whether each is blank.
+    Raises CommandError."""
 
     async def read(disk: Disk, device: BlockDevice) -> DeviceToFormat:
         is_blank = await read_occupancy(host, device) is Occupancy.BLANK
@@ -87,10 +90,10 @@ async def read_devices_to_format(host: Host, layout: Layout, present_disks: Sequ
 
 
 async def confirm_formatting(work: NodeWork, formatted: Sequence[DeviceToFormat]) -> None:
-    """Ask a person about each device that is not known to be blank.
+    """Ask the operator to confirm formatting each device that is not known to be blank.
 
     Raises:
-        NodeLeftError: the person declined, or nobody answers.
+        NodeCancelledError: the person declined, or nobody answers.
     """
     for each in formatted:
         if not each.is_blank:

@@ -103,8 +103,8 @@ def _removal_edit(node: str) -> InventoryEdit:
 
 
 def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
-    """Return what still names the node outside the inventory and must be removed by hand, with commands. Reads
-    files."""
+    """Return the cleanup tasks that the user must do by hand after the node is removed, such as DNS, monitoring,
+    certificates and secrets. Reads files."""
     entry = inventory.nodes[node]
     name = f"{node}.{inventory.domain}" if inventory.domain else node
     found = []
@@ -153,7 +153,8 @@ def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
     ),
 )
 async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
-    """Remove the node."""
+    """Drain the node, remove it from its raft groups, erase its disks if requested, power it off, and remove it from
+    the inventory."""
     node, site = work.node, work.site
     await work.check_records_writable()
     if node in site.inventory().nodes:

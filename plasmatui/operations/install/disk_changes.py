@@ -26,9 +26,9 @@ class _DiskFingerprint(NamedTuple):
 
 @dataclass(frozen=True)
 class LayoutDisksSnapshot:
-    """One reading of a layout's disks. `disks_by_device` has the disks behind each device of the layout, and
-    `uuids_by_device` the UUIDs of their contents. `non_blank_devices` names the devices from `read_devices_to_format`
-    that are not known to be blank."""
+    """The state of a layout's disks at one moment, for a later comparison. For each device of the layout,
+    `disks_by_device` identifies its disks, and `uuids_by_device` has the UUIDs of their contents. `non_blank_devices`
+    names the devices that disko would format and that are not known to be blank."""
 
     disks_by_device: dict[str, list[_DiskFingerprint]]
     uuids_by_device: dict[str, list[tuple[str, ...]]]
@@ -49,7 +49,8 @@ async def read_layout_disks(work: NodeWork, layout: Layout) -> LayoutDisksSnapsh
 
 
 async def why_disks_differ(work: NodeWork, layout: Layout, checked: LayoutDisksSnapshot) -> str:
-    """Read the disks again, and return what has changed, or "". Raises `NodeFailedError`."""
+    """Read the layout's disks again. Return a message that names those which have changed since the snapshot `checked`,
+    or "" if none has. Raises `NodeFailedError`."""
     is_repeated = work.history.was_started_earlier("disko")
     outcome = "the wipe was not repeated" if is_repeated else "nothing was wiped"
     try:

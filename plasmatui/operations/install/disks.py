@@ -1,5 +1,5 @@
-"""Checks which disks an installation wipes: reads them from the installer, and compares inventory, flake and
-confirmation."""
+"""Checks the disks that an installation will wipe. It reads them in the installer, and compares them with the
+inventory, the flake and the confirmed plan."""
 
 from __future__ import annotations
 
@@ -65,7 +65,8 @@ WIPE_ANSWER = "wipe"
 
 
 async def check_installer(work: NodeWork) -> None:
-    """Refuse anything that is not a NixOS installer: it may be a live system, which disko would wipe.
+    """Check that the node is running a NixOS installer, and record the machine's identity. Any other system may be in
+    use, and disko would wipe it.
 
     Raises:
         NodeFailedError: "not-an-installer".
@@ -125,7 +126,7 @@ async def disks_from_running_system(node: str, site: SiteAccess) -> tuple[Disk, 
 
 
 async def _with_smart_health(host: Host, disks: tuple[Disk, ...]) -> tuple[Disk, ...]:
-    """Add what SMART says of each disk that was found. No installation fails because that cannot be read."""
+    """Return `disks` with the SMART health of each one that was found. A failure to read SMART is not an error."""
     paths = [disk.path for disk in disks if disk.path]
     try:
         async with asyncio.timeout(SMART_TIMEOUT):
@@ -146,8 +147,8 @@ def _failing_disk_warnings(disks: Sequence[Disk]) -> tuple[str, ...]:
 
 
 async def disks_from_installer(node: str, site: SiteAccess) -> tuple[tuple[Disk, ...], tuple[str, ...]]:
-    """Return the disks that an installation would wipe, read from the node's installer, for a person to confirm.
-    Also return notes: on failing disks, and with stable names for disks whose names in the inventory may change.
+    """Read the disks that an installation would wipe from the node's installer, for the user to confirm. Also return
+    notes that warn of failing disks and suggest stable names for unstable ones in the inventory.
 
     Raises:
         CommandError: the installer cannot be reached.
@@ -170,14 +171,15 @@ async def disks_from_installer(node: str, site: SiteAccess) -> tuple[tuple[Disk,
 async def check_disks_to_wipe(
     work: NodeWork, layout: Layout, confirmed: tuple[Disk, ...], *, wiped: bool
 ) -> tuple[nix_disks.Disk, ...]:
-    """Check that the disks that disko would wipe are those of the inventory, and those that a person confirmed.
+    """Check that the disks that disko would wipe match the inventory and the `confirmed` disks, and return them. Ask
+    the operator about unstable disk names, and about data disks that may not be blank.
 
     Args:
         wiped: an earlier run wiped them already; nothing is asked then.
 
     Raises:
         NodeFailedError: with the finding that explains why they must not be wiped.
-        NodeLeftError: a person declined.
+        NodeCancelledError: a person declined.
     """
     host = running_installer_host(work)
     there = await read_disks(work.node, host)
@@ -259,7 +261,8 @@ def check_label_clashes(node: str, layout: Layout, present_disks: tuple[nix_disk
 
 
 async def clear_disks(host: Host, layout: Layout, confirmed: Sequence[nix_disks.Disk]) -> None:
-    """Make the confirmed disks blank for disko, which then has no old group to remove by its name, either."""
+    """Zero the old signatures on the confirmed disks before disko runs. This destroys their data. disko then finds no
+    old volume group that it would remove by name."""
     argv = ("bash", "-s", "clear", *clear_script_arguments(layout, confirmed))
     ran = await run_with_retries(host, argv, input=erasing.read_erase_script(), timeout=CLEAR_TIMEOUT)
     if ran.status != 0:
@@ -270,7 +273,7 @@ async def clear_disks(host: Host, layout: Layout, confirmed: Sequence[nix_disks.
 
 
 def check_layout_fits(node: str, layout: Layout, sizes: Mapping[str, int]) -> None:
-    """Check that the layout fits on disks of known size: bytes by device name.
+    """Check that the layout fits on the disks whose sizes are known. `sizes` has their bytes by device name.
 
     Raises:
         NodeFailedError: "install-no-space".
@@ -282,7 +285,8 @@ def check_layout_fits(node: str, layout: Layout, sizes: Mapping[str, int]) -> No
 
 
 def unstable_names_question(names: Sequence[str]) -> str:
-    """Return `NodePlan.asks` for disk names that may mean another disk after a reboot."""
+    """Return the text for `NodePlan.asks` that announces a question about disk names that may change at a reboot, or ""
+    if `names` is empty."""
     remedy = "To avoid that, name the disks by /dev/disk/by-id in the inventory"
     return f"which disk is meant by {', '.join(names)}. {remedy}" if names else ""
 
@@ -290,7 +294,8 @@ def unstable_names_question(names: Sequence[str]) -> str:
 async def _is_confirmed_disk(
     host: Host, disk: nix_disks.Disk, confirmed: Disk, spared: Sequence[nix_disks.Disk]
 ) -> bool:
-    """Whether a disk whose name may have changed is the one that a person has seen. `spared`: all that are not wiped.
+    """Whether `disk`, whose kernel name may have changed, is certainly the disk that the user confirmed. `spared` lists
+    all disks that are not wiped.
 
     VMware's disks have no serial numbers. If a spared one looks the same, only their contents tell them apart.
     """
@@ -330,7 +335,7 @@ def _raise_if_problems(node: str, problems: tuple[DiskProblem, ...]) -> None:
 
 
 def _with_inventory_names(wanted: tuple[str, ...], found: DiskMatch) -> tuple[Disk, ...]:
-    """Return the disks by the inventory's names, in its order."""
+    """Return the matched disks, each under its name from the inventory, in the inventory's order."""
     return tuple(_to_model_disk(name, disk) for name, disk in zip(wanted, found.disks, strict=True))
 
 

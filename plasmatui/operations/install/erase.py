@@ -57,7 +57,7 @@ ERASE_TIMEOUT: Final = 7 * 24 * 3600.0
 """Seconds for all disks, which are erased at once. A disk of 30 TB that writes 100 MB/s takes three and a half days."""
 
 CHECK_TIMEOUT: Final = 300.0
-"""Seconds for checking the installer, and again for asking all drives what they can do."""
+"""Timeout in seconds for checking the installer, and separately for querying the erase methods of all drives."""
 
 UNREACHABLE_TIMEOUT: Final = 600.0
 """Seconds for which the installer may be unreachable during an erase."""
@@ -69,8 +69,8 @@ ERASE_ANSWER, KEEP_ANSWER = "erase", "keep"
 
 
 class EraseSummary(msgspec.Struct, frozen=True):
-    """Describes every disk of a machine, with its serial number: those that are erased, and the rest with the
-    reason."""
+    """Descriptions of all disks of a machine, with serial numbers. `erased` lists those that the erase covers, and
+    `rest` lists the others, each with the reason."""
 
     erased: tuple[str, ...] = ()
     rest: tuple[str, ...] = ()
@@ -175,7 +175,8 @@ def _refusal_message(node: str, problems: Sequence[str]) -> str:
 
 
 async def erase(work: NodeWork, confirmed: NodeDisks) -> None:
-    """Run the steps of `erase_steps`. An erase that was begun before is only followed to its end."""
+    """Boot the installer, find the confirmed disks, and erase them. If an earlier run has already started the erase,
+    only wait for it to finish."""
     tasks: tuple[EraseTask, ...] = ()
     if work.history.was_started_earlier(ERASE_STEP):
         account = erase_summary_of(work)
@@ -208,7 +209,8 @@ def erase_summary_of(work: NodeWork) -> EraseSummary:
 
 
 async def _prepare_erase_tasks(work: NodeWork, confirmed: NodeDisks) -> tuple[tuple[EraseTask, ...], EraseSummary]:
-    """Return what to do with each disk. Ask about those that the plan did not show, or that are gone."""
+    """Return an erase task for each disk to erase, and the summary of all disks. Ask the operator about disks that are
+    not in the inventory, have unstable names, or have disappeared since planning."""
     node, host = work.node, running_installer_host(work)
     names = [disk.name for disk in confirmed.disks]
     choice = select_disks(names, confirmed.disks, await read_disks(node, host), confirmed.seen)
@@ -253,8 +255,8 @@ async def _confirm_erase(work: NodeWork, why: str, disks: Sequence[nix_disks.Dis
 
 
 async def read_erase_task(host: Host, disk: nix_disks.Disk) -> EraseTask:
-    """Ask a drive how it can be erased. Controllers and USB bridges may pass an ATA erase on and then reset the drive
-    while it works, so only a drive on the machine's own SATA ports is asked."""
+    """Query a drive's built-in erase commands, and return its `EraseTask`. ATA drives are queried only on the machine's
+    own SATA ports, because a controller or USB bridge may reset the drive during an ATA erase."""
 
     async def output(*argv: str) -> bytes:
         ran = await host.run(argv, timeout=COMMAND_TIMEOUT)
@@ -284,11 +286,12 @@ async def read_erase_jobs(host: Host) -> tuple[EraseJob, ...]:
 
 
 async def _wait_for_erase(work: NodeWork, cancelled: asyncio.Event, expected: int) -> bool:
-    """Wait until at least `expected` disks, and all that were begun, are erased. Audit the result of each.
+    """Wait until all erase jobs have finished, and write each result to the audit log. Fail if the installer knows
+    fewer than `expected` jobs.
 
     Raises:
         NodeFailedError: a disk was not erased. CommandError: the installer is unreachable.
-        NodeLeftError: the operation was cancelled.
+        NodeCancelledError: the operation was cancelled.
     """
     audited: set[int] = set()
     answered, stopping = time.monotonic(), 0.0
@@ -357,8 +360,8 @@ def _log_and_audit(work: NodeWork, disk: str, result: str) -> None:
 
 
 def _unknown_outcome_error(work: NodeWork, why: str) -> NodeFailedError:
-    """Return the error for an erase whose outcome is unknown. Nobody is asked whether the step was done: that answer
-    would retire a machine whose disks nobody has checked."""
+    """Return the error for an erase whose outcome is unknown. The operator is not asked whether the step succeeded,
+    since a yes would retire a machine whose disks nobody has checked."""
     again = f"To erase them again, run `plasmatui decommission {work.node} --erase`"
     return NodeFailedError(
         ERASE_FAILED_FINDING, f"{work.node}: it is unknown whether its disks are erased, because {why}. {again}"

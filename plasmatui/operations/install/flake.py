@@ -90,7 +90,7 @@ async def find_tools(work: NodeWork) -> InstallTools:
 
 
 async def _cached_program_output(site: SiteAccess, argv: tuple[str, ...], env: dict[str, str]) -> str:
-    """Return a program's answer about itself, cached until the program is replaced."""
+    """Return the output of a command such as `--version` or `--help`. It is cached until the program's file changes."""
     stat = await asyncio.to_thread(os.stat, argv[0])
     key = (argv[0], stat.st_mtime_ns)
     async with site.program_info_lock:
@@ -106,7 +106,8 @@ def tool_environment(inventory: Inventory) -> dict[str, str]:
 
 
 async def read_configuration(nix: NixRunner, *, system: bool = True) -> Configuration:
-    """Return the parts of the node's configuration that an installation needs; with `system`, also for its build.
+    """Evaluate the parts of the node's configuration that an installation needs. With `system`, also evaluate the
+    derivations for its build.
 
     Raises:
         NodeFailedError: "install-flake-missing": the flake does not contain the node, or it cannot be evaluated.
@@ -120,7 +121,8 @@ async def read_configuration(nix: NixRunner, *, system: bool = True) -> Configur
 
 
 async def build_for_install(nix: NixRunner, configuration: Configuration, *, wipe: bool = True) -> BuildResult:
-    """Build the node's system, and disko's script: the one that wipes, or the one that only mounts.
+    """Build the node's system and a disko script: the one that wipes the disks if `wipe` is true, or else the one that
+    only mounts them. If the node builds its own system, nothing is built here.
 
     Raises:
         NodeFailedError: with the finding that explains why it cannot be built.

@@ -47,8 +47,8 @@ HARDWARE_FILE = "hardware.nix"
 
 
 class HardwareReading(msgspec.Struct, frozen=True):
-    """Hardware reported by the installer. `file`: the file to write in the flake; None if the flake imports no such
-    file, or has a custom one."""
+    """A machine's detected hardware, and the output of nixos-generate-config in `generated`. `file` is the
+    `hardware.nix` to write in the flake, or None if the flake does not import one or the user has written their own."""
 
     hardware: Hardware
     generated: str
@@ -118,7 +118,7 @@ def boot_warnings(
     disks: Collection[str],
     present_disks: Sequence[nix_disks.Disk] = (),
 ) -> tuple[str, ...]:
-    """Return for a plan why the machine might not boot the system that will be built."""
+    """Return plan warnings with the reasons why the machine might not boot the new system."""
     if reading.file is not None:
         configuration = _with_detected_drivers(configuration, reading)
     return tuple(
@@ -132,7 +132,8 @@ def _with_detected_drivers(configuration: Configuration, seen: HardwareReading) 
 
 
 async def write_hardware_file(work: NodeWork, reading: HardwareReading) -> bool:
-    """Write the hardware into the node's configuration. Return whether that changed it."""
+    """Write the detected hardware to the node's `hardware.nix` in the flake. Return whether the file changed. Errors
+    are only logged."""
     if reading.file is None:
         work.log(
             "its hardware configuration is not written, because nodes/NODE/hardware.nix was edited or is not "
@@ -166,7 +167,8 @@ def _write_if_changed(path: Path, text: str) -> bool:
 
 
 async def write_hardware_before_build(work: NodeWork) -> None:
-    """Write the hardware of a node whose installer is already running. Later steps report any problems."""
+    """Read the hardware from the node's running installer, and write its `hardware.nix`. Errors are only logged, since
+    later steps report them."""
     try:
         await write_hardware_file(
             work, await read_hardware(work.node, running_installer_host(work), work.site.inventory())
@@ -182,11 +184,12 @@ async def check_hardware(
     reading: HardwareReading,
     present_disks: Sequence[nix_disks.Disk] = (),
 ) -> None:
-    """Check that the system can boot on the hardware, and can then be reached.
+    """Check that the new system would be reachable and could boot on this hardware. If it might not boot, ask the
+    operator whether to install it anyway.
 
     Raises:
         NodeFailedError: it could not be reached.
-        NodeLeftError: a person declined.
+        NodeCancelledError: a person declined.
     """
     if not work.history.was_started_earlier("disko"):
         check_login_nic(work.site.inventory().nodes[work.node], configuration, reading.hardware)

@@ -117,7 +117,8 @@ def prepare_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 def prepare_during_boot_steps(node: str, site: SiteAccess, boot: Iterable[Step]) -> tuple[Step, ...]:
-    """Return `prepare_steps` for a machine that goes through the steps of its `boot` while its system is built."""
+    """Return the preparation steps interleaved with the `boot` steps, so that the system is built while the machine
+    boots."""
     check, built, secrets = prepare_steps(node, site)
     begin = Step("begin-build", f"Begin to {built.text[0].lower()}{built.text[1:]}", built.command, CHECK_TIMEOUT)
     wait = msgspec.structs.replace(built, text="Wait for the build, which started during the boot", phase=Phase.BUILD)
@@ -155,7 +156,8 @@ def install_steps(node: str, site: SiteAccess, *, kexec: bool = False) -> tuple[
 async def complete_plans(
     order: InstallOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Read the disks from every installer, so that a person confirms the real disks and not those named in a file."""
+    """Add the disks from each node's installer (with `--kexec`, its running system) to its plan, so that the user
+    confirms real disks and not just names in a file. Skip nodes that cannot be installed."""
     plans = skip_answer_file_nodes(plans, site, "this operation installs NixOS")
     if order.kexec:
         return _with_confirmed_disks(order, await _complete_kexec_plans(plans, site))
@@ -226,7 +228,8 @@ def _kernel_names(disks: Iterable[Disk | nix_disks.Disk]) -> tuple[str, ...]:
 
 @dataclass(frozen=True)
 class PreparedInstall:
-    """What an installation needs. Read and built again after the engine restarts."""
+    """The tools, configuration, built system and secrets for an installation. They are read and built again after an
+    engine restart."""
 
     tools: InstallTools
     configuration: Configuration
@@ -279,7 +282,8 @@ async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) ->
 
 
 async def prepare_during_boot(work: NodeWork, boot: Callable[[], Awaitable[None]]) -> PreparedInstall:
-    """Run the steps of `prepare_during_boot_steps`. The build ends with the node's part, or with the engine."""
+    """Prepare an installation like `prepare`, but build the system in the background while `boot` runs. The build is
+    cancelled if the node's work ends or the engine stops."""
     tools = await find_tools(work)
     configuration = await work.run_read_step(
         "check-flake", lambda: _read_checked_configuration(work, boots=True, kexec=False)
@@ -314,7 +318,8 @@ async def prepare_during_boot(work: NodeWork, boot: Callable[[], Awaitable[None]
 
 
 async def install_prepared(work: NodeWork, prepared: PreparedInstall, confirmed: tuple[Disk, ...]) -> str:
-    """Run the steps from the check of the installer to its reboot. Return the installed system.
+    """Check the installer and the disks, wipe them, install the prepared system, and reboot. Return the store path of
+    the installed system.
 
     Args:
         confirmed: the disks that a person confirmed. If only names are known, a name that may change needs an
@@ -364,8 +369,8 @@ async def _check_installer(work: NodeWork) -> None:
 async def _adapt_to_hardware(
     work: NodeWork, prepared: PreparedInstall, disks: tuple[nix_disks.Disk, ...]
 ) -> PreparedInstall:
-    """Write the machine's hardware, and what was learned from its boot, into the configuration. Check the result, and
-    build again if it has changed."""
+    """Write the detected hardware, and the facts learned during the boot, into the node's configuration. Check that the
+    system can boot, and rebuild it if the configuration has changed."""
     # Begun by 0.1.0.
     without = work.history.was_started_earlier("install") and not work.history.was_started_earlier("check-hardware")
     if work.history.was_done_earlier("install") or without:

@@ -42,7 +42,7 @@ def verify_system_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 async def wait_for_new_system(work: NodeWork, toplevel: str) -> None:
-    """Run the steps of `verify_system_steps`.
+    """Wait until the new system answers on SSH, and check that it is running `toplevel`.
 
     Raises:
         NodeFailedError: "rebooted-to-network": the installer came up again; a boot's finding if the boot stopped.

@@ -1,5 +1,5 @@
-"""Finds the dialog at which a console waits, by its shape: a title in a border or below a rule, then buttons or a
-prompt."""
+"""Detects an installer dialog that waits for input on a console. It is recognised by its shape: a title in a border or
+below a horizontal line, followed by buttons or a prompt."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ class _LineCollector:
 
 
 def parse_screen(output: bytes) -> Screen:
-    """Return what the last bytes of a console show."""
+    """Parse the last bytes of console output into a `Screen`, with the title of any dialog at its end."""
     sink = _LineCollector()
     serial = SerialScreen(sink)
     serial.feed(output)

@@ -1,5 +1,5 @@
-"""Follows a node whose installer runs by itself: shows its progress, holds it at a dialog, and detects when it is
-dead."""
+"""Monitors an unattended installer: shows its progress, asks the operator when it waits at a dialog, and detects when
+it has died."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ CONSOLE_READ_INTERVAL: Final = 5.0
 """Seconds between two readings of the console."""
 
 CONSOLE_TAIL_BYTES: Final = 32768
-"""Bytes of a console that are read: some whole screens with their colours."""
+"""Bytes to read from the end of the console output. This is enough for several full screens with colour codes."""
 
 WAIT_ANSWER: Final = "wait"
 """Answer that lets the operation keep waiting at a dialog."""
@@ -63,16 +63,17 @@ class InstallerMonitor:
     async def poll(
         self, boot: BootTimeline | None, doing: str, *, installing: bool = False, is_done: Callable[[], bool] = bool
     ) -> None:
-        """Check the node once, then wait a moment.
+        """Show the installer's progress and check once whether it waits at a dialog or has died. Then wait up to a
+        second for a change.
 
         Args:
-            doing: what is known besides the boot.
+            doing: a progress text to show before the boot stage.
             installing: errors of the boot count only if they halt it, since an installer prints and overcomes many.
             is_done: whether the step's goal is reached, which ends a hold.
 
         Raises:
             NodeFailedError: the boot has stopped, or the machine is off.
-            NodeLeftError: a person gave up at a dialog.
+            NodeCancelledError: a person gave up at a dialog.
         """
         work = self._work
         span = boot.stages[-1] if boot is not None and boot.stages else None
@@ -90,7 +91,8 @@ class InstallerMonitor:
         await work.site.boots.wait_for_change(work.node, 1.0)
 
     async def hold_at_dialog(self, is_done: Callable[[], bool]) -> None:
-        """Hold the node if its console is waiting at a dialog. For `is_done` and the error, see `poll`."""
+        """If the console has shown the same dialog for `DIALOG_IDLE_TIMEOUT`, ask the operator, and wait for a reply or
+        for the console to change. For `is_done` and the errors, see `poll`."""
         if time.monotonic() - self._console_read_at >= CONSOLE_READ_INTERVAL:
             await self._read_console()
         if (
@@ -102,7 +104,7 @@ class InstallerMonitor:
             self._last_alive_at = time.monotonic()
 
     async def _read_console(self) -> bool:
-        """Return whether the console shows something new."""
+        """Read the console and update the parsed screen. Return whether it shows something new."""
         self._console_read_at = time.monotonic()
         output = await self._work.site.console_since(
             self._work.node, self._work.history.started_at("power-up"), CONSOLE_TAIL_BYTES

@@ -1,4 +1,5 @@
-"""Makes an operation that ends before its wipe leave the node's system as it was, and say how to start it again."""
+"""Handles a reinstallation that fails before the wipe: restores the node's lifecycle state, and tells the user how to
+boot its old system."""
 
 from __future__ import annotations
 
@@ -15,7 +16,9 @@ from plasmatui.operations.runner.node_work import NodeWork
 
 @contextlib.contextmanager
 def intact_until_wiped(work: NodeWork) -> Iterator[None]:
-    """Wrap the steps of an operation that installs over a system."""
+    """Context manager for an operation that reinstalls a node. If the block fails or is cancelled before the wipe,
+    restore the node's lifecycle state. If the machine was already stopped, add to the error how to boot the old
+    system."""
     found = work.site.state(work.node)
     try:
         yield

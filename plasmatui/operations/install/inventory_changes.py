@@ -1,5 +1,5 @@
-"""Changes that an operation makes to the inventory file: shown as a diff in the plan, and applied to the file as it
-is later."""
+"""Edits the inventory file as a step of an operation. The plan shows the edit as a diff, and the step applies it to the
+file's latest content."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ EDIT_INVENTORY_STEP = "edit-inventory"
 
 
 def edit_inventory_step(text: str) -> Step:
-    """Return the step that writes the change."""
+    """Return the plan step that edits the inventory file, with `text` as its description."""
     return Step(
         EDIT_INVENTORY_STEP,
         text,
@@ -48,8 +48,8 @@ def _diff(change: InventoryEdit, site: SiteAccess) -> str:
 
 
 async def run_inventory_edit(work: NodeWork, change: InventoryEdit) -> None:
-    """Run the step. The change is applied to the file as it is now; parts that are already there are not written
-    again.
+    """Run the step that applies `change` to the current inventory file. Parts of the change that are already there are
+    not written again.
 
     Raises:
         NodeFailedError: "inventory".

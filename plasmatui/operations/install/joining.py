@@ -1,4 +1,5 @@
-"""Watches a node's first boot: its join units, its services, and its membership in the raft groups."""
+"""Waits for a newly installed node to join the cluster: follows its systemd join units, adds it to etcd, and checks its
+services and raft membership."""
 
 from __future__ import annotations
 
@@ -95,14 +96,15 @@ def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 def _groups_with_join_unit(groups: Iterable[str]) -> tuple[str, ...]:
-    """Return the groups that a unit of the first boot joins."""
+    """Return those of `groups` that a node joins through a systemd unit at its first boot."""
     from plasmatui.cluster.join import UNITS
 
     return tuple(group for group in groups if group in UNITS)
 
 
 async def wait_for_join(work: NodeWork) -> None:
-    """Run the steps of `join_steps`."""
+    """Wait until the new node has joined its raft groups and its services are healthy, and then mark it as active. This
+    also adds it to its etcd groups, and on a retry restarts failed join units."""
     node, boots = work.node, work.site.boots
     services, groups = services_of(node, work.site), voting_groups_of(node, work.site)
     units = _groups_with_join_unit(groups)
@@ -184,8 +186,8 @@ def _report_refusal(work: NodeWork, found: JoinProgress) -> NodeFailedError:
 
 
 async def _wait_for_non_voter_join(work: NodeWork, groups: tuple[str, ...]) -> str:
-    """Wait until a node without a vote is a healthy member, and return what was seen. Only groups whose join unit on
-    the node prints something count."""
+    """Wait until a non-voting node is a healthy member, restarting failed join units if necessary, and return a status
+    text. Groups whose join unit has logged nothing are skipped."""
     from plasmatui.cluster.join import JoinState
 
     found = [await _read_join_progress(work, group) for group in groups]
@@ -206,8 +208,8 @@ async def _wait_for_non_voter_join(work: NodeWork, groups: tuple[str, ...]) -> s
 
 
 async def _wait_for_leaders(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) -> None:
-    """Wait until the groups have leaders. A node that started before the voters installed with it was refused for
-    lack of one.
+    """Wait until all `groups` have a leader. A node is refused for lack of a leader if it boots before the voters that
+    are installed with it.
 
     Raises:
         NodeFailedError: `error`, if there is no leader within half of the step's timeout.
@@ -227,8 +229,8 @@ async def _wait_for_leaders(work: NodeWork, groups: tuple[str, ...], error: Node
 
 
 async def _wait_for_membership(work: NodeWork, groups: tuple[str, ...]) -> str:
-    """Wait until every group lists the node as a healthy voter, or as a healthy member if it has no vote. Return
-    what was seen.
+    """Wait until every group lists the node as a healthy voter, or as a healthy member if it is a non-voter. Return a
+    text about its membership.
 
     Raises:
         NodeFailedError: "join-refused", shortly before the step's timeout.

@@ -47,8 +47,8 @@ _STATE_IF_INTERRUPTED = "no disk was changed. If the node is running the install
 
 @dataclass(frozen=True)
 class RunningSystem:
-    """What a plan has read from the running system. For a rented server, whose rescue system may have assembled old
-    arrays, `disks` lists all disks."""
+    """The connection and disks of a node's running system, read during planning. `disks` is filled only for a node
+    outside our networks, such as a rented server, whose rescue system may have assembled old arrays."""
 
     connection: CurrentConnection
     disks: tuple[Disk, ...]
@@ -76,8 +76,8 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
 
 
 async def with_running_system(plan: NodePlan, site: SiteAccess, seen: dict[str, RunningSystem]) -> NodePlan:
-    """Return a node's plan with the system that it runs, and with the disks that this system sees. Add what else was
-    read to `seen`."""
+    """Return the plan with the node's disks and notes about its running system, or skip the node if it cannot be
+    installed by kexec. Also store its `RunningSystem` in `seen`."""
     if plan.skipped:
         return plan
     try:
@@ -99,7 +99,8 @@ async def with_running_system(plan: NodePlan, site: SiteAccess, seen: dict[str, 
 
 
 async def _read_checked_host_key(host: Host) -> str:
-    """Return the host key of a running system, which its installer will have, too.
+    """Return the SSH host key of a running system, after checking that it is stored in /etc/ssh, from where the kexec
+    installer copies it.
 
     Raises:
         NodeFailedError: "kexec-failed": the installer would not get it. CommandError: no login, or no root.
@@ -119,7 +120,7 @@ async def _read_checked_host_key(host: Host) -> str:
 async def start_installer(
     work: NodeWork, tools: InstallTools, built: BuildResult, configuration: Configuration
 ) -> None:
-    """Run the steps of `kexec_steps`."""
+    """Check that the new system would be reachable, and then replace the running system with the installer by kexec."""
 
     async def check_running() -> str:
         await check_reachable(work, system_host(work), configuration, has_trial=True)
@@ -157,7 +158,8 @@ async def _run_kexec(work: NodeWork, run: StepJob, tools: InstallTools, built: B
 
 
 async def _did_earlier_kexec_succeed(work: NodeWork, run: StepJob) -> bool:
-    """Follow a call from before the engine restarted. If it did not get there, it can safely be made again."""
+    """Wait for a kexec job from before the engine restarted, and return whether the node now runs the installer. If
+    not, the step can safely be repeated."""
     await run.attach()
     return await _runs_installer(work)
 

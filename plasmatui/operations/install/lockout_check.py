@@ -37,7 +37,7 @@ MIN_MEMORY_BYTES = 1_400_000_000
 
 @dataclass(frozen=True)
 class CurrentConnection:
-    """How a node is reached now.
+    """The SSH login and the network through which a node is currently reached.
 
     Attributes:
         network: None if it cannot be read, and then `network_problem` says why.
@@ -55,7 +55,8 @@ class CurrentConnection:
 
 
 async def read_connection(node: str, host: Host, site: SiteAccess) -> CurrentConnection:
-    """Read the network from the system or the installer that runs now. Raises CommandError."""
+    """Read the network and login details of the current SSH connection to `host`, which may be an installed system or
+    an installer. Raises CommandError."""
     from plasmatui.certs.sshkeys import public_half
     from plasmatui.remote.target import Role
 
@@ -74,7 +75,8 @@ async def read_connection(node: str, host: Host, site: SiteAccess) -> CurrentCon
 
 
 def lockout_notes(node: str, configuration: Configuration, connection: CurrentConnection) -> tuple[str, ...]:
-    """Return the warnings for a plan.
+    """Return plan notes on whether the new network will be tested, and on why the new system may be unreachable or
+    exposed.
 
     Raises:
         NodeFailedError: "install-unreachable".
@@ -97,7 +99,8 @@ def lockout_notes(node: str, configuration: Configuration, connection: CurrentCo
 
 
 def kexec_notes(connection: CurrentConnection) -> tuple[str, ...]:
-    """Warn of a machine on which the installer may not answer."""
+    """Return plan warnings if the kexec installer may not come up on this machine, because of too little memory or an
+    unsupported network setup."""
     if connection.network is None:
         return ()
     outcome = "If the installer does not answer, nothing is wiped, and a reset brings the old system back"
@@ -127,13 +130,14 @@ def _is_mistaken_for_nic(bridge: Link, network: RunningNetwork) -> bool:
 
 
 async def check_reachable(work: NodeWork, host: Host, configuration: Configuration, *, has_trial: bool) -> None:
-    """Check again when the operation runs, since a plan may not have waited for the evaluation.
+    """Check that the new system would accept the current login, and ask the operator if it certainly would not. This
+    repeats the plan's check, which is skipped if the evaluation is slow.
 
     Args:
         has_trial: the operation will try the new network, if that can be tried.
 
     Raises:
-        NodeFailedError: "install-unreachable". NodeLeftError: a person declined. CommandError: no login.
+        NodeFailedError: "install-unreachable". NodeCancelledError: a person declined. CommandError: no login.
     """
     connection = await read_connection(work.node, host, work.site)
     obstacles = _checked_obstacles(work.node, configuration, connection, has_trial=has_trial)
@@ -143,7 +147,8 @@ async def check_reachable(work: NodeWork, host: Host, configuration: Configurati
 
 
 async def confirm_wipe(work: NodeWork, risk: str) -> None:
-    """Ask a person whether to install in spite of a risk. Raises `NodeCancelledError` if they decline."""
+    """Ask the operator whether to wipe the disks and install despite `risk`. Raises `NodeCancelledError` if they
+    decline."""
     answer = await work.ask_operator(
         f"{work.node}: {risk}. Nothing was wiped",
         {INSTALL_ANYWAY_ANSWER: "wipe the disks and install it anyway", **STOP_CHOICE},
@@ -154,7 +159,7 @@ async def confirm_wipe(work: NodeWork, risk: str) -> None:
 
 
 def check_without_trial(node: str, configuration: Configuration, connection: CurrentConnection) -> None:
-    """Apply the checks that were left to a trial which has not taken place.
+    """Apply the network checks that were deferred to the network trial, because the trial did not run after all.
 
     Raises:
         NodeFailedError: "install-unreachable".
@@ -163,7 +168,7 @@ def check_without_trial(node: str, configuration: Configuration, connection: Cur
 
 
 def why_trial_impossible(configuration: Configuration, connection: CurrentConnection) -> str:
-    """Return why the installer cannot stand in for the new system's network, or "" if it can."""
+    """Return why the new system's network cannot be tested in the installer, or "" if it can."""
     if configuration.access is None:
         return "its configuration does not show that network"
     if connection.network is None:
@@ -207,7 +212,8 @@ def _find_obstacles(configuration: Configuration, connection: CurrentConnection)
 
 
 def _describe_lost_settings(access: reachability.AccessSettings, network: RunningNetwork) -> Iterator[str]:
-    """Describe what works now, and will not in the new system."""
+    """Yield a note for each part of the running network, such as an address or a route, that the new system will
+    lack."""
     reproduced, kept = reproduce_network(network), reachability.static_addresses(access)
     yield from (text.removesuffix(".") for text in reproduced.omissions)
     lost = [str(own.ip) for each in reproduced.interfaces for own in each.addresses if own.ip not in kept]

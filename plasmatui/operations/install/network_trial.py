@@ -1,6 +1,6 @@
-"""Proves before the wipe that a login gets through the new system's network.
+"""Tests before the wipe that an SSH login works with the new system's network configuration.
 
-The installer takes that network for a limited time, and restores its own without the engine.
+The installer applies that configuration for a limited time. A timer then restores its own, even without the engine.
 """
 
 from __future__ import annotations
@@ -59,10 +59,10 @@ _NOTHING_WIPED_TEXT: Final = (
 
 
 class TrialOutcome(msgspec.Struct, frozen=True):
-    """What `TRY_NETWORK_STEP` has found.
+    """The result of the network trial (`TRY_NETWORK_STEP`).
 
     Attributes:
-        untried: why there was no trial. is_aborted: one has begun, and proved nothing.
+        untried: why there was no trial. is_aborted: the trial started, but gave no result.
         is_overruled: it has failed, and a person has chosen to install.
     """
 
@@ -83,7 +83,7 @@ class TrialOutcome(msgspec.Struct, frozen=True):
 
 
 class NoLoginError(NodeFailedError):
-    """The trial has run, and has failed. The installer answers again."""
+    """No SSH login succeeded during the network trial. The installer is reachable again through its own network."""
 
     def __init__(self, node: str, finding: str) -> None:
         super().__init__(UNREACHABLE_FINDING, f"{node}: {finding} {_NOTHING_WIPED_TEXT}")
@@ -95,7 +95,8 @@ _UNSUPPORTED_OUTCOME: Final = TrialOutcome(untried="the installer does not use s
 
 @dataclass
 class NetworkTrial:
-    """One trial in an installer. `show_progress` gets a line for the user, and `cancelled` ends the trial early."""
+    """Runs one test of the new system's network in an installer. `show_progress` gets a status line for the user.
+    Setting `cancelled` ends the trial early."""
 
     host: Host
     show_progress: Callable[[str], None]
@@ -106,10 +107,11 @@ class NetworkTrial:
         self.cancelled = True
 
     async def run(self, access: AccessSettings) -> TrialOutcome:
-        """Return what the trial has proven.
+        """Apply the network of `access` in the installer, try to log in, restore the installer's own network, and
+        return the outcome.
 
         Raises:
-            NodeFailedError: "install-unreachable". NodeLeftError: it was cancelled.
+            NodeFailedError: "install-unreachable". NodeCancelledError: it was cancelled.
         """
         await self.end()
         try:
@@ -142,7 +144,7 @@ class NetworkTrial:
         """End a trial if one runs, and wait until the installer answers through its own network.
 
         Raises:
-            NodeFailedError: "install-unreachable". NodeLeftError: it was cancelled.
+            NodeFailedError: "install-unreachable". NodeCancelledError: it was cancelled.
         """
         async for _ in PollLoop(POLL_INTERVAL, RESTORE_TIMEOUT):
             state = await self._read_state()
@@ -195,10 +197,11 @@ class NetworkTrial:
 
 
 async def try_network(work: NodeWork, configuration: Configuration) -> None:
-    """Run `TRY_NETWORK_STEP`, if it is planned.
+    """Test the new system's network in the installer, if that step is planned. If the trial fails or aborts, ask the
+    operator whether to install anyway.
 
     Raises:
-        NodeFailedError: "install-unreachable". NodeLeftError: the operation was cancelled.
+        NodeFailedError: "install-unreachable". NodeCancelledError: the operation was cancelled.
     """
     if not work.is_planned(TRY_NETWORK_STEP.id):
         return
@@ -235,7 +238,8 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
 
 
 async def _ask_to_overrule(work: NodeWork, error: NoLoginError) -> TrialOutcome:
-    """Let a person continue after a failed trial. Otherwise raise its error."""
+    """Ask the operator whether to install despite the failed trial. Raise the trial's error if they decline, or if the
+    operation is unattended."""
     if work.unattended:
         way = "If you know that the trial is wrong, run the command without --confirm, and answer its question."
         raise NodeFailedError(UNREACHABLE_FINDING, f"{error.message} {way}")
@@ -247,7 +251,8 @@ async def _ask_to_overrule(work: NodeWork, error: NoLoginError) -> TrialOutcome:
 
 
 def add_trial_warning(work: NodeWork) -> None:
-    """Add to the node's result what `TRY_NETWORK_STEP` has not proven, in this run or an earlier one."""
+    """Append the network trial's warning, if there is one, to the node's result message. The trial may have run before
+    an engine restart."""
     if (
         work.is_planned(TRY_NETWORK_STEP.id)
         and (outcome := work.saved_step_value(TRY_NETWORK_STEP.id, TrialOutcome))
@@ -257,8 +262,8 @@ def add_trial_warning(work: NodeWork) -> None:
 
 
 async def end_interrupted_trial(work: NodeWork) -> None:
-    """Wait for the installer if an engine has ended during `TRY_NETWORK_STEP`. The trial may have left it without a
-    network."""
+    """If the engine stopped during the network trial, end the trial and wait until the installer is reachable again.
+    The trial may have left it without a network."""
     if work.history.was_started_earlier(TRY_NETWORK_STEP.id) and not work.history.was_done_earlier(TRY_NETWORK_STEP.id):
         with work.pause_timeout():
             await NetworkTrial(running_installer_host(work), work.show_progress).end()

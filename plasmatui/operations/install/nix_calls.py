@@ -1,4 +1,5 @@
-"""Runs nix on this host for one node: waits for a turn, shows its progress, and explains a failure."""
+"""Runs nix evaluations and builds for one node on this host: queues and caches them, shows their progress, and explains
+failures."""
 
 from __future__ import annotations
 
@@ -53,7 +54,7 @@ ArgvBuilder = Callable[[str, ConfigurationLocation], tuple[str, ...]]
 
 
 class NixListener(Protocol):
-    """Receives the output of nix: one node's part of an operation, or a plan."""
+    """Receives the progress and log lines of nix. It is either a node's `NodeWork` or a `PlanProgress`."""
 
     def show_progress(self, text: str, percent: float | None = None) -> None: ...
 
@@ -64,7 +65,8 @@ class NixListener(Protocol):
 
 
 class PlanProgress:
-    """Shows in one line what nix does for a plan, or beside a node's steps. `systems`: how many are built."""
+    """Shows nix's progress in one line while a plan is made, or during a background build. `systems` is the number of
+    systems to build."""
 
     def __init__(self, site: SiteAccess, systems: int = 0) -> None:
         self.built_count = 0
@@ -115,9 +117,10 @@ class NixRunner:
     async def build(
         self, parts: Sequence[str], options: Sequence[str] = (), known: tuple[str, ...] = ()
     ) -> tuple[BuildResult, dict[str, Any]]:
-        """Build attributes of `system.build`. Return them, and options of the configuration from the same evaluation.
+        """Build `parts`, which are attributes of `system.build`. Return the result, and the values of `options` from
+        the same evaluation.
 
-        The build holds no turn of an evaluation, so no node's evaluation waits for another node's compiler.
+        The build holds no slot in the evaluation queue, so no node's evaluation waits for another node's compiler.
         `known`: the derivations of `parts`, if they have been evaluated already.
         """
         early = (
@@ -160,7 +163,8 @@ class NixRunner:
         return built if all(map(os.path.exists, filter(None, (built.toplevel, built.script)))) else None
 
     async def evaluate_derivations(self, parts: Sequence[str], options: Sequence[str]) -> derivations.EvaluatedSystem:
-        """Evaluate the derivations of attributes of `system.build`, and options."""
+        """Evaluate the derivation paths of `parts`, which are attributes of `system.build`, and the values of
+        `options`."""
         output = await self.evaluate(
             lambda program, at: derivations.evaluate_argv(program, at, parts, options),
             lambda program, at: derivations.evaluate_argv(program, at, parts, ()),
@@ -196,7 +200,7 @@ class NixRunner:
         return self.site.evaluation_cache.get(self._location().source, {}).get(command)
 
     def _cache_output(self, command: tuple[str, ...], output: bytes) -> None:
-        """Cache the output of a command, if it cannot change."""
+        """Cache the output of a nix command, unless the flake is not locked or the evaluation is impure."""
         at, evaluated = self._location(), self.site.evaluation_cache
         if at.source == self.site.inventory().locked_flake and not any(
             each.startswith(_IMPURE_OPTION_PREFIXES) for each in at.nix_options

@@ -73,7 +73,7 @@ _FIRST_STAGE_BY_PHASE = {
     InstallPhase.INSTALL: Stage.CLOSURE_COPY,
     InstallPhase.REBOOT: Stage.REBOOT,
 }
-"""The stage in which a call starts, before it prints one."""
+"""The stage to assume for each phase until nixos-anywhere prints its first progress mark."""
 
 
 def nixos_anywhere_steps(node: str) -> tuple[Step, ...]:
@@ -205,8 +205,9 @@ class NixosAnywhereRunner:
         return parse_root_mount(ran.out.decode(errors="replace"))
 
     async def _uses_caches(self) -> bool:
-        """Whether the node fetches from binary caches. A node that booted from our servers is near this host, which
-        has the whole system. For caches that a node does not reach, nix would wait at each path before it uses ours."""
+        """Whether the node should fetch from binary caches. It should not if it booted from our boot server, since this
+        host is then nearby and has the whole system. Nor should it if it cannot reach them, since nix would wait for
+        them at each path."""
         host, boot = running_installer_host(self.work), self.work.site.boots.current_boot(self.work.node)
         served = boot is not None and any(span.stage is Stage.HTTP_INITRD and not span.inferred for span in boot.stages)
         if served and not host.target.jump and not self.built.from_flake:
@@ -253,7 +254,8 @@ class NixosAnywhereRunner:
         return take
 
     def _monitor_copy(self, phase: InstallPhase) -> contextlib.AbstractAsyncContextManager[None]:
-        """Show the progress of the system's copy while the program that makes it runs."""
+        """Return a context manager that shows the progress of copying the system during the `install` phase, and does
+        nothing in other phases."""
         return self._copy_monitor.monitoring() if phase is InstallPhase.INSTALL else contextlib.nullcontext()
 
     def _finish_last_stage(self, stages: list[Stage]) -> None:
@@ -298,8 +300,9 @@ class NixosAnywhereRunner:
         await self._raise_if_failed(run, ending, phase)
 
     async def _did_earlier_call_succeed(self, run: StepJob, phase: InstallPhase) -> bool | None:
-        """Follow a call that was started before the engine restarted. A call that wipes disks is never simply
-        repeated."""
+        """Wait for a nixos-anywhere job from before the engine restarted. Return True if it succeeded, and False if it
+        has to be run again. Return None if the outcome of a wipe is unknown, so that it is never repeated
+        automatically."""
         async with self._monitor_copy(phase):
             ending = await run.attach()
         if ending is None:

@@ -43,7 +43,7 @@ ExtraNotes = Callable[[NodePlan, Configuration], tuple[str, ...]]
 
 
 class RunningOs(Enum):
-    """What runs on a machine while its plan is made, and can be asked about its disks."""
+    """The operating system that is running on a machine during planning, and that can be queried for its disks."""
 
     INSTALLER = auto()
     SYSTEM = auto()
@@ -58,12 +58,13 @@ async def check_prerequisites(
     extra_notes: ExtraNotes = lambda *_: (),
     running: RunningOs | None = None,
 ) -> tuple[NodePlan, ...]:
-    """Return the plans, and skip nodes whose installation could not succeed.
+    """Check each node's configuration, login, secrets and disk sizes. Return the plans with notes added, and skip the
+    nodes whose installation could not succeed.
 
     Args:
         boots: the nodes have yet to boot their installers. extra_notes: adds other notes about a configuration, or
-            refuses it with NodeFailedError. system: the run will build the systems as they are now, from this
-            evaluation.
+            refuses it with NodeFailedError. system: also evaluate the whole systems, so that the operation can build
+            from this evaluation.
     """
     end = asyncio.get_running_loop().time() + (
         PLAN_TIMEOUT if site.show_plan_progress is None else WATCHED_PLAN_TIMEOUT
@@ -134,7 +135,8 @@ async def _with_layout(plan: NodePlan, site: SiteAccess, configuration: Configur
 
 
 async def _with_data_disks(plan: NodePlan, layout: Layout, site: SiteAccess, running: RunningOs | None) -> NodePlan:
-    """Remove the disks that the layout keeps from the plan's disks to wipe, and say what becomes of each."""
+    """Remove the disks that the layout keeps from the plan's disks to wipe, and add notes on whether each will be
+    formatted or left untouched."""
     kept = {device.device: device.name for device in layout.devices if not device.destroy}
     if not kept:
         return plan
@@ -162,7 +164,8 @@ async def _with_data_disks(plan: NodePlan, layout: Layout, site: SiteAccess, run
 async def _read_data_disks(
     node: str, layout: Layout, site: SiteAccess, running: RunningOs | None
 ) -> tuple[list[Disk], list[DeviceToFormat]]:
-    """Return the disks that could be read, and what would be formatted. The installer reads them again."""
+    """Return the node's disks, and the devices on kept disks that disko would format. Both are empty if the node cannot
+    be queried. They are checked again in the installer."""
     if running is None:
         return [], []
     host = installer_host(site, node, "plan") if running is RunningOs.INSTALLER else site.hosts().system(node)
@@ -178,7 +181,7 @@ async def _read_data_disks(
 
 
 async def with_ignored_keys(plan: NodePlan, site: SiteAccess, *, boots: bool) -> NodePlan:
-    """Return the plan with a note for each key of the inventory that the new system will not follow.
+    """Return the plan with a note for each inventory setting that the new system will ignore.
 
     Raises:
         NodeFailedError: "refused": the node would be unreachable or unencrypted.
@@ -191,7 +194,8 @@ async def with_ignored_keys(plan: NodePlan, site: SiteAccess, *, boots: bool) ->
 
 
 async def check_login(node: str, site: SiteAccess, configuration: Configuration | None, *, boots: bool) -> None:
-    """Check, as far as the configuration shows, that the installation can start and that its end can be observed.
+    """Check that the installer and the new system would accept the SSH key, that disko needs no typed passphrase, and
+    that the disks are encrypted if the profile requires it.
 
     Args:
         configuration: None while it is unknown.

@@ -45,13 +45,15 @@ Preparation = install.PreparedInstall | unattended.FilledAnswers
 
 
 def prepare_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps that can fail without the machine: the build of NixOS, or the answers of another installer."""
+    """Return the steps that run before the machine is touched: building NixOS, or filling in the answer files of
+    another installer."""
     installer = site.inventory().installer_of(node)
     return install.prepare_steps(node, site) if installer is None else unattended.fill_answers_steps(installer)
 
 
 async def prepare(work: NodeWork) -> Preparation:
-    """Run the steps of `prepare_steps`."""
+    """Prepare the installation without touching the machine: build NixOS, or fill in the answer files of another
+    installer."""
     if work.site.inventory().installer_of(work.node) is None:
         return await install.prepare(work)
     return await unattended.prepare(work)
@@ -119,8 +121,8 @@ async def _check_plans(
 
 
 def _with_disk_question(plan: NodePlan) -> NodePlan:
-    """Return the plan with the question about its disks. If no disk has a stable name, a person is asked before the
-    wipe. Otherwise the layout may keep the others."""
+    """Return the plan with a notice that the operator will be asked about its disks, if none of them has a stable name.
+    If one has, nothing is announced, since the others may be data disks that the layout keeps."""
     names = [disk.name for disk in plan.disks]
     lasting = any(name.startswith(BY_ID_PREFIX) for name in names)
     return plan if lasting or plan.asks else msgspec.structs.replace(plan, asks=unstable_names_question(names))
@@ -197,13 +199,15 @@ def _inventory_disks(node: str, site: SiteAccess) -> tuple[Disk, ...]:
     needs_unused_node=True,
 )
 async def provision(work: NodeWork, order: ProvisionOrder) -> None:
-    """Provision the node and let it join the cluster. It is vacant, so its boot need not wait for the build."""
+    """Provision the node and let it join the cluster. The machine is not in use, so it can boot while its system is
+    still being built."""
     nixos = work.site.inventory().installer_of(work.node) is None
     await boot_and_install(work, order, None if nixos else await prepare(work))
 
 
 async def boot_and_install(work: NodeWork, order: ProvisionOrder, prepared: Preparation | None) -> None:
-    """Run the steps of `boot_and_install_steps`. If NixOS is not `prepared`, that happens during the boot."""
+    """Boot the installer, install the system, wait for the node to join, and run the `installed` hook. If `prepared` is
+    None, NixOS is built during the boot."""
     if isinstance(prepared, unattended.FilledAnswers):
         await unattended.install(work, prepared, order.uefi)
     else:
@@ -237,8 +241,8 @@ async def _boot(work: NodeWork, order: ProvisionOrder) -> None:
     absence=RaftAbsence.REJOINS,
 )
 async def reprovision(work: NodeWork, order: ReprovisionOrder) -> None:
-    """Remove the node from the cluster and install it as a new member. Everything that can fail without the machine
-    comes first."""
+    """Remove the node from the cluster and install it as a new member. The build and the other preparations run first,
+    before the node is touched."""
     prepared = await prepare(work)
     await work.check_records_writable()
     with intact_until_wiped(work):

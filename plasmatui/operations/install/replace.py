@@ -78,7 +78,8 @@ def plan_steps(order: ReplaceOrder, node: str, site: SiteAccess) -> tuple[Step, 
 
 
 def _with_new_bmc_address(step: Step, order: ReplaceOrder, node: str, site: SiteAccess) -> Step:
-    """Return a step that runs after the inventory has changed, with commands for the new machine's BMC."""
+    """Return `step` with the old BMC address in its displayed command replaced by the new machine's, if `order` gives
+    one."""
     entry = site.inventory().bmcs.get(node)
     if entry is None or not order.bmc:
         return step
@@ -89,8 +90,8 @@ def _with_new_bmc_address(step: Step, order: ReplaceOrder, node: str, site: Site
 async def complete_plans(
     order: ReplaceOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan what the groups report about the node, which leader it would join through, and the inventory
-    change."""
+    """Add to each plan a warning if the node is still a healthy raft member, the leader through which it will join, and
+    the inventory diff. Skip nodes that cannot be installed."""
     if _has_new_addresses(order) and len(plans) > 1:
         text = "--mac and --bmc describe one machine. With them, replace one node at a time."
         return order, tuple(NodePlan(plan.node, skipped=f"{plan.node}: {text}") for plan in plans)
@@ -169,7 +170,7 @@ async def _wait_for_bmc(work: NodeWork) -> None:
     be in the rack yet.
 
     Raises:
-        NodeLeftError: the person gave up.
+        NodeCancelledError: the person gave up.
     """
     while True:
         reply = await _why_bmc_unusable(work)

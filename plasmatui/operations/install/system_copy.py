@@ -19,7 +19,7 @@ POLL_INTERVAL = 0.5
 
 
 class SystemCopyMonitor:
-    """Tracks the progress of the copy. Enter `monitoring` while the program runs.
+    """Tracks how much of a system nixos-anywhere has copied to the node. Enter `monitoring` while nixos-anywhere runs.
 
     Args:
         log_path: where each nix writes its JSON log, if it can.
@@ -38,7 +38,8 @@ class SystemCopyMonitor:
         self.log_path = log
 
     def feed(self, data: bytes) -> None:
-        """Process the program's output."""
+        """Update the progress from a chunk of nixos-anywhere's output. This has an effect only with a nix that has no
+        JSON log."""
         if self._path_counter is not None:
             self._copied = self._path_counter.feed(data)
 
@@ -52,7 +53,8 @@ class SystemCopyMonitor:
 
     @contextlib.asynccontextmanager
     async def monitoring(self) -> AsyncIterator[None]:
-        """Read the progress from nix's log, for what the program does not print."""
+        """Poll nix's JSON log for the copy's progress during the `async with` block. If nix is too old for that log,
+        read the path sizes instead, so that `feed` can calculate the progress."""
         if not self._tools.supports_json_log:
             ran = await run_local(closure_argv(self._tools.nix, self._toplevel), self._tools.env, lambda _: None)
             self._path_counter = PlainCopyParser(parse_path_sizes(ran.out.decode(errors="replace")))

@@ -1,5 +1,5 @@
-"""Installs a node with the installer and answer files of its profile: boots it, releases the answers, follows the
-console, and waits for the installer's report. See `pxe.installers.offers` for what the boot service does meanwhile."""
+"""Installs a node with a third-party installer and the answer files of its profile: boots it, serves the answer files,
+follows the console, and waits for the installer's report. See `pxe.installers.offers` for the boot service's part."""
 
 from __future__ import annotations
 
@@ -68,8 +68,8 @@ _STATE_IF_CANCELLED: Final = (
 
 @dataclass(frozen=True)
 class FilledAnswers:
-    """A node's answers, and the token in their URLs. `answers` is None if an earlier run has released them.
-    `inventory_node` is the node as the inventory had it then."""
+    """A node's rendered answer files, and the token in their URLs. `answers` is None if an earlier run has already
+    handed them to the boot service. `inventory_node` is the node's inventory entry at the time of rendering."""
 
     token: str = ""
     answers: Answers | None = None
@@ -77,7 +77,7 @@ class FilledAnswers:
 
 
 def fill_answers_steps(installer: Installer) -> tuple[Step, ...]:
-    """Return the step that fills the answers."""
+    """Return the step that fills in the installer's answer files."""
     return (
         Step(
             "check-answers",
@@ -119,7 +119,8 @@ def boot_and_install_steps(installer: Installer, uefi: bool | None, node: str, s
 
 
 async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
-    """Return the plan with what its answers do to the disks. Skip the node if it could not be installed."""
+    """Return the plan with a note on which disks its answer file lets the installer wipe. Skip the node if it could not
+    be installed."""
     try:
         answers = await _fill_and_check_answers(site.inventory(), plan.node, "TOKEN", trial=True)
         plan = await with_ignored_keys(plan, site, boots=True)
@@ -135,7 +136,7 @@ async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
 
 
 async def prepare(work: NodeWork) -> FilledAnswers:
-    """Run the step of `fill_answers_steps`."""
+    """Fill in and check the node's answer files, unless an earlier run has already handed them to the boot service."""
     if work.history.was_done_earlier("run-installer") or _are_answers_released(work):
         work.record_as_done_earlier("check-answers")
         for secret in secrets_in(work.site.inventory().installer_of(work.node)):
@@ -151,7 +152,8 @@ async def _fill_with_new_token(work: NodeWork) -> FilledAnswers:
 
 
 async def install(work: NodeWork, filled: FilledAnswers, uefi: bool | None) -> None:
-    """Run the steps of `boot_and_install_steps`. The runner withdraws the offer when the node's part ends."""
+    """Boot the node into its installer, serve the answer files, and wait for the installer's report and for the new
+    system's SSH. The runner withdraws the boot offer when the node's work ends."""
     device = BootDevice(Device.PXE, uefi=uefi)
     if filled.answers is None:
         for id_ in (*(step.id for step in power_up_steps(device, work.node, work.site)), "wait-request"):
@@ -235,8 +237,8 @@ def _are_answers_released(work: NodeWork) -> bool:
 
 
 async def _update_offer(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
-    """Change this operation's offer, or a new one. A cancel waits for that, so that nothing is written after the
-    offer was withdrawn."""
+    """Apply `change` to the node's boot offer, creating one if this operation has none. Cancellation is deferred
+    meanwhile, so that nothing is written after the offer is withdrawn."""
 
     def changed(offer: Offer | None) -> Offer:
         return change(
@@ -278,7 +280,7 @@ def _refused_request_note(offer: Offer) -> str:
 
 
 class _BootScriptRequested(NetworkBootGoal):
-    """The goal that the boot which we started asks for its boot script, and that it is this node's boot."""
+    """Boot goal that is reached when the node requests its boot script during the boot that this operation started."""
 
     async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
         await poll_until_reached(work, lambda: self._has_requested_script(work), timeout, follow)

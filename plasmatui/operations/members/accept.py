@@ -1,4 +1,4 @@
-"""Accepts that a node is the machine that answers now."""
+"""Accepts the machine that now answers at a node's addresses as that node, such as after a mainboard was replaced."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ def plan_steps(order: AcceptOrder, node: str, site: SiteAccess) -> tuple[Step, .
 async def complete_plans(
     order: AcceptOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan what would be accepted."""
+    """Read each machine's identity, and add notes to its plan that describe the machine and any mismatches with the
+    node."""
     await site.identities.read_identities([plan.node for plan in plans], IdentityCheckDepth.FULL, len(plans))
     return order, tuple(replace(plan, notes=(*plan.notes, *_plan_notes(plan.node, site))) for plan in plans)
 
@@ -43,7 +44,7 @@ def _plan_notes(node: str, site: SiteAccess) -> tuple[str, ...]:
 
 
 def new_hardware_advice(node: str, site: SiteAccess, *, accepted: bool = False) -> str:
-    """Return the commands that lead from a new board or NIC to an updated node, as a sentence."""
+    """Return advice with the commands to run after a node's mainboard or NIC has been replaced."""
     untrusted = site.state(node).bmc.finding == "certificate-untrusted"
     commands = [f"`plasmatui pin {node} --replace --write`"] if untrusted else []
     if untrusted or not accepted:
@@ -57,7 +58,7 @@ def new_hardware_advice(node: str, site: SiteAccess, *, accepted: bool = False) 
 
 @implements(AcceptOrder, plan_steps, needs_bmc=False, is_resumable=False, complete_plans=complete_plans)
 async def accept(work: NodeWork, order: AcceptOrder) -> None:
-    """Run the step."""
+    """Read the machine's identity again, and store it as this node's. Fail if a proven mismatch remains."""
     identities = work.site.identities
     work.update_record(
         before="; ".join(each.text for each in identities.contradictions(work.node)) or "no contradiction"

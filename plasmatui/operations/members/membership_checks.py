@@ -27,7 +27,7 @@ async def read_raft_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
 
 
 def groups_for_node(groups: tuple[RaftGroup, ...], node: str, site: SiteAccess) -> tuple[RaftGroup, ...]:
-    """Return the groups that a node with this profile joins."""
+    """Return those of `groups` in which the node can be a member, according to its profile."""
     names = raft_groups_that_may_list(node, site)
     return tuple(group for group in groups if group.name in names)
 
@@ -51,8 +51,8 @@ def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, str] | 
 
 
 async def check_join(work: NodeWork) -> str:
-    """Check that the node can join: every group has a leader, and no member with the node's name. Return what was
-    seen.
+    """Check that the node can join: every group has a leader, and no member with the node's name. Log and return a
+    summary of the groups.
 
     Raises:
         NodeFailedError: "quorum-lost" or "refused".
@@ -89,7 +89,7 @@ async def check_node_is_lost(work: NodeWork) -> None:
 
     Raises:
         NodeFailedError: "quorum-lost".
-        NodeLeftError: the person declines.
+        NodeCancelledError: the person declines.
     """
     from plasmatui.operations.runner.errors import NodeCancelledError
 

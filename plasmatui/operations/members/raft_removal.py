@@ -20,8 +20,8 @@ POLL_INTERVAL = 1.0
 
 
 def leave_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return one step for each group of the cluster. The last one settles: a retry does not drain a node that was
-    removed."""
+    """Return a removal step for each raft group that may list the node. The last step is marked `settles`, so that a
+    retry does not drain a node that was already removed."""
     steps = tuple(
         Step(
             f"leave-{group}",
@@ -39,7 +39,7 @@ def leave_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 async def leave_groups(work: NodeWork) -> None:
-    """Run the steps of `leave_steps`."""
+    """Remove the node from each raft group that may list it."""
     for group in raft_groups_that_may_list(work.node, work.site):
         await work.run_change_step(
             f"leave-{group}", partial(_leave_group, work, group), took_effect=partial(_has_left_group, work, group)
