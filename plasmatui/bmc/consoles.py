@@ -1,5 +1,5 @@
-"""Keeps the requested serial consoles open, whatever their source. Never takes over another client's console
-unasked."""
+"""Keeps the requested serial consoles open, whatever their source. Takes over another client's console only on
+request."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ MIN_STABLE_SECONDS: Final = 30.0
 """Seconds that a console must stay open before its earlier failures are forgotten."""
 CLOSE_TIMEOUT: Final = 4.0
 _MACHINE_OFF_ERROR_ID: Final = "machine-off"
-"""Id of an error that lasts until the machine is switched on. `ConsoleSource.wait_until_ready` waits for that."""
+"""Error id for a console that is unavailable until the machine is switched on. `ConsoleSource.wait_until_ready` waits
+for the power."""
 _CONSOLE_FINDING_IDS: Final = frozenset({"sol-in-use", "console-silent"})
 
 
@@ -37,8 +38,7 @@ class ConsoleSource(Protocol):
     """The source of one node's serial console. Reopening, recording and sharing are the same for all sources."""
 
     async def wait_until_ready(self, on_waiting: Callable[[str], None]) -> None:
-        """Return when an attempt to open the console makes sense. `on_waiting` is called with the reason for
-        waiting."""
+        """Wait until the console is worth trying to open. Meanwhile, call `on_waiting` with the reason for the wait."""
 
     async def open(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
@@ -71,8 +71,8 @@ class BmcConsoleSource:
 
 
 class PowerDependentSource:
-    """A console that may exist only while its machine is on, such as that of a virtual machine. While the machine is
-    off, its absence is not a finding. It is opened as soon as the power is on."""
+    """Wraps a console source that may exist only while its machine is on, such as a virtual machine's. While the
+    machine is off, the missing console is not reported as a problem. It is opened as soon as the power is on."""
 
     def __init__(self, source: ConsoleSource, fleet: Fleet, node: str) -> None:
         self._source = source
@@ -121,7 +121,7 @@ class ConsoleKeeper:
         self._closing_tasks: set[asyncio.Task[None]] = set()
 
     def set_wanted(self, nodes: frozenset[str]) -> None:
-        """Set which consoles should be open from now on. Others are closed."""
+        """Keep the consoles of `nodes` open from now on, and close all others in the background."""
         for node in [node for node in self._keeper_by_node if node not in nodes]:
             keeper = self._keeper_by_node.pop(node)
             task = asyncio.create_task(keeper.stop(), name=f"close console {node}")
@@ -137,7 +137,7 @@ class ConsoleKeeper:
         return ConsoleState() if keeper is None else keeper.state
 
     def write(self, node: str, data: bytes) -> None:
-        """Queue bytes for the machine.
+        """Queue `data` as input to the node's console.
 
         Raises:
             BmcError: the console is not open, or its queue is full.
@@ -145,20 +145,21 @@ class ConsoleKeeper:
         self._require_keeper(node).require_open_console().write(data)
 
     def send_break(self, node: str) -> None:
-        """Send a serial break. Raises as `write`."""
+        """Send a serial break. Raises the same errors as `write`."""
         self._require_keeper(node).require_open_console().send_break()
 
     async def reopen(self, node: str, *, takeover: bool) -> None:
-        """Close and reopen the console now. `takeover` ends another client's session. Does not wait for the result,
-        which is reported as `ConsoleChanged`.
+        """Start closing and reopening the node's console. With `takeover`, end another client's session. The result is
+        reported later as a `ConsoleChanged` event.
 
         Raises:
-            BmcError: the console is not one of those to keep open.
+            BmcError: the node was not requested with `set_wanted`.
         """
         self._require_keeper(node).reopen(takeover)
 
     def on_powered_on(self, node: str) -> None:
-        """Retry at once a console that is not open: some BMCs have none while the machine is off (pyghmi's)."""
+        """Retry the node's console at once if it is not open. Some BMCs, such as pyghmi's virtual BMC, have no console
+        while the machine is off."""
         keeper = self._keeper_by_node.get(node)
         if keeper is not None and keeper.state.status in (ConsoleStatus.UNAVAILABLE, ConsoleStatus.WAITING):
             keeper.retry_now()
@@ -285,7 +286,7 @@ class _SingleConsoleKeeper:
         return 0.0 if error is None else self._report_failure(error)
 
     def _report_failure(self, error: BmcError) -> float:
-        """Report why the console is not open. Return the seconds until the next attempt."""
+        """Publish `error` as the reason why the console is not open. Return the seconds until the next attempt."""
         finding = error.id if error.id in _CONSOLE_FINDING_IDS else ""
         if error.id == "sol-in-use":
             self._set_state(ConsoleStatus.HELD, finding, error.message, IN_USE_RETRY_INTERVAL)
@@ -302,7 +303,7 @@ class _SingleConsoleKeeper:
         return pause
 
     async def _wait_before_retry(self, pause: float) -> None:
-        """Pause, but return early if a user asks for the console."""
+        """Sleep for `pause` seconds. If a retry is requested meanwhile, return early and reset the failure count."""
         try:
             async with asyncio.timeout(pause):
                 await self._retry_requested.wait()

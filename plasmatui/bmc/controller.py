@@ -1,4 +1,5 @@
-"""The interface of all BMC drivers, and their error. Drivers: `ipmi/`, `redfish/`."""
+"""The `Controller` interface that all BMC drivers implement, and `BmcError`. The drivers are in `ipmi/` and
+`redfish/`."""
 
 from __future__ import annotations
 
@@ -15,7 +16,8 @@ from plasmatui.model.power_report import ChassisFlag, PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 
 ChassisFlagsCallback = Callable[[str, dict[ChassisFlag, bool]], None]
-"""Receives a node and the flags that its BMC has reported, without being asked for them, while the machine runs."""
+"""Callback that receives a node's name and its chassis flags, such as intrusion. Drivers call it when another query
+happens to return the flags while the machine is on."""
 
 
 @dataclass(frozen=True)
@@ -39,7 +41,8 @@ class BmcTarget(BmcEntry, _WithNodeName):
         return not self.keep_session or self.power is not None
 
     def as_ipmi_target(self, port: int | None = None) -> BmcTarget:
-        """Return the IPMI settings of a BMC that uses another driver. `port`: the IPMI port that the BMC reports."""
+        """Return the settings for reaching this BMC over IPMI when its main driver is another one. `port` is the IPMI
+        port that the BMC reports; a console port in the inventory takes precedence."""
         own = self.console
         return replace(
             self,
@@ -84,12 +87,13 @@ class BmcError(Exception):
 
     @property
     def is_answer_lost(self) -> bool:
-        """Whether no answer came, so that it is unknown whether the request took effect."""
+        """Whether the BMC did not answer, so that the request may or may not have taken effect."""
         return not self.temporary and self.id in ("bmc-unreachable", "bmc-reset", "timeout")
 
 
 class InPostError(BmcError):
-    """The BMC takes this change only after the machine's power-on self-test, or while the machine is off."""
+    """The BMC refuses this change during the machine's power-on self-test (POST). It accepts it afterwards, or while
+    the machine is off."""
 
 
 class NoDriveError(BmcError):
@@ -97,22 +101,22 @@ class NoDriveError(BmcError):
 
 
 class PasswordChangeError(BmcError):
-    """The password is right, but the BMC opens no session until it is changed."""
+    """The password is correct, but the BMC requires a password change before it opens a session."""
 
 
 class Console(Protocol):
-    """An open serial console. `on_data` receives its bytes, and `on_down` its end (finding id, message), exactly
-    once.
+    """An open serial console. Its output goes to the `on_data` callback. When it ends, `on_down` is called exactly once
+    with a finding id and a message.
 
     Attributes:
-        notice: what the user should know about it while it is open, else "".
+        notice: a warning to show while the console is open, or "".
     """
 
     @property
     def notice(self) -> str: ...
 
     def write(self, data: bytes) -> None:
-        """Queue bytes for the machine."""
+        """Queue `data` as input to the machine."""
 
     def send_break(self) -> None: ...
 
@@ -120,8 +124,8 @@ class Console(Protocol):
 
 
 class Controller(Protocol):
-    """One machine's controller. Every method may raise `BmcError` and has its own time limit. None blocks the event
-    loop.
+    """The interface to one machine's BMC. Every method may raise `BmcError` and has its own timeout. No method blocks
+    the event loop.
 
     Calls on one controller run one after the other. Cancelling a waiting call leaves the session usable or closes it.
     """
@@ -129,14 +133,15 @@ class Controller(Protocol):
     target: BmcTarget
 
     async def connect(self) -> None:
-        """Open the session, or check it. The fleet calls this first."""
+        """Open a session with the BMC, or check the existing one. The fleet calls this before any other method."""
 
     async def power(self) -> Power: ...
 
     async def order_power(self, action: PowerAction) -> str:
-        """Send a power command. Does not wait for its effect, except for a cycle or reset that is made of off and on.
+        """Send a power command. Do not wait for its effect, unless a cycle or reset has to be emulated by switching off
+        and on.
 
-        If the BMC does not support the command, return in words what was sent instead; otherwise "".
+        If the BMC does not support the command, return a description of what was sent instead, otherwise "".
         """
 
     async def boot_device(self) -> BootDevice | None:
@@ -145,16 +150,17 @@ class Controller(Protocol):
     async def set_boot_device(self, boot: BootDevice) -> None: ...
 
     async def identify(self, seconds: int) -> None:
-        """Switch the identify light on for `seconds`. 0: off; -1: on until it is switched off."""
+        """Switch the identify light on for `seconds`. 0 switches it off, and -1 leaves it on indefinitely."""
 
     async def bios(self, *, versions: bool = False) -> Bios:
-        """Return the BIOS settings. `versions`: with the firmware versions of all parts, which takes longer."""
+        """Return the BIOS settings. With `versions`, also read the firmware versions of all components, which takes
+        longer."""
 
     async def set_bios(self, settings: Mapping[str, str]) -> None:
         """Store BIOS settings, which take effect at the next boot."""
 
     async def set_password(self, password: str) -> None:
-        """Change the password of the user that is logged in."""
+        """Change the password of the BMC account that this session is logged in to."""
 
     async def restart(self) -> None:
         """Restart the BMC, not the machine. Sessions and consoles are lost, and it does not answer for minutes."""
@@ -164,15 +170,15 @@ class Controller(Protocol):
     async def sel(self) -> tuple[SelEntry, ...]: ...
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
-        """Return what the BMC keeps about the power. `gives_way`: in the fleet, any other call to this BMC cancels
-        the calling task, so that it need not wait."""
+        """Return the BMC's chassis flags and logged power events. With `gives_way`, the fleet cancels the calling task
+        as soon as another call needs this BMC, so that the other call does not wait."""
 
     async def restore_policy(self) -> RestorePolicy | None:
         """Return the power restore policy, or None if the BMC does not report it."""
 
     async def identity(self, *, full: bool = False) -> Identity:
-        """Return which machine the BMC belongs to, by at most one request. `full`: add serial number and model, even
-        if that takes more."""
+        """Return the identity (UUID) of the BMC's machine, using at most one request. With `full`, also read the serial
+        number and model, even if that takes more requests."""
 
     async def inventory(self) -> tuple[FruField, ...]: ...
 
@@ -185,13 +191,14 @@ class Controller(Protocol):
         """Close console and session on the BMC, so that their slots are free. Never raises."""
 
     def describe(self, action: PowerAction | BootDevice | str) -> str:
-        """Return the exact call for a plan: "IPMI chassis control 1 (power up) to 10.0.10.50:623"."""
+        """Describe the exact BMC request that `action` sends, for display in a plan: "IPMI chassis control 1 (power up)
+        to 10.0.10.50:623"."""
 
 
 @dataclass(frozen=True)
 class Backoff:
-    """Delays between attempts: `first_delay`, doubled up to `max_delay`. Each gets a random extra of up to the share
-    `jitter`. `min_delay_by_error`: shortest delays by the error's id."""
+    """Exponential backoff. The delay starts at `first_delay` and doubles up to `max_delay`, plus a random fraction of
+    up to `jitter`. `min_delay_by_error` sets a minimum delay for certain error ids."""
 
     first_delay: float = 1.0
     max_delay: float = 60.0
@@ -199,7 +206,7 @@ class Backoff:
     min_delay_by_error: dict[str, float] = field(default_factory=lambda: {"bmc-session-limit": 60.0})
 
     def delay_after(self, failures: int, id: str = "") -> float:  # noqa: A002 - as in `BmcError`
-        """Return the seconds until the next attempt after so many consecutive failures, the last one with this id."""
+        """Return the seconds to wait after `failures` consecutive failures. `id` is the error id of the last one."""
         pause = min(self.first_delay * 2.0 ** min(failures - 1, 30), self.max_delay)
         pause *= 1 + self.jitter * random.random()  # noqa: S311 - spreads tries
         return max(pause, self.min_delay_by_error.get(id, 0.0))

@@ -12,9 +12,11 @@ from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.inventory.secrets import Secret, SecretError
 
 SECRET_READ_TIMEOUT: Final = 12.0
-"""Seconds to read a password; slightly more than `Secret` allows a command."""
+"""Timeout in seconds for reading a password. It is slightly longer than `Secret`'s own timeout for a password
+command."""
 SECRET_CACHE_SECONDS: Final = 3.0
-"""Seconds for which a result or failure is reused. Short, so that a corrected password is used soon."""
+"""Seconds for which a fetched secret, or the failure to fetch it, is cached. It is short, so that a corrected password
+is used soon."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +56,7 @@ async def reveal_secret(secret: Secret) -> str:
 
 
 async def read_password(target: BmcTarget, where: str) -> str:
-    """Return the password of a BMC. An error message begins with `where`. Raises as `read_login_secret`."""
+    """Return the BMC's password. Raises the same errors as `read_login_secret`, with `where` as the message prefix."""
     return await read_login_secret(target.password, f"{where} was not asked")
 
 
@@ -74,6 +76,7 @@ async def read_login_secret(secret: Secret, what: str) -> str:
 
 
 def _mark_exception_retrieved(task: asyncio.Task[str]) -> None:
-    """Mark a failure as handled: if all callers are gone, asyncio would report it as never retrieved."""
+    """Retrieve the task's exception, so that asyncio does not log "exception was never retrieved" if all callers were
+    cancelled."""
     if not task.cancelled():
         task.exception()

@@ -1,4 +1,5 @@
-"""All BMCs: their sessions, polling intervals, and which ones can be used now. A dead BMC does not delay the others."""
+"""Manages all BMCs: keeps their sessions, polls their power, and tracks which ones are usable. A dead BMC does not
+delay the others."""
 
 from __future__ import annotations
 
@@ -27,12 +28,12 @@ _Listing = tuple[SensorReading, ...] | tuple[SelEntry, ...] | tuple[FruField, ..
 QueryResult = Bios | Power | BootDevice | RestorePolicy | _Listing | None
 
 MAX_BMCS_AT_FULL_RATE: Final = 250
-"""Number of BMCs up to which each is polled at the configured interval. With twice as many, the interval doubles."""
+"""Largest number of BMCs that is polled at the configured interval. Beyond it, the interval grows in proportion."""
 FAST_POLL_SECONDS: Final = 10.0
 """Seconds of fast polling after a call of `start_fast_polling`."""
 LOCKOUT_WINDOW: Final = 60.0
-"""Seconds for which a BMC stays paused after a password change that failed: that has used up the refusals that it
-allows."""
+"""Seconds for which polling stays paused after a failed password change, because further refused logins could lock the
+account."""
 
 
 class Fleet:
@@ -61,14 +62,16 @@ class Fleet:
         self._targets = dict(targets)
 
     def start(self) -> None:
-        """Start to log in and poll."""
+        """Start a background task for each BMC that logs in and polls the power."""
         self._start_members(self._targets)
 
     async def apply_inventory(self, targets: Mapping[str, BmcTarget]) -> None:
-        """Use a changed inventory. Sessions with unchanged targets stay open, others are closed or opened.
+        """Switch to the BMC `targets` of a changed inventory. Sessions with unchanged targets stay open; others are
+        closed or opened.
 
-        BMCs that were given up are tried again, because a file that the inventory names may have been corrected. Not
-        those that refused their password: an operation changes the inventory once per node, which would lock accounts.
+        BMCs that were given up are tried again, because a file that the inventory names may have been corrected. BMCs
+        that refused their password are not retried: an operation changes the inventory once per node, which would lock
+        accounts.
         """
         gone = [name for name, member in self._members.items() if targets.get(name) != member.target]
         leaving = [self._members.pop(name) for name in gone]
@@ -90,7 +93,7 @@ class Fleet:
     def controller(self, node: str, by: str = "") -> FleetController:
         """Return the node's controller. Its calls fail at once while the BMC is known not to work.
 
-        `by`: the operator to whom power changes are attributed.
+        `by` is the operator to whom power changes are attributed.
 
         Raises:
             BmcError: "unsupported": the node has no BMC.
@@ -98,7 +101,7 @@ class Fleet:
         return FleetController(self._require_member(node), self._clock, by)
 
     def why_unusable(self, node: str) -> BmcError | None:
-        """Return why the BMC of `node` cannot be used now, or None if it is worth a try."""
+        """Return the error that makes the node's BMC unusable now, or None if a call is worth trying."""
         member = self._members.get(node)
         return _no_bmc_error(node) if member is None else member.why_unusable()
 
@@ -112,7 +115,7 @@ class Fleet:
         return Power.UNKNOWN if member is None else member.power_reading.power
 
     def describe_call(self, node: str, action: PowerAction | BootDevice | str) -> str:
-        """Return the exact call that an action makes, whether or not the BMC works now."""
+        """Describe the exact BMC request that `action` would send, without contacting the BMC."""
         return self._require_member(node).controller.describe(action)
 
     def retry(self, node: str) -> None:
@@ -121,7 +124,8 @@ class Fleet:
 
     @contextlib.contextmanager
     def pause_polling(self, node: str) -> Iterator[None]:
-        """Do not poll a BMC within the block. After a change of its password, each login would be a refused one."""
+        """Suspend polling and logins for the node's BMC within the block, while its password is being changed. If the
+        block raises, stay paused for another `LOCKOUT_WINDOW` seconds."""
         member = self._require_member(node)
         member.paused_until, rest = math.inf, LOCKOUT_WINDOW
         try:
@@ -131,11 +135,12 @@ class Fleet:
             member.paused_until = self._clock.monotonic() + rest
 
     def start_fast_polling(self, node: str) -> None:
-        """Poll fast for a while, because the power is about to change."""
+        """Poll the node's power at the fast interval for `FAST_POLL_SECONDS`, because it is about to change."""
         self._require_member(node).start_fast_polling(FAST_POLL_SECONDS)
 
     def on_console_output(self, node: str) -> None:
-        """Poll now if the machine was off, because its console showed something: somebody may have switched it on."""
+        """Trigger a power poll if a machine that was last seen off produces console output: somebody may have switched
+        it on."""
         member = self._members.get(node)
         if member is None or member.power_reading.power is not Power.OFF:
             return
@@ -143,12 +148,12 @@ class Fleet:
             member.start_fast_polling(0.0)
 
     async def query(self, node: str, what: str) -> QueryResult:
-        """Query the BMC now: "power", "bootdev", "sensors", "sel", "inventory", "bios", "firmware" (the same
-        with all versions), "restore-policy", or "refresh", which returns the power and also retries a BMC that refused
-        the login.
+        """Query the node's BMC now. `what` is "power", "bootdev", "sensors", "sel", "inventory", "bios", "firmware"
+        (BIOS settings with all firmware versions), "restore-policy", or "refresh", which returns the power and also
+        retries a BMC that refused the login.
 
         Raises:
-            BmcError: as the controller; at once while the BMC is known not to work.
+            BmcError: the query failed. Raised at once while the BMC is known not to work.
         """
         if what == "refresh":
             return await self._retry_and_read_power(node)
@@ -183,10 +188,10 @@ class Fleet:
     # --- waiting -------------------------------------------------------------------------------------------------
 
     async def power_readings(self, node: str) -> AsyncGenerator[Power, None]:
-        """Yield each power reading from now on, with fast polling.
+        """Yield each new power reading of the node. Its BMC is polled at the fast interval while the generator is open.
 
         Raises:
-            BmcError: the BMC refuses. While it does not answer, nothing is yielded.
+            BmcError: the BMC refuses the login. While it does not answer, nothing is yielded.
         """
         member = self._require_member(node)
         since = self._clock.monotonic()
@@ -205,10 +210,11 @@ class Fleet:
             member.power_waiter_count -= 1
 
     async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
-        """Whether the BMC reports `wanted` within `timeout` seconds. Readings from before the call do not count.
+        """Wait up to `timeout` seconds for the power state `wanted`, and return whether the BMC reported it. Readings
+        from before the call do not count.
 
         Raises:
-            BmcError: it refuses, or does not answer when the time is up.
+            BmcError: the BMC refuses the login, or is not responding when the timeout expires.
         """
         member = self._require_member(node)
         try:

@@ -1,5 +1,5 @@
-"""The controller that the fleet hands out. It first checks whether the BMC works, repeats what may be repeated
-(`retries.py`), and reports each result to the fleet."""
+"""The controller wrapper that `Fleet` gives to callers. It fails fast if the BMC is known not to work, retries requests
+that are safe to repeat (`retries.py`), and reports each result to the fleet."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ T = TypeVar("T")
 
 
 class FleetController:
-    """A `Controller`. While the BMC is known not to work, every call raises the known error without contacting it."""
+    """A `Controller` that uses the fleet's session. While the BMC is known not to work, every call raises the last
+    error without contacting the BMC."""
 
     def __init__(self, member: FleetMember, clock: Clock, by: str) -> None:
         self.target = member.target
@@ -47,8 +48,8 @@ class FleetController:
             raise
 
     async def _run_query(self, query: Callable[[], Awaitable[T]]) -> T:
-        """Run a query that changes nothing. If the BMC was restarted meanwhile, report that and repeat the query:
-        its session is open again then."""
+        """Run a read-only query, and retry while the BMC is busy. If the session was lost ("bmc-reset"), record that
+        failure and repeat the query once on the new session."""
         async with self._tracked_call():
             try:
                 return await retries.retry_while_busy(query)
@@ -114,7 +115,8 @@ class FleetController:
         return await self._run_query(self._controller.sensors)
 
     async def read_sensors_in_background(self) -> tuple[SensorReading, ...]:
-        """Read the sensors in one attempt. Any other call cancels the calling task, so that it need not wait."""
+        """Read the sensors at low priority and without retries. Any other call to this BMC cancels the calling task
+        instead of waiting for it. Return () if the BMC is down or paused."""
         member = self._member
         if not member.is_up or self._clock.monotonic() < member.paused_until:
             return ()

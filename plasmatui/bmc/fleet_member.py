@@ -24,12 +24,13 @@ from plasmatui.trace import surprises
 log = logging.getLogger(__name__)
 
 LOGIN_REFUSED_ERRORS = frozenset({"bmc-auth", "bmc-login", "bmc-old-tls", "certificate-untrusted"})
-"""Errors after which an automatic retry would be harmful (a locked account) or useless. Only a password that has
-worked is tried again, rarely."""
+"""Error ids after which an automatic retry would be useless, or could lock the account. Only a password that has worked
+before is retried, at long intervals."""
 _UNUSABLE_BMC_ERRORS = frozenset({"rejected", "unsupported"})
 """Errors of a BMC that answers but does not support what a login needs."""
 BROKEN_BMC_ERRORS = LOGIN_REFUSED_ERRORS | {"bmc-unreachable", "bmc-session-limit", "bmc-reset"}
-"""Errors that mean that the BMC does not work, whatever the request was. A slow reading does not."""
+"""Error ids that mark the whole BMC as not working, whatever the request was. A reading that merely times out is not
+among them."""
 
 _EXPECTED_POWER_STATES = {
     PowerAction.ON: (Power.ON,),
@@ -49,9 +50,9 @@ class FleetOptions:
 
     Attributes:
         poll_interval: between two polls of a BMC, longer in large fleets. The polls of all BMCs are spread over it.
-        max_ipmi_poll_interval: the most that this grows to over IPMI: an idle session would need a keep-alive as well.
-        poll_batch_window: polls that are due within so many seconds are made at once: to wake up costs more than a
-            poll.
+        max_ipmi_poll_interval: upper limit of `poll_interval` over IPMI, where an idle session would need a keep-alive
+            as well.
+        poll_batch_window: polls that are due within this window are made together: waking up costs more than a poll.
         costly_poll_interval: between two polls if each starts a program or needs a login, which many BMCs write to
             their logs.
         fast_poll_interval: between two polls while a caller waits for a power change.
@@ -159,7 +160,8 @@ class FleetMember:
         return self.state.status is BmcStatus.UP
 
     def start(self, delay: float, phase: float) -> None:
-        """Start after `delay` seconds. Later polls are made at `phase` within each period."""
+        """Start the polling task. The first login is made after `delay` seconds. Later polls are aligned to the
+        monotonic time `phase`, which spreads the polls of all BMCs over the interval."""
         self._task = asyncio.create_task(self._run(delay, phase), name=f"bmc {self.node}")
 
     async def stop(self) -> None:
@@ -175,8 +177,8 @@ class FleetMember:
     # --- the breaker ---------------------------------------------------------------------------------------------
 
     def why_unusable(self) -> BmcError | None:
-        """Return why the BMC cannot be used now, or None if a call is worth a try. It is worth a try if the BMC has
-        only lost a session, as after its restart: only the polls pause for that."""
+        """Return the error that makes the BMC unusable now, or None if a call is worth trying. A lost session, as after
+        a BMC restart, delays only the polls and does not block other calls."""
         error = self._current_error()
         return None if error is None or error.id == "bmc-reset" else error
 
@@ -188,7 +190,7 @@ class FleetMember:
         return self._error if self._clock.monotonic() < self._retry_at else None
 
     def retry(self) -> None:
-        """Forget the failures and retry now, even if the BMC refused the login."""
+        """Reset the failure count and trigger an immediate poll, even if the BMC refused the login."""
         if not self.is_up:
             self._error = None
             self._retry_at = 0.0
@@ -199,8 +201,8 @@ class FleetMember:
         self._wakeup.set()
 
     def record_failure(self, error: BmcError, *, poll: bool = False) -> None:
-        """Record that a call, a poll or its login failed. Errors that do not mean that the BMC is broken change
-        nothing. An outage counts once."""
+        """Mark the BMC as down after a failed call, login or poll, and schedule the next attempt. Unless `poll` is set,
+        only `BROKEN_BMC_ERRORS` count. Further failures during the backoff are ignored."""
         surprises.bmc_failed(self.node, error.message)
         if self._closed or self._current_error() is not None or not (poll or error.id in BROKEN_BMC_ERRORS):
             return
@@ -224,7 +226,7 @@ class FleetMember:
         self._wakeup.set()
 
     def _retry_delay(self, error: BmcError) -> float | None:
-        """Return the seconds until the next attempt after this error, or None if only a user may start one."""
+        """Return the seconds until the next attempt after `error`, or None if there is no automatic retry."""
         if error.id == "bmc-auth" and self._password_refusals is not None:
             self._password_refusals += 1
             return relogin_delay(self._password_refusals)
@@ -235,7 +237,7 @@ class FleetMember:
         return min(pause, self._options.max_retry_delay_in_boot) if booting else pause
 
     def record_answer(self) -> None:
-        """Record that the BMC answered a call after a failure."""
+        """Mark the BMC as up again, because it answered a call after a failure."""
         if not self._closed and not self.is_up:
             self._mark_up(self._latency_ms)
 
@@ -248,7 +250,7 @@ class FleetMember:
         self._pending_power_command = _PowerCommand(by, _EXPECTED_POWER_STATES[action], self._booting_until)
 
     def forget_power_command(self) -> None:
-        """Record that the power command failed."""
+        """Discard the pending power command because it failed, so that no later power change is attributed to it."""
         self._pending_power_command = None
 
     def record_power(self, power: Power, queried_at: float) -> None:
@@ -270,12 +272,12 @@ class FleetMember:
         return order.operator
 
     def start_fast_polling(self, seconds: float) -> None:
-        """Poll fast for this many seconds."""
+        """Trigger a poll now, and keep polling at the fast interval for `seconds`."""
         self._fast_poll_until = max(self._fast_poll_until, self._clock.monotonic() + seconds)
         self._wakeup.set()
 
     async def wait_for_change(self) -> None:
-        """Wait for the next reading, or for a change in whether the BMC works."""
+        """Wait for the next power reading, or for a change of the BMC's state."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._change_waiters.add(future)
         try:
@@ -371,7 +373,7 @@ class FleetMember:
         )
 
     def _seconds_until_next_poll(self, phase: float) -> float | None:
-        """Return the seconds until the next poll, or None if only a user can start one."""
+        """Return the seconds until the next poll, or None if polling has stopped until a user requests a retry."""
         now = self._clock.monotonic()
         if now < self.paused_until:
             return self._options.poll_interval
@@ -385,7 +387,7 @@ class FleetMember:
         return period - (now - phase) % period
 
     async def _sleep(self, seconds: float | None) -> None:
-        """Sleep; `_wakeup` ends it early."""
+        """Sleep for `seconds`, or indefinitely if it is None. Return early when `_wakeup` is set."""
         timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, self._wakeup.set)
         try:
             await self._wakeup.wait()

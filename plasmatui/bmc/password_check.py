@@ -1,5 +1,6 @@
-"""Finds out, by logging in, which password a BMC has after a change. Its answer to the change proves nothing: an iDRAC
-accepts it and refuses the new password for a while, and a command that was sent twice is refused although it worked."""
+"""Finds out by trial logins whether a BMC has the old or the new password after a change. The BMC's reply to the change
+proves nothing: an iDRAC accepts it and refuses the new password for a while, and a command that was sent twice is
+refused although it worked."""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ class WhichPassword(enum.Enum):
 
 
 class ChangeReply(enum.Enum):
-    """What the BMC answered to the change. It decides only which password is tried when."""
+    """How the BMC replied to the password change. It only selects the schedule of trial logins."""
 
     ACCEPTED = enum.auto()
     REFUSED = enum.auto()
@@ -47,8 +48,8 @@ _LOGIN_SCHEDULES: Final = {
         (75, WhichPassword.NEW),
     ),
 }
-"""The seconds before each login, and its password. No minute has more than two: Supermicro's BMCs lock an account at
-the third refusal."""
+"""For each reply, the trial logins as (seconds to wait first, password). There are at most two per minute, because
+Supermicro's BMCs lock an account at the third refusal."""
 
 CHANGE_SETTLE_SECONDS: Final = 60.0
 """Seconds after which a BMC that still has the old password is not going to change it. An iDRAC needs more than 10
@@ -58,20 +59,21 @@ UNREACHABLE_TIMEOUT: Final = 300.0
 """Seconds for which a login is repeated while the BMC neither accepts nor refuses it. Some BMCs restart their web
 server."""
 UNREACHABLE_RETRY_INTERVAL: Final = 5.0
-"""Seconds between two such logins."""
+"""Seconds between login attempts while the BMC is unreachable."""
 
 MAX_CHECK_SECONDS: Final = UNREACHABLE_TIMEOUT + max(
     sum(pause for pause, _ in logins) for logins in _LOGIN_SCHEDULES.values()
 )
 
 TryLogin = Callable[[WhichPassword], Awaitable[BmcError | None]]
-"""Logs in anew, and returns why that failed."""
+"""A function that opens a new session with the given password. Returns the error if that fails, else None."""
 
 
 async def find_working_password(
     login: TryLogin, answer: ChangeReply, progress: Callable[[str], None]
 ) -> WhichPassword | BmcError:
-    """Return the password that the BMC has. If no login works, return why the last one failed."""
+    """Try the new and the old password on a schedule that avoids a lockout, and return the one that works. If neither
+    does, return the last login error."""
     now = asyncio.get_running_loop().time
     begin, away = now(), 0.0
     error: BmcError | None = None

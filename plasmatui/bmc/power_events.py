@@ -1,4 +1,5 @@
-"""Which of IPMI's events say something about a machine's power or its crash (IPMI 2.0, tables 42-2 and 42-3)."""
+"""Classifies the IPMI events that explain why a machine lost power, crashed or started (IPMI 2.0, tables 42-2 and
+42-3)."""
 
 from __future__ import annotations
 
@@ -18,7 +19,7 @@ _OVERHEATING_EVENTS: Final = {
     (0x07, 0x02),  # transition to critical
     (0x07, 0x03),  # transition to non-recoverable
 }
-"""Event types and offsets of a temperature sensor."""
+"""The (event type, offset) pairs with which a temperature sensor reports overheating."""
 
 # A power supply (type 08h) is missing on purpose. It logs a lost input or a failure also while the others carry on.
 _EVENTS_WHEN_ASSERTED: Final = {
@@ -53,7 +54,7 @@ _EVENTS_WHEN_DEASSERTED: Final = {
     (0x09, 0x03): PowerEvent.LID_CLOSED,
 }
 _BOOT_SENSOR_TYPES: Final = (0x1D, 0x1F)
-"""The sensor types "system boot initiated" and "OS boot". Each of their events shows a machine that runs."""
+"""The sensor types "system boot initiated" and "OS boot". Any of their events means that the machine has started."""
 
 
 def classify_power_event(sensor_type: int, event_type: int, offset: int, *, is_deasserted: bool) -> PowerEvent | None:

@@ -23,7 +23,7 @@ from plasmatui.text import clean_line
 from plasmatui.trace import private, traced
 
 PROGRAM_TIMEOUT: Final = 30.0
-"""Seconds for one program."""
+"""Default timeout in seconds for one run of a power program."""
 MAX_PARALLEL_PROGRAMS: Final = 16
 _MAX_OUTPUT_BYTES: Final = 64 * 1024
 _OFF_WORDS_RE: Final = re.compile(
@@ -31,7 +31,7 @@ _OFF_WORDS_RE: Final = re.compile(
 )
 _ON_WORDS_RE: Final = re.compile(r"\b(?:on|running|active|up|paused)\b", re.IGNORECASE)
 _EMPTY_HEADING_RE: Final = re.compile(r"^[^:\n]*:[ \t]*$", re.MULTILINE)
-"""A line with an empty list, as powerman prints it."""
+"""Matches a heading with no nodes after it, such as "off:" in powerman's output."""
 
 _program_slots_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = (
     weakref.WeakKeyDictionary()
@@ -39,7 +39,8 @@ _program_slots_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asy
 
 
 class ProgramPowerController:
-    """A `Controller` that runs programs. Requests that they do not support go to the BMC, if the node has one."""
+    """A `Controller` that switches the power by running the inventory's `power` commands. Other requests go to the BMC,
+    if the node has one."""
 
     def __init__(self, target: BmcTarget, commands: PowerCommands, bmc: Controller | None = None) -> None:
         self.target = target
@@ -182,9 +183,10 @@ class ProgramPowerController:
 
 
 def parse_power_state(commands: PowerCommands, code: int, output: str) -> Power:
-    """Return the power state from the output of `status`. Words defined in the inventory count first. Then the usual
-    words count; if the program failed, one must be its whole output, because an error message may contain them too.
-    Without a known word, the exit code counts, as with test(1)."""
+    """Return the power state from the exit code and output of the `status` command. The inventory's `is_on` and
+    `is_off` patterns take precedence. Otherwise look for common words such as "running"; if the command failed, the
+    word must be its whole output, because an error message may contain it too. Without any output, the exit code
+    decides, as with test(1)."""
     if commands.is_on or commands.is_off:
         on = bool(commands.is_on) and re.search(commands.is_on, output, re.MULTILINE) is not None
         off = bool(commands.is_off) and re.search(commands.is_off, output, re.MULTILINE) is not None

@@ -1,5 +1,5 @@
-"""Finds out which protocols a BMC supports if the inventory's settings do not work, to propose others. Does not log
-in."""
+"""Probes which protocols a BMC supports, to suggest other inventory settings when the configured ones fail. Does not
+log in."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def suggest_driver_settings(target: BmcTarget) -> str:
 
 
 async def suggest_console_setting(host: str) -> str:
-    """Return the setting for a console over SSH, if the BMC supports SSH, otherwise ""."""
+    """Return the inventory setting for a console over SSH if the BMC answers SSH, otherwise ""."""
     own, usual = await asyncio.gather(probe_ssh(host, _OPENBMC_CONSOLE_PORT), probe_ssh(host, DEFAULT_SSH_PORT))
     if own:
         return f"console: {{ssh: bmc, port: {_OPENBMC_CONSOLE_PORT}}}"
@@ -60,7 +60,8 @@ async def suggest_console_setting(host: str) -> str:
 
 
 async def probe_ssh(host: str, port: int) -> bool:
-    """Whether an SSH server answers. It sends data first (RFC 4253, section 4.2)."""
+    """Whether an SSH server answers on this port. Only its banner is read, which the server sends first (RFC 4253,
+    section 4.2)."""
     try:
         async with asyncio.timeout(PROBE_TIMEOUT):
             reader, writer = await asyncio.open_connection(host, port)
@@ -141,7 +142,7 @@ def _parse_json_object(body: bytes) -> Mapping[str, object]:
 
 
 async def probe_ipmi(host: str, port: int) -> bool:
-    """Whether IPMI answers."""
+    """Whether an IPMI service answers on this UDP port. The probe needs no login."""
     with Record("ipmi", host, f"Get Channel Authentication Capabilities, to UDP port {port}", Keep.ALL) as record:
         answer = await _udp_exchange(host, port, _IPMI_PROBE_PACKET)
         record.answered(None, answer)

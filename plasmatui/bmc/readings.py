@@ -1,4 +1,4 @@
-"""Helpers for the readings of all drivers."""
+"""Helpers that all drivers use to build their lists of sensor readings."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ _ABSENT_HEALTH = "absent"
 
 
 def number_duplicate_names(readings: Iterable[SensorReading]) -> tuple[SensorReading, ...]:
-    """Return the readings, and number those with the same name and kind, so that users can see which one is critical.
-    Empty bays are counted and then dropped, so that no power supply takes the name of one that was pulled."""
+    """Append a number to readings with the same name and kind, so that users can tell them apart. Empty bays are
+    numbered too and then dropped, so that removing a power supply does not renumber the others."""
     found = tuple(readings)
     total = Counter((one.name, one.kind) for one in found)
     count: Counter[tuple[str, str]] = Counter()
@@ -29,10 +29,11 @@ def number_duplicate_names(readings: Iterable[SensorReading]) -> tuple[SensorRea
 
 
 def empty_bay_reading(name: str, kind: str) -> SensorReading:
-    """Return the entry of an absent part, for `number_duplicate_names`."""
+    """Return a placeholder reading for an absent part. `number_duplicate_names` counts it and then drops it."""
     return SensorReading(name, kind, None, "", _ABSENT_HEALTH, present=False)
 
 
 def unreadable_sensor(name: str, why: str, *, single: bool = False) -> SensorReading:
-    """Return the entry for a `single` sensor, or a group of them, that exists and could not be read."""
+    """Return a placeholder reading for sensors that could not be read, with the reason `why`. Set `single` if `name` is
+    one sensor rather than a group."""
     return SensorReading(name, UNREADABLE, None, "", "unknown", (why,), present=True if single else None)

@@ -1,7 +1,7 @@
-"""How long a BMC may take, and what is tried again: the same for all drivers.
+"""The timeouts and retry rules that all BMC drivers share.
 
 A driver makes one attempt and says by its error what is known. After a `temporary` error nothing was done, so anything
-may be repeated. After a `is_answer_lost` answer, only what cannot act twice is.
+may be repeated. After an `is_answer_lost` error, only idempotent requests are repeated.
 """
 
 from __future__ import annotations
@@ -22,13 +22,14 @@ FIRST_RETRY_DELAY, MAX_RETRY_DELAY = 1.0, 4.0
 HTTP_TIMEOUT: Final = 60.0
 """Seconds for one Redfish answer unless the inventory sets `timeout`, as in sushy."""
 _ATTEMPT_OVERHEAD_SECONDS: Final = 30.0
-"""Seconds for what an attempt needs besides its slowest answer: a login, and reading the resource to change."""
+"""Seconds that an attempt may take in addition to its slowest request, for a login and for reading the resource to
+change."""
 MAX_CALL_SECONDS: Final = RETRY_TIMEOUT + LONGEST_BMC_TIMEOUT + _ATTEMPT_OVERHEAD_SECONDS
-"""Seconds after which every call has ended by itself, with all its retries."""
+"""Upper bound in seconds for any BMC call, including all its retries."""
 
 RELOGIN_DELAYS: Final = (90.0, 600.0, 3600.0)
-"""Seconds until a password that has worked is tried again after each refusal: iLOs and iDRACs refuse right ones now
-and then. That makes four refused logins at most, too few and too far apart for the usual lockout rules."""
+"""Seconds to wait before retrying a previously working password, after its first, second and third refusal. iLOs and
+iDRACs sometimes refuse correct passwords. Four refused logins this far apart do not trigger the usual lockout rules."""
 
 _TARGET_POWER_BY_ACTION: Final = {PowerAction.ON: Power.ON, PowerAction.OFF: Power.OFF, PowerAction.SOFT: Power.OFF}
 _IDEMPOTENT_ACTIONS: Final = (PowerAction.ON, PowerAction.OFF)
@@ -41,12 +42,13 @@ class PowerSwitch(Protocol):
 
 
 def attempt_timeout(target: BmcTarget) -> float:
-    """Return the seconds for one attempt of a call that needs a few requests."""
+    """Return the timeout in seconds for one attempt of a call that consists of a few requests."""
     return (target.timeout or HTTP_TIMEOUT) + _ATTEMPT_OVERHEAD_SECONDS
 
 
 def relogin_delay(refusals: int) -> float | None:
-    """Return the seconds until a password that has worked is tried again, or None if only a user may try it."""
+    """Return the seconds to wait before retrying a previously working password after `refusals` refusals, or None to
+    stop retrying automatically."""
     return RELOGIN_DELAYS[refusals - 1] if refusals <= len(RELOGIN_DELAYS) else None
 
 
@@ -62,7 +64,7 @@ class _RetryBudget:
         """Wait before the next attempt.
 
         Raises:
-            BmcError: there is no time for one: `error`, with what was tried and `state`. It is no longer temporary.
+            BmcError: the time is used up. It is a non-temporary copy of `error`, with the attempt count and `state`.
         """
         pause = max(self._next_delay, error.retry_after)
         if self._loop.time() + pause > self._deadline:
@@ -76,7 +78,7 @@ class _RetryBudget:
 
 
 async def retry_while_busy(call: Callable[[], Awaitable[T]], timeout: float = RETRY_TIMEOUT) -> T:
-    """Make a call, and repeat it while the BMC answers "not now"."""
+    """Return the result of `call`, retrying for up to `timeout` seconds while the BMC reports a temporary error."""
     attempts = _RetryBudget(timeout)
     while True:
         try:
@@ -88,11 +90,10 @@ async def retry_while_busy(call: Callable[[], Awaitable[T]], timeout: float = RE
 
 
 async def change_setting(switch: PowerSwitch, change: Callable[[], Awaitable[T]]) -> T:
-    """Make a change that may be made twice, such as a boot override. It is also repeated if its answer was lost.
+    """Run an idempotent `change`, such as setting a boot override. Retry it if the BMC is busy or its answer was lost.
 
     Raises:
-        InPostError: at once, because POST takes minutes. Not if the machine is off: the BMC notices that a moment
-            later.
+        InPostError: raised at once, because POST takes minutes. If the machine is off, the change is retried instead.
     """
     attempts = _RetryBudget()
     while True:
@@ -109,7 +110,8 @@ async def change_setting(switch: PowerSwitch, change: Callable[[], Awaitable[T]]
 
 
 async def send_power_command(switch: PowerSwitch, action: PowerAction) -> str:
-    """Send a power command. Before it is sent again, the power is read: the command may have taken effect meanwhile.
+    """Send a power command, and retry it after a temporary failure. Before each retry, read the power state, because
+    the command may have taken effect meanwhile.
 
     A cycle, a reset or a soft shutdown whose answer was lost is never repeated.
 

@@ -32,7 +32,7 @@ class ShortSessionController:
 
     @asynccontextmanager
     async def _use_session(self, seconds: float = IDLE_TIMEOUT) -> AsyncIterator[Controller]:
-        """Return the controller. Keep its session for at least `seconds` after this use."""
+        """Yield the wrapped controller, and keep its session open for at least `seconds` after the block ends."""
         self._active_uses += 1
         try:
             if self._logout_task is not None:  # a request would fail while its session is closing
@@ -43,7 +43,7 @@ class ShortSessionController:
             self._end_use()
 
     def _end_use(self) -> None:
-        """Mark a use as finished."""
+        """Count one use of the session as finished, and schedule the logout if it was the last."""
         self._active_uses -= 1
         if self._logout_timer is not None:
             self._logout_timer.cancel()
@@ -152,7 +152,7 @@ class ShortSessionController:
 
 
 class _TrackedConsole:
-    """An open console that reports its end once."""
+    """Wraps a console, and calls `on_end` once when it is closed or goes down."""
 
     console: Console
 

@@ -22,7 +22,8 @@ hash to a server with a wrong certificate."""
 
 
 class TwoDriverController:
-    """A `Controller`. Each login starts with the first driver. The one that succeeds is used until the next login."""
+    """A `Controller` with a fallback driver. Each login tries the first driver, then the second. The one that succeeds
+    is used until the next login."""
 
     def __init__(self, target: BmcTarget, make: Callable[[BmcTarget], Controller]) -> None:
         self.target = target
@@ -66,8 +67,8 @@ class TwoDriverController:
             return self._active_driver
 
     async def _call_with_fallback(self, call: Callable[[Controller], Awaitable[T]]) -> T:
-        """Return the answer of the current driver, or of the other one if the request is not supported. Nothing has
-        happened then."""
+        """Run `call` on the active driver, or on the other one if the first reports "unsupported". That error
+        guarantees that nothing was done."""
         serving = await self._connected_driver()
         try:
             return await call(serving)

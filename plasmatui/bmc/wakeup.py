@@ -1,4 +1,4 @@
-"""An event for one waiting task."""
+"""A lightweight replacement for `asyncio.Event` that supports only one waiting task."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import asyncio
 
 
 class WakeupEvent:
-    """An `asyncio.Event` that one task waits for. It needs a tenth of the memory: a fleet has thousands."""
+    """Like `asyncio.Event`, but for a single waiting task. It needs a tenth of the memory, which matters because a
+    fleet has thousands."""
 
     __slots__ = ("_future", "_is_set")
 
@@ -23,7 +24,7 @@ class WakeupEvent:
         self._is_set = False
 
     async def wait(self) -> None:
-        """Return when it is set."""
+        """Wait until the event is set."""
         if self._is_set:
             return
         self._future = asyncio.get_running_loop().create_future()

@@ -1,4 +1,4 @@
-"""Whether each node restarts automatically after a panic, a hang and a power cut: yes, no, or unknown."""
+"""Checks whether each node would restart automatically after a kernel panic, a hang or a power cut."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from plasmatui.remote.self_restart import SelfRestartSettings, Watchdog, read_se
 from plasmatui.storage.unlocking import UnlockMethod, read_unlock_method
 
 SUGGESTED_WATCHDOG_TIMEOUT: Final = 300
-"""Seconds, as in a generated flake. Projects that began with less have raised theirs to this, after resets of busy
-machines."""
+"""Watchdog timeout in seconds to suggest, the same as in a generated flake. Other projects raised theirs to this value
+after shorter ones reset busy machines."""
 
 LUKS_LAYOUT_DEVICES: Final = {"/dev/mapper/crypted": False}
-"""The device of the layout luks, which has no key file."""
+"""The encrypted device that the `luks` disk layout opens in the initrd. False means that it has no key file."""
 
 
 class WillRestart(StrEnum):
@@ -39,7 +39,7 @@ class WillRestart(StrEnum):
 
 @dataclass(frozen=True)
 class RestartVerdict:
-    """The verdict on one thing that a node needs in order to restart automatically."""
+    """Whether one precondition for an automatic restart is met, with the reason and the fix if it is not."""
 
     answer: WillRestart
     reason: str = ""
@@ -48,7 +48,7 @@ class RestartVerdict:
 
 @dataclass(frozen=True)
 class RestartFacts:
-    """What a running node has reported."""
+    """The settings of a running node that decide whether it restarts automatically."""
 
     kernel_settings: SelfRestartSettings
     disk_unlocking: UnlockMethod
@@ -179,7 +179,8 @@ async def _restore_policy_verdict(context: CheckContext, node: str) -> RestartVe
 
 
 async def _read_restart_facts(context: CheckContext, node: str) -> RestartFacts | None:
-    """Return what a node reports, or None if no installed system answers. `ssh-login` says why."""
+    """Read the node's panic, watchdog and disk unlock settings over SSH. Return None if no installed system answers;
+    the `ssh-login` check reports why."""
 
     async def read() -> RestartFacts | None:
         inventory = context.inventory
@@ -199,7 +200,8 @@ async def _read_restart_facts(context: CheckContext, node: str) -> RestartFacts 
 
 
 def summarize_verdicts(verdicts: Mapping[str, Sequence[RestartVerdict]]) -> CheckResult:
-    """Give each node the worst of its answers, and name equal nodes together. No answer fails the check."""
+    """Combine the verdicts into one check result. Each node gets its worst verdict, and nodes with the same text are
+    grouped. The result is at worst a warning."""
     if all(_UNREADABLE_VERDICT in each for each in verdicts.values()) and WillRestart.NO not in map(
         _worst_answer, verdicts.values()
     ):

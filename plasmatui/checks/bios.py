@@ -18,12 +18,13 @@ _OFF_VALUES: Final = frozenset({"disabled", "disable", "false", "off", "onnoconr
 MIN_HARDWARE_BY_PROFILE: Final = {"control-plane": (8, 32), "worker": (16, 64), "all-in-one": (16, 64)}
 """Cores and GiB of memory that PlasmaCloud's profiles need."""
 _MIN_REPORTED_MEMORY_FRACTION: Final = 0.95
-"""Share of its memory that a machine reports at least: firmware keeps some."""
+"""The fraction of the required memory that a machine must report. It is below 1, because the firmware reserves some."""
 
 
 @dataclass(frozen=True)
 class RequiredFeature:
-    """A BIOS feature that must be on. It is on if any setting with one of these names is."""
+    """A BIOS feature that must be enabled. It counts as enabled if any setting that matches `setting_name_pattern` is
+    on."""
 
     description: str
     setting_name_pattern: str
@@ -69,7 +70,8 @@ def _no_settings_result(bios: Bios) -> CheckResult:
 
 
 def installation_problems(bios: Bios, firmware: str) -> list[str]:
-    """Return what stands in the way of an installation. `firmware`: the mode that the inventory names, or ""."""
+    """Return a message for each BIOS setting that would hinder an installation. `firmware` is the boot mode that the
+    inventory names, or ""."""
     found = [problem for need in REQUIRED_FEATURES if (problem := need.problem(bios))]
     if same_value(bios.settings.get(SECURE_BOOT), "Enabled"):
         found.append("Secure Boot is on, and refuses iPXE and NixOS unless you sign them")

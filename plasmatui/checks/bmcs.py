@@ -24,7 +24,7 @@ _FIRST_ANSWER_TIMEOUT = 15.0
 """Seconds to wait for BMCs that the engine has not queried yet."""
 _STATE_POLL_INTERVAL = 0.2
 _FINDINGS_FOR_OTHER_DRIVER = frozenset({"bmc-unreachable", "bmc-unusable", "bmc-old-tls"})
-"""Findings that another driver or protocol for the BMC may solve."""
+"""Ids of the BMC problems that switching to another driver or protocol may fix."""
 
 
 def _nodes_with_bmc(context: CheckContext) -> tuple[str, ...]:
@@ -32,7 +32,8 @@ def _nodes_with_bmc(context: CheckContext) -> tuple[str, ...]:
 
 
 async def _wait_for_bmc_state(context: CheckContext, node: str) -> None:
-    """Wait until the engine knows a BMC's state: it may have just started."""
+    """Wait until the first connection attempt to the node's BMC has finished, since the engine may have just started.
+    Raises `TimeoutError`."""
     async with asyncio.timeout(_FIRST_ANSWER_TIMEOUT):
         while context.node_states[node].bmc.status in (BmcStatus.UNKNOWN, BmcStatus.CONNECTING):  # noqa: ASYNC110
             await asyncio.sleep(_STATE_POLL_INTERVAL)  # poll: states are plain values without events
@@ -70,7 +71,8 @@ async def check_reachable(context: CheckContext) -> CheckResult:
 
 
 async def check_credentials(context: CheckContext) -> CheckResult:
-    """Compare the logins with vendors' defaults. Passwords are never stored or printed. Each reference is read once."""
+    """Check that each BMC's password is available and is not a vendor default. Passwords are never stored or printed,
+    and each secret is read once."""
     read: dict[int, str | SecretError] = {}
     found: dict[str, CheckResult] = {}
     for name, entry in context.inventory.bmcs.items():
@@ -95,7 +97,8 @@ async def check_credentials(context: CheckContext) -> CheckResult:
 
 
 async def query_bmc(context: CheckContext, node: str, what: str) -> NodeAnswer | CheckResult:
-    """Return the BMC's answer. Without one the result is unknown; `bmc-reachable` reports the reason."""
+    """Query the node's BMC for `what`, once per checklist run. If it does not answer, return an "unknown" `CheckResult`
+    instead; the `bmc-reachable` check reports why."""
 
     async def ask() -> NodeAnswer | CheckResult:
         try:

@@ -20,18 +20,19 @@ from plasmatui.model.pxe import PxeService
 from plasmatui.text import clean_line
 
 SERVICE_CHECK_TIMEOUT: Final = 8.0
-"""Seconds for one service."""
+"""Timeout in seconds for checking one service."""
 SYSTEMCTL_TIMEOUT: Final = 3.0
 TFTP_TIMEOUT: Final = 4.0
 MAX_LOG_AGE: Final = 3600.0
-"""Seconds within which a log line shows that the server is running."""
+"""Maximum age in seconds of a log line that still counts as evidence that the server is running."""
 
 _SYSTEMD_RUNTIME_DIR: Final = Path("/run/systemd/system")
 """This directory exists if systemd runs: sd_booted(3)."""
 
 
 async def check_services(context: CheckContext) -> tuple[PxeService, ...]:
-    """Return all services in the inventory, in the order in which a boot needs them."""
+    """Check each network boot service that the inventory uses, and return their states in the order in which a boot
+    needs them."""
     pxe = context.inventory.pxe
     if pxe.server is None and not pxe.builtin:
         return ()
@@ -96,7 +97,8 @@ def parse_unit_states(units: tuple[str, ...], text: str) -> dict[str, str]:
 
 
 def _result_from_log(context: CheckContext, name: str) -> CheckResult:
-    """Return what a service's log shows."""
+    """Rate the service `name` by the age of its last log line. The result is "skipped" if no log is configured for
+    it."""
     kind = "http" if name == "boot-service" else name
     sources = [source for source in context.log_sources.values() if source.kind == kind]
     if not sources:
@@ -114,7 +116,8 @@ def _result_from_log(context: CheckContext, name: str) -> CheckResult:
 
 
 def _combine_sources(found: CheckResult, unit: str, state: str, from_log: CheckResult) -> CheckResult:
-    """Combine the three sources: a failed unit counts most, then the answer, and without either the log."""
+    """Merge a service's probe result `found`, its systemd unit `state` and its log result. A failed unit takes
+    precedence, then the probe. The log decides only if the probe was skipped."""
     reasons = [found.reason] if found.reason and found.state is not SKIPPED else []
     if state:
         reasons.append(f"unit {unit} is {state}")

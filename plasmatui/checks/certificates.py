@@ -22,7 +22,8 @@ _NO_TLS_NODE_REASON = "no node with TLS services is on"
 
 
 async def fetch_certificate(context: CheckContext, node: str, service: Service) -> tuple[Certificate | None, str, bool]:
-    """Return a service's certificate, why it is missing or not trusted, and whether the service answered at all."""
+    """Fetch a service's TLS certificate. Return (certificate or None, the reason why it is missing or untrusted,
+    whether the service answered)."""
     clients = context.cluster()
     assert service.health_port is not None
     route = await clients.endpoint(node, service.name, service.health_port).find_route()
@@ -80,7 +81,7 @@ async def _fetch_all_once(context: CheckContext) -> dict[tuple[str, Service], tu
 
 
 async def describe_live_certificates(context: CheckContext, nodes: tuple[str, ...]) -> tuple[CertificateSeen, ...]:
-    """Return in words every certificate that the nodes' services present."""
+    """Fetch the certificate of every TLS service on `nodes`, and return a summary of each."""
     found = []
     for (node, service), (certificate, problem, _) in (await _fetch_all(context, nodes)).items():
         found.append(describe_certificate(f"{node} {service.name}:{service.health_port}", node, certificate, problem))
@@ -97,7 +98,7 @@ def describe_certificate(place: str, node: str, certificate: Certificate | None,
 
 
 def _combine_service_results(found: dict[str, list[tuple[str, CheckResult]]], ok_message: str) -> CheckResult:
-    """Combine the findings of all nodes. The reason of a node lists its services with problems."""
+    """Combine the per-service results of all nodes into one. A node's reason lists its services that have problems."""
     texts = {}
     for node, each in found.items():
         wrong = [(name, one) for name, one in each if one.state is not OK]
@@ -143,7 +144,7 @@ async def check_expiry(context: CheckContext) -> CheckResult:
 
 
 def check_validity_period(certificate: Certificate, now: float, fix: str) -> CheckResult:
-    """Check when a certificate expires."""
+    """Fail if the certificate has expired or is not valid yet, and warn if it expires soon."""
     left = certificate.days_left(now)
     if certificate.end <= now:
         return CheckResult(FAILED, f"it expired {-left} days ago", fix)

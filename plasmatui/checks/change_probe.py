@@ -1,6 +1,6 @@
 """The change probe: an unprivileged shell loop that prints failed units, mounts, arrays and free space on each change.
 
-Its output only decides when the node is read again, and never what is wrong with it.
+Its output only triggers a new health reading of the node. The diagnosis always comes from that reading.
 """
 
 from __future__ import annotations
@@ -21,16 +21,18 @@ PROBE_LIFETIME: Final = 900
 reading starts a new one before then."""
 
 MAX_SECTION_BYTES: Final = 1 << 20
-"""Bytes of one section."""
+"""Maximum size in bytes of one section of the probe's output."""
 
 MAX_RESTARTING_UNITS: Final = 1024
-"""Units whose restarts are remembered."""
+"""Maximum number of units whose last restart is remembered."""
 
 PROBE_ARGV: Final = ("sh", "-s", "plasmatui-probe")
-"""The script comes on standard input. As an argument, its words and mount points would match anybody's `pgrep -f`."""
+"""The command that starts the probe. The script is sent on standard input, because as an argument its words and mount
+points would match anybody's `pgrep -f`."""
 
 ACTIVITY_SECTION_SUFFIX: Final = b"\nactivity"
-"""The end of the section with CPU and memory. It comes in every round, and is no change."""
+"""Marks the output section with CPU and memory figures. That section is printed in every round, so it does not signal a
+change."""
 
 _NO_ANSWER: Final = "no-answer"
 
@@ -83,7 +85,8 @@ probe() {{
 _SKIPPED_LINES_PATTERN: Final = (
     "^([^ ]+ ){4}/(dev|proc|sys|run|snap)/| - (overlay|nsfs) |/kubelet/(pods|plugins)/|finish=|bitmap:|^0$"
 )
-"""Lines that are not worth sending: containers' mounts, the progress of md, and an ext4 without errors."""
+"""Matches the lines that the probe filters out on the node: containers' mounts, md resync progress, and ext4 without
+errors."""
 
 _MOUNTINFO_LINE_PREFIX: Final = "/proc/self/mountinfo:"
 _DISK_STATE_LINE_RE: Final = re.compile(r"/proc/mdstat:(?:md|.*\[[U_]+\])|/proc/spl/|/sys/fs/")
@@ -91,14 +94,15 @@ _FREE_SPACE_LINE_RE: Final = re.compile(r"^(\d{1,20}) (-?\d{1,20}) (\d{1,20}) (\
 
 
 def probe_script(interval: float, paths: Iterable[str]) -> bytes:
-    """Return the input of `PROBE_ARGV`. `paths`: the mount points whose free space is read."""
+    """Return the shell script to send to `PROBE_ARGV`. It runs every `interval` seconds, and reads the free space of
+    the mount points in `paths`."""
     call = shlex.join(("probe", f"{interval:g}", str(int(PROBE_LIFETIME / interval)), _SKIPPED_LINES_PATTERN, *paths))
     return f"{_SHELL_FUNCTIONS}{call}; exit\n".encode()
 
 
 class _RestartDetector:
-    """Notices when a unit begins to restart. Only a reading can tell a crash from the end of a runner's job, so further
-    restarts are no change until the unit has run for `STABLE_RUN_SECONDS` seconds."""
+    """Detects when a unit begins to restart. Only a full reading can tell a crash from the normal end of a runner's
+    job, so further restarts are not reported until the unit has run for `STABLE_RUN_SECONDS` seconds."""
 
     def __init__(self) -> None:
         self._waiting_to_restart: set[str] = set()
@@ -106,7 +110,8 @@ class _RestartDetector:
         self._last_waited_at: dict[str, float] = {}  # monotonic seconds
 
     def update(self, waiting: set[str]) -> bool:
-        """Take the units that wait for their restart. Return whether a first wait has begun or ended."""
+        """Record which units are now `waiting` for an automatic restart. Return whether any unit has begun or finished
+        the first wait of a series of restarts."""
         now = time.monotonic()
         # The probe prints nothing while nothing changes.
         self._last_waited_at |= dict.fromkeys(self._waiting_to_restart, now)
@@ -119,7 +124,8 @@ class _RestartDetector:
 
 
 class ProbeSnapshot:
-    """What the probes of one node have printed last, without the details that no finding depends on."""
+    """The latest change probe output of one node, reduced to the values that findings depend on. Used to detect
+    changes."""
 
     def __init__(self) -> None:
         self._failed_units: set[str] | None = None
@@ -127,8 +133,8 @@ class ProbeSnapshot:
         self._value_by_subject: dict[str, object] = {}
 
     def update(self, section: bytes, ignored_units: Collection[str]) -> set[str]:
-        """Take a section, whose last line is its name. Return what has changed: the names of failed or recovered units,
-        "restarts", "systemctl", "mounts", "disks", "space" or "access"."""
+        """Store one section of probe output, whose last line is its name. Return the subjects that changed: names of
+        failed or recovered units, "restarts", "systemctl", "mounts", "disks", "space" or "access"."""
         text, _, name = section.decode(errors="replace").rpartition("\n")
         lines = text.split("\n")
         if name == "units" and text == _NO_ANSWER:
@@ -150,8 +156,9 @@ class ProbeSnapshot:
         return changed
 
     def _update_units(self, lines: Iterable[str], ignored: Collection[str]) -> set[str]:
-        """Return what has changed about the units. A failed unit that is started again has only recovered once it is no
-        longer activating."""
+        """Update the failed units from systemctl's `lines`. Return the units that failed or recovered, plus "restarts"
+        if automatic restarts changed. A failed unit that is started again counts as recovered only once it is no longer
+        activating."""
         before = self._failed_units
         self._failed_units = set()
         waiting = set()

@@ -33,7 +33,7 @@ from plasmatui.text import clean_line
 log = logging.getLogger(__name__)
 
 DEFAULT_CHECK_TIMEOUT: Final = 90.0
-"""Seconds for one check. The queries in it have their own, shorter timeouts."""
+"""Timeout in seconds for one check. The queries in it have their own, shorter timeouts."""
 TIMEOUT_BY_CHECK: Final = {"flake-nodes": host.FLAKE_EVAL_TIMEOUT + 5.0, "node-health": 300.0, "node-watched": 300.0}
 MAX_PARALLEL_CHECKS: Final = 16
 
@@ -108,8 +108,8 @@ CHECK_FUNCTIONS: Final[dict[str, Callable[[CheckContext], Awaitable[CheckResult]
 async def run_checklist(
     context: CheckContext, only: Collection[str], report: Callable[[CheckAnswer], Awaitable[None]]
 ) -> None:
-    """Run the checks (all if `only` is empty) and report each answer. An error in one check does not affect the
-    others."""
+    """Run the checks whose ids are in `only`, or all default checks if it is empty, and pass each result to `report`.
+    An error in one check does not affect the others."""
     gate = asyncio.Semaphore(MAX_PARALLEL_CHECKS)
 
     async def one(check: Check) -> None:

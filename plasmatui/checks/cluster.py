@@ -1,4 +1,5 @@
-"""Compares raft groups and services with the inventory."""
+"""Checks the running cluster against the inventory: raft members, quorum, service health, the firewall and the IAM
+login."""
 
 from __future__ import annotations
 
@@ -40,7 +41,7 @@ async def _read_raft_groups(context: CheckContext) -> dict[str, object]:
 
 
 def _why_no_cluster(context: CheckContext) -> str:
-    """Return why there is no cluster to check yet, or ""."""
+    """Return the reason for skipping the raft checks if no voter is running, else ""."""
     voting = {node.name for node in context.nodes if node.voter}
     return "" if voting & set(context.running_nodes) else "no voter is on"
 

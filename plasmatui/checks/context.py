@@ -1,4 +1,5 @@
-"""Shares queries between checks, so that each is made once per run."""
+"""The context that every check receives: access to the inventory and the nodes, and a cache so that each query is made
+once per run."""
 
 from __future__ import annotations
 
@@ -31,7 +32,7 @@ _IN_SERVICE_LIFECYCLES = frozenset(
 
 @dataclass
 class CheckContext:
-    """One run's access to nodes and servers.
+    """Gives the checks of one checklist run access to the nodes and servers, and caches their queries.
 
     Attributes:
         node_states: the known state of each node.
@@ -70,13 +71,13 @@ class CheckContext:
         return result
 
     async def close(self) -> None:
-        """Cancel work that nobody waits for any more."""
+        """Cancel the `run_once` tasks that are still running. Called at the end of the checklist run."""
         for task in self._task_by_key.values():
             task.cancel()
         await asyncio.gather(*self._task_by_key.values(), return_exceptions=True)
 
     async def run_for_each(self, names: tuple[str, ...], work: Callable[[str], Awaitable[T]]) -> dict[str, T]:
-        """Run `work` for every name, with a limited number at the same time."""
+        """Run `work` for each name, at most `MAX_PARALLEL_NODES` at a time, and return the results by name."""
         gate = asyncio.Semaphore(MAX_PARALLEL_NODES)
 
         async def one(name: str) -> T:
@@ -91,8 +92,8 @@ class CheckContext:
 
     @property
     def running_nodes(self) -> tuple[str, ...]:
-        """The nodes whose system should answer: those that are neither known to be off, nor wait in an installer. The
-        power of a node without a BMC is never known."""
+        """The nodes whose installed system should be reachable: all except those known to be off or waiting in an
+        installer. A node without a BMC is never known to be off."""
         return tuple(node.name for node in self.nodes if self.is_running(node.name))
 
     def is_installed(self, node: str) -> bool:
@@ -105,7 +106,8 @@ class CheckContext:
         return state is not None and state.lifecycle in _IN_SERVICE_LIFECYCLES
 
     def is_running(self, node: str) -> bool:
-        """Whether the node is among those of `running_nodes`."""
+        """Whether the node's installed system should be reachable: it is not known to be off or waiting in an
+        installer."""
         state = self.node_states.get(node)
         if state is None or state.power.value is Power.OFF:
             return False

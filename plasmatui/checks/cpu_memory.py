@@ -12,7 +12,8 @@ from typing import Final
 ARC_STATS_PATH: Final = "/proc/spl/kstat/zfs/arcstats"
 
 _CPU_LINE_RE: Final = re.compile(r"^cpu +((?:\d{1,20} ){7}\d{1,20})\b", re.MULTILINE | re.ASCII)
-"""user, nice, system, idle, iowait, irq, softirq and steal. The guests' times that follow are part of the first two."""
+"""Matches the first eight counters of /proc/stat's `cpu` line: user, nice, system, idle, iowait, irq, softirq and
+steal. The guest times that follow are already included in the first two."""
 
 _FREE_OUTPUT_RE: Final = re.compile(r"^Mem: +(\d{1,15})(?: +\d+){4} +(\d{1,15})$", re.MULTILINE | re.ASCII)
 _MEMINFO_RE: Final = re.compile(r"^MemTotal: +(\d{1,15}) kB\nMemAvailable: +(\d{1,15}) kB$", re.MULTILINE | re.ASCII)
@@ -21,7 +22,7 @@ _ARC_STAT_RE: Final = re.compile(r"^(size|c_min) +4 +(\d{1,20})$", re.MULTILINE 
 
 @dataclass(frozen=True)
 class CpuTimes:
-    """The ticks of all processors since the boot."""
+    """The busy and total clock ticks of all CPUs since boot."""
 
     busy_ticks: int
     total_ticks: int
@@ -37,7 +38,7 @@ class CpuTimes:
 
 @dataclass(frozen=True)
 class MemoryUsage:
-    """A node's memory, in bytes. `available` includes the caches that give way to programs."""
+    """A node's memory, in bytes. `available` includes reclaimable caches."""
 
     total: int
     available: int
@@ -57,8 +58,8 @@ def parse_cpu_times(text: str) -> CpuTimes | None:
 
 
 def parse_memory(text: str) -> MemoryUsage | None:
-    """Return total and available memory. Linux counts ZFS's cache as used, although it shrinks to `c_min` when programs
-    need the memory."""
+    """Return the total and available memory, or None if `text` lacks them. ZFS's ARC above `c_min` is added to the
+    available memory: Linux counts it as used, but it shrinks on demand."""
     found = _FREE_OUTPUT_RE.search(text) or _MEMINFO_RE.search(text)
     if found is None or not int(found[1]):
         return None

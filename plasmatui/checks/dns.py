@@ -12,7 +12,8 @@ _DNS_SERVICE = "flashdns"
 
 
 def dns_servers(context: CheckContext) -> tuple[tuple[str, int], ...]:
-    """Return the networks' DNS servers. If none is configured, return the running nodes that host the cluster's own."""
+    """Return the address and port of each DNS server in the inventory's networks. If there is none, use the running
+    nodes that host the cluster's own DNS service."""
     inventory = context.inventory
     named = [str(each) for network in inventory.networks.values() for each in network.dns]
     if named:

@@ -1,4 +1,4 @@
-"""A node's local file systems: which ones should take writes, and whether they do.
+"""Finds a node's local file systems that should be writable, and detects those that are full, read-only or failing.
 
 Formats: proc_pid_mountinfo(5), df(1) of GNU coreutils.
 """
@@ -28,15 +28,17 @@ EXT4_ERRORS_ARGV: Final = (
     "-c",
     "grep -sH . /sys/fs/ext4/*/last_error_time /proc/partitions; grep btime /proc/stat",
 )
-"""From Linux 6.12 to 6.14, nothing in the mount's options shows that an error has made ext4 read-only (commits
-d3476f3dad4a and 6b76715d5e41). So the time of its last error is read, too."""
+"""The command that prints the time of each ext4's last error, the partitions and the boot time. From Linux 6.12 to
+6.14, the mount options do not show that an error has made ext4 read-only (commits d3476f3dad4a and 6b76715d5e41)."""
 
 MAX_FILE_SYSTEMS: Final = 256
-"""The number whose free space is read. All queries of a reading must fit into one argument of 128 KiB."""
+"""Maximum number of file systems whose free space is read. All queries of a reading must fit into one argument of 128
+KiB."""
 
 _SYSTEM_PATHS: Final = ("/", "/nix/store", "/var/lib")
 _MD_MAJOR: Final = "9"
-"""The mount table may name an array by a link, such as /dev/md/root."""
+"""The major device number of md arrays. They are recognised by it, because the mount table may name an array by a link
+such as /dev/md/root."""
 
 _BOOT_PATHS: Final = ("/", "/nix/store", "/boot")
 _READ_ONLY_IMAGE_TYPES: Final = frozenset(("squashfs", "erofs", "iso9660", "udf", "cramfs"))
@@ -44,7 +46,8 @@ _IGNORED_MOUNT_RE: Final = re.compile(
     r"/(?:dev|proc|sys|run|snap)/|.*/\.(?:zfs|snapshots)/|.*/kubelet/(?:pods|plugins)/"
     r"|/var/lib/(?:docker|containers/storage|containerd|lxc|lxd|incus|machines|nixos-containers)/"
 )
-"""Mounts of containers, snapshots and removable media. A disk that is mounted at such a folder itself does count."""
+"""Matches the mount points that are not monitored: those of containers, snapshots and removable media. A disk mounted
+directly at a folder such as /var/lib/docker is still monitored."""
 
 _PARTITION_LINE_RE: Final = re.compile(r"^/proc/partitions: *(\d+) +(\d+) +\d+ (\S+)$", re.MULTILINE)
 _DF_ROW_RE: Final = re.compile(r"^ *(\d{1,20}) +(-?\d{1,20}) +(\d{1,20}|-) +(\d{1,20}|-)$", re.MULTILINE)
@@ -52,8 +55,8 @@ _DF_ROW_RE: Final = re.compile(r"^ *(\d{1,20}) +(-?\d{1,20}) +(\d{1,20}|-) +(\d{
 
 @dataclass(frozen=True)
 class Mount:
-    """A mount. `device`: major and minor number. `root`: the folder of the file system that is mounted.
-    `writable` is said of the mount, and `options` of the file system."""
+    """One line of mountinfo. `device` is "major:minor", and `root` is the folder of the file system that is mounted.
+    `writable` is the mount's own rw flag, whereas `options` are those of the file system."""
 
     device: str
     root: str
@@ -69,7 +72,8 @@ class Mount:
 
     @property
     def pool_or_device(self) -> str:
-        """Its ZFS pool, or else its device number. File systems of one pool hang at the same time."""
+        """The mount's ZFS pool, or else its device number. Used for grouping, because the file systems of one pool hang
+        together."""
         return self.source.partition("/")[0] if self.fs_type == "zfs" else self.device
 
     @property
@@ -113,7 +117,7 @@ class MountTable:
 
 
 def parse_mounts(output: str) -> MountTable:
-    """Read the output of `MOUNTS_ARGV`."""
+    """Parse the output of `MOUNTS_ARGV`, and select the file systems to monitor."""
     visible = {}
     automounts = set()
     for device, root, escaped, own, kind, source, options in MOUNT_LINE_RE.findall(output):
@@ -158,9 +162,9 @@ def _is_local(mount: Mount) -> bool:
 
 
 def _mount_meant_for_writes(mounts: Sequence[Mount]) -> Mount | None:
-    """Return a mount of one file system that should take writes, or None. An error makes the file system read-only, and
-    leaves its mounts as they are. A person who remounts it changes the mount too. ZFS never becomes read-only by an
-    error."""
+    """Return a writable mount among the `mounts` of one file system, or None if it is read-only on purpose. An error
+    makes only the file system read-only, whereas a deliberate remount changes the mount too. ZFS never becomes
+    read-only by an error."""
     first = mounts[0]
     is_read_only_on_purpose = "ro" in first.options and (not first.writable or first.fs_type == "zfs")
     if is_read_only_on_purpose or first.fs_type in _READ_ONLY_IMAGE_TYPES:
@@ -195,7 +199,8 @@ def evaluate_file_systems(
     ignored: Collection[str] = (),
     full_before: Collection[str] = (),
 ) -> tuple[Reading, tuple[DiskUsage, ...]]:
-    """Return the faults, and the usage of the system's own file systems.
+    """Return a reading with the faults of the monitored file systems (full, read-only, I/O errors), and the disk usage
+    of /, /nix/store and /var/lib.
 
     Args:
         spaces: the result of `df_argv` for each pool of `mounts`. damaged: see `parse_ext4_errors`.
@@ -295,8 +300,8 @@ class _DfRow:
 
 
 def _full_pool_fault(name: str, space: PoolSpace, mounts: Sequence[Mount], ignored: Collection[str]) -> PartFault:
-    """Return the fault of a full pool. A pool whose mount points are all silenced is meant to be full, so its fault
-    takes the name of the first."""
+    """Return the fault for a full ZFS pool. If all its mount points are in `ignored`, the fault is named after the
+    first of them, so that it is ignored too."""
     is_silenced = bool(mounts) and all(mount.display_name in ignored for mount in mounts)
     status = ArrayStatus(name, ArrayState.FULL, ArrayRole.ZFS_POOL)
     level = 2 if space.free_bytes == 0 else 1
@@ -306,7 +311,8 @@ def _full_pool_fault(name: str, space: PoolSpace, mounts: Sequence[Mount], ignor
 
 
 def _tighter_usage(usage: DiskUsage, pool: PoolSpace | None) -> DiskUsage:
-    """Return the usage of a dataset's pool, unless a quota leaves the dataset a smaller share."""
+    """Return the usage of the dataset or of its ZFS pool, whichever has the smaller fraction free. A quota can make the
+    dataset the tighter one."""
     if pool is None or not pool.size_bytes or usage.free / usage.size < pool.free_bytes / pool.size_bytes:
         return usage
     return DiskUsage(usage.mount, pool.size_bytes, pool.free_bytes)

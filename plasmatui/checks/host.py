@@ -1,4 +1,4 @@
-"""Checks this host: flake, programs, disk space, journal and logs."""
+"""Checks the management host: its flake, programs, disk space, journal, log sources and DHCP port."""
 
 from __future__ import annotations
 
@@ -37,27 +37,28 @@ from plasmatui.text import clean_line
 
 VERSION_QUERY_TIMEOUT = 20.0
 FLAKE_EVAL_TIMEOUT = 150.0
-"""Seconds. A flake may have to download its inputs first."""
+"""Timeout in seconds for evaluating the flake, which may have to download its inputs first."""
 MIN_FREE_JOURNAL_BYTES, MIN_FREE_ASSETS_BYTES, MIN_FREE_STORE_BYTES = 1 << 30, 4 << 30, 16 << 30
-"""Bytes that should be free: for a week of recordings; for images of a few profiles and their next versions; for a
-build."""
+"""Recommended free bytes: for the journal, a week of recordings; for assets, the images of a few profiles and their
+next versions; for the Nix store, one build."""
 _UNIT_BY_DHCP_SERVER = {
     "kea": "kea-dhcp4-server",
     "dhcpd": "isc-dhcp-server",
     BUILTIN: "plasmatui-serve",
     NO_DHCP: "plasmatui-serve",
 }
-"""Debian's systemd units by DHCP server. The others run in dnsmasq's unit."""
+"""The systemd unit of each DHCP server on Debian. Servers that are not listed use dnsmasq's unit."""
 _NO_LOGS_REASON = "the inventory names no logs"
 MAX_LOG_AGE = 7 * 86400.0
-"""Seconds within which a log should have new lines."""
+"""Maximum age in seconds of a log's last line before the check warns."""
 
 _LOG_SOURCE_START_TIMEOUT = 5.0
 _STATE_POLL_INTERVAL = 0.1
 
 
 async def run_program(argv: tuple[str, ...], timeout: float, path: str | None = None) -> tuple[int, bytes, bytes]:
-    """Run a program without input until it ends. `path`: replaces this process's PATH. Raises OSError, TimeoutError."""
+    """Run a local program, and return (exit code, stdout, stderr). `path` replaces PATH for it. Raises `OSError` or
+    `TimeoutError`."""
     done = await process.run(argv, timeout=timeout, env=None if path is None else {**os.environ, "PATH": path})
     return done.code, done.out, done.err
 
@@ -114,7 +115,8 @@ async def check_disk_names(context: CheckContext) -> CheckResult:
 
 
 async def check_tools(context: CheckContext) -> CheckResult:
-    """Check for the programs, and nix's version. The others are slow to report a version, or report none."""
+    """Check that ssh is installed and, if there is a flake, nixos-anywhere and a recent enough nix. Only nix's version
+    is checked, because the others report theirs slowly or not at all."""
     inventory = context.inventory
     wanted = ("ssh", *(("nix", "nixos-anywhere") if inventory.flake else ()))
     versions: list[str] = []
@@ -190,7 +192,7 @@ async def check_journal_writable(context: CheckContext) -> CheckResult:
 
 
 async def _wait_for_log_sources(context: CheckContext) -> Mapping[str, SourceState]:
-    """Return the log sources. Wait until those that have just started have read their log."""
+    """Return the log sources, after waiting a few seconds for newly started ones to read their logs."""
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(_LOG_SOURCE_START_TIMEOUT):
             while any(each.status == "waiting" and not each.message for each in context.log_sources.values()):  # noqa: ASYNC110
@@ -225,8 +227,8 @@ async def check_logs_recent(context: CheckContext) -> CheckResult:
 
 
 async def check_dhcp_port_after_scan(context: CheckContext) -> CheckResult:
-    """Check the DHCP port as `check_dhcp_port` does, but let the built-in servers first look for other DHCP servers
-    again."""
+    """Check the DHCP port as `check_dhcp_port` does. With the built-in servers, first scan the network again for other
+    DHCP servers."""
     if context.inventory.pxe.builtin:
         return _builtin_servers_result(await surveyed_status(context.inventory.pxe, 0.0))
     return await check_dhcp_port(context)
@@ -266,18 +268,18 @@ def _builtin_servers_result(status: Status) -> CheckResult:
 
 
 def tftp_unit(inventory: Inventory) -> str:
-    """Return Debian's unit of the TFTP server."""
+    """Return the name of the TFTP server's systemd unit on Debian."""
     return _UNIT_BY_DHCP_SERVER[BUILTIN] if inventory.pxe.builtin else inventory.pxe.tftp.engine
 
 
 def dhcp_unit(server: str) -> str:
-    """Return Debian's unit of a DHCP server."""
+    """Return the name of the DHCP server's systemd unit on Debian."""
     return _UNIT_BY_DHCP_SERVER.get(server, "dnsmasq")
 
 
 def http_unit(inventory: Inventory) -> str:
-    """Return the unit that listens at `pxe.http_port`. It is `plasmatui serve` if the inventory names its log, and no
-    other port for it."""
+    """Return the systemd unit that listens on `pxe.http_port`: "plasmatui-serve" if the inventory has a log in that
+    format and no separate `pxe.boot_service`, otherwise "nginx"."""
     own = not inventory.pxe.boot_service and any(log.format == "plasmatui-serve" for log in inventory.logs)
     return "plasmatui-serve" if own else "nginx"
 

@@ -23,10 +23,12 @@ if TYPE_CHECKING:
     from plasmatui.checks.http_client import HeadResponse, PartialResponse, WebError
 
 MAX_CLOCK_SKEW = 5.0
-"""Seconds that clocks may differ. Raft and certificates tolerate more, but the order of log lines does not."""
+"""Maximum tolerated clock difference in seconds. Raft and certificates would tolerate more, but log lines would be out
+of order."""
 
 _CHAIN_WITH_MAC_RE = re.compile(r"^chain .*\bmac=\$\{", re.M)
-"""The script of a boot service, such as `plasmatui serve`: it names no machine, and asks for the machine's own."""
+"""Matches the boot script of a boot service such as `plasmatui serve`, which lists no machines and chains to a
+per-machine script by MAC address."""
 
 
 class _NothingToCheckError(Exception):
@@ -41,7 +43,8 @@ def _require_pxe_site(context: CheckContext) -> Site:
 
 
 async def _fetch_head(context: CheckContext, path: str) -> HeadResponse | CheckResult:
-    """Send HEAD for a path below the HTTP root. Any status other than 200 is a finding."""
+    """Send a HEAD request for a path below the HTTP root, once per run. Return the response if it is 200, otherwise a
+    `CheckResult` with the problem."""
 
     async def ask() -> HeadResponse | CheckResult:
         from plasmatui.checks import http_client
@@ -60,7 +63,8 @@ async def _fetch_head(context: CheckContext, path: str) -> HeadResponse | CheckR
 
 
 async def _fetch_first_bytes(context: CheckContext, path: str) -> PartialResponse | CheckResult:
-    """Return the first bytes of a file, or a whole script."""
+    """Download the first bytes of a file, or all of an iPXE script, once per run. Return a `CheckResult` if the request
+    fails."""
 
     async def ask() -> PartialResponse | CheckResult:
         from plasmatui.checks import http_client
@@ -82,8 +86,8 @@ async def _fetch_first_bytes(context: CheckContext, path: str) -> PartialRespons
 
 
 def _no_answer_result(context: CheckContext, path: str, error: WebError) -> CheckResult:
-    """Return the result for a request without an answer. If the server cannot be reached, only `http-port` fails,
-    and the others are unknown."""
+    """Return the check result for a failed HTTP request. It is "unknown" if the server is unreachable, so that only the
+    `http-port` check fails for that."""
     if error.is_unreachable:
         return CheckResult(UNKNOWN, "the HTTP server accepts no connection", "see http-port")
     return CheckResult(FAILED, f"/{path}: {error}", _server_status_hint(context))
@@ -112,7 +116,7 @@ def os_error_text(error: OSError) -> str:
 
 
 async def check_tcp_connect(host: str, number: int, fix: str) -> CheckResult:
-    """Whether a TCP port accepts connections."""
+    """Check that TCP port `number` of `host` accepts connections. `fix` is the advice to show if it does not."""
     try:
         async with asyncio.timeout(4.0):
             _, writer = await asyncio.open_connection(host, number)
@@ -214,7 +218,8 @@ async def check_loaders(context: CheckContext) -> CheckResult:
 
 
 def _image_names(context: CheckContext) -> tuple[str, ...]:
-    """Return the images that nodes boot. Only `plasmatui serve` falls back on the general installer."""
+    """Return the names of the images that the nodes boot. Only `plasmatui serve` falls back to the generic installer
+    image for a profile without its own."""
     site, inventory = _require_pxe_site(context), context.inventory
     root, served = Path(site.http_root), inventory.pxe.boot_service or http_unit(inventory) != "nginx"
     if not (inventory.pxe.builtin or (served and (root / IMAGES / FALLBACK_IMAGE).exists())):
@@ -307,7 +312,7 @@ async def check_netboot_script(context: CheckContext) -> CheckResult:
 
 
 async def check_range_requests(context: CheckContext) -> CheckResult:
-    """Check range requests on the served kernels and initrds."""
+    """Check that the HTTP server honours byte range requests for the kernels and initrds."""
     try:
         profiles = _image_names(context)
     except _NothingToCheckError as nothing:
@@ -340,7 +345,8 @@ async def check_range_requests(context: CheckContext) -> CheckResult:
 
 
 async def check_served_sizes(context: CheckContext) -> CheckResult:
-    """Compare with the sizes on disk, if this host has the served directory."""
+    """Check that the sizes of the served boot files match those on disk. Skipped unless the HTTP root is on this
+    host."""
     try:
         site = _require_pxe_site(context)
     except _NothingToCheckError as nothing:
@@ -381,7 +387,8 @@ async def check_clock(context: CheckContext) -> CheckResult:
 
 
 def check_clock_skew(skew: float, uncertainty: float, fix: str) -> CheckResult:
-    """Check a clock. `skew`: seconds ahead of this host; `uncertainty`: possible measurement error in seconds."""
+    """Fail if a clock is off by more than `MAX_CLOCK_SKEW`. `skew` is the seconds that it is ahead of this host, and
+    `uncertainty` the possible measurement error in seconds."""
     if abs(skew) - uncertainty <= MAX_CLOCK_SKEW:
         return CheckResult(OK, f"{abs(skew):.0f} s apart")
     return CheckResult(FAILED, f"{abs(skew):.0f} s {'ahead of' if skew > 0 else 'behind'} this host", fix)

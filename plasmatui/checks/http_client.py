@@ -25,8 +25,8 @@ _CONNECT_ERRORS: Final = (httpx.ConnectError, httpx.ConnectTimeout)
 
 
 class WebError(Exception):
-    """There was no answer. The message gives the reason in one clean line. `is_unreachable`: no connection was
-    established."""
+    """An HTTP request got no response. The message gives the reason in one line. `is_unreachable` is true if no
+    connection was established."""
 
     def __init__(self, message: str, *, is_unreachable: bool) -> None:
         super().__init__(message)
@@ -35,8 +35,8 @@ class WebError(Exception):
 
 @dataclass(frozen=True)
 class HeadResponse:
-    """Answer to HEAD. `content_length`: its Content-Length; `clock_skew`: seconds that its Date is ahead of this host.
-    None: no such header."""
+    """The response to a HEAD request. `clock_skew` is the seconds by which its Date header is ahead of this host. A
+    field is None if its header is missing."""
 
     status: int
     content_length: int | None
@@ -45,8 +45,8 @@ class HeadResponse:
 
 @dataclass(frozen=True)
 class PartialResponse:
-    """Answer to a range request for the first bytes. `total_size`: from Content-Range; `is_range_honoured`: 206 with
-    the requested range."""
+    """The response to a request for a file's first bytes. `total_size` comes from Content-Range. `is_range_honoured` is
+    true if the server answered 206 with the requested range."""
 
     status: int
     data: bytes
@@ -56,7 +56,8 @@ class PartialResponse:
 
 @cache
 def _system_tls_context() -> ssl.SSLContext:
-    """Read this host's CAs once. That blocks the loop, while the time limits of the other requests run."""
+    """Return a TLS context with this host's CAs. It is cached, because loading them blocks the event loop while other
+    requests' timeouts are running."""
     return verified()
 
 
@@ -81,8 +82,8 @@ async def fetch_head(client: httpx.AsyncClient, url: str) -> HeadResponse:
 async def fetch_first_bytes(
     client: httpx.AsyncClient, url: str, max_bytes: int = FILE_HEAD_BYTES, *, ranged: bool = True
 ) -> PartialResponse:
-    """Return the first bytes. If the server sends the whole file, the connection is closed after them. Raises
-    WebError."""
+    """Download the first `max_bytes` of `url`, with a Range header if `ranged`. If the server sends more, the
+    connection is closed. Raises `WebError`."""
     data = bytearray()
     headers = {"Range": f"bytes=0-{max_bytes - 1}"} if ranged else {}
     try:

@@ -1,4 +1,5 @@
-"""Check the certificate that the PXE server shows to iPXE. Which CAs a machine trusts cannot be seen from here."""
+"""Checks the HTTPS certificate that the PXE server presents to iPXE. Its CA is not checked, because the CAs that a
+machine trusts are unknown here."""
 
 from __future__ import annotations
 

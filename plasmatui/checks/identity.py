@@ -1,4 +1,4 @@
-"""Checks that BMC, address and name of each node are one machine."""
+"""Checks that each node's BMC, SSH address and name all refer to the same machine."""
 
 from __future__ import annotations
 

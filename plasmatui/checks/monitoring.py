@@ -1,4 +1,4 @@
-"""What monitoring has found on the machines, and whether its alerts reach a person."""
+"""Checks that the nodes are monitored, reports their current findings, and tests the alert hook."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Whether nodes reach each other's ports. That this host reaches both ends says nothing about it."""
+"""Checks that the nodes can reach each other's service ports. The connections are made from the nodes, because this
+host's view proves nothing about that."""
 
 from __future__ import annotations
 
@@ -47,15 +48,16 @@ class PeerPort:
 
 @dataclass(frozen=True)
 class ProbeResult:
-    """The result of one attempt to connect. `fault`: why there is no connection, "" if there is. `connect_seconds`: how
-    long it took, None if not measured."""
+    """The result of one connection attempt. `fault` says why it failed, and is "" on success. `connect_seconds` is the
+    handshake time, or None if it was not measured."""
 
     fault: str = ""
     connect_seconds: float | None = None
 
 
 async def probe_ports(host: Host, ports: Iterable[PeerPort]) -> dict[PeerPort, ProbeResult]:
-    """Connect from a node to ports, all at once. A port is missing if the node lacks the programs to try it.
+    """Connect from the node `host` to all `ports` in parallel, and return the result for each. A port is omitted if the
+    node lacks the programs to try it.
 
     Raises:
         CommandError
@@ -72,7 +74,7 @@ def _ports_by_tcp_path(ports: Iterable[PeerPort]) -> dict[str, PeerPort]:
 
 
 def probe_argv(ports: Iterable[PeerPort]) -> tuple[str, ...]:
-    """Return the program of `probe_ports`."""
+    """Return the command that `probe_ports` runs on the node to try the `ports`."""
     return ("env", "LC_ALL=C", "sh", "-c", _PROBE_ALL_SCRIPT, "sh", _CONNECT_SCRIPT, *_ports_by_tcp_path(ports))
 
 
@@ -96,8 +98,8 @@ def running_voters(inventory: Inventory, running: Collection[str]) -> list[str]:
 
 
 def needed_ports(inventory: Inventory, node: str, voters: Iterable[str]) -> list[PeerPort]:
-    """Return the ports of the voters that a node needs: those of the services that both run, between voters also the
-    raft ports, and Chainfire's, where every node joins."""
+    """Return the voters' ports that `node` must be able to reach: those of the services that both run, their raft ports
+    if `node` is a voter too, and Chainfire's, which every node joins."""
 
     def services(name: str) -> tuple[str, ...]:
         profile = inventory.profiles.get(inventory.nodes[name].profile)

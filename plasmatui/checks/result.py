@@ -23,7 +23,8 @@ _MAX_REASON_CHARS: Final = 800
 
 @dataclass(frozen=True)
 class CheckResult:
-    """The result of a check, with the fields of `model.checks.CheckAnswer`. `nodes` may also list other subjects."""
+    """The result of a check: its state, the reason and a suggested fix. `nodes` names the affected nodes, or other
+    subjects such as files."""
 
     state: CheckState
     reason: str = ""
@@ -32,12 +33,13 @@ class CheckResult:
 
 
 def skipped(why: str) -> CheckResult:
-    """Return the result of a check that has nothing to check."""
+    """Return a "skipped" check result with the reason `why`."""
     return CheckResult(SKIPPED, why)
 
 
 def combine_results(found: Mapping[str, CheckResult], ok_message: str, skip_reason: str) -> CheckResult:
-    """Combine the findings of several subjects (nodes, files). The worst one counts, and equal ones are listed once.
+    """Combine the results for several subjects (nodes, files) into one. It has the worst state, and subjects with the
+    same reason are listed together.
 
     Args:
         found: findings by subject. Reasons that differ only in the name of their subject are combined.

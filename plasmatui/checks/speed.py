@@ -1,4 +1,5 @@
-"""Smoke tests of latency, bandwidth and writes. They load the cluster, so they run only when they are named."""
+"""Smoke tests of latency, bandwidth and write speed. They put load on the cluster, so they run only when requested by
+name."""
 
 from __future__ import annotations
 
@@ -21,14 +22,14 @@ if TYPE_CHECKING:
 # The limits of PlasmaCloud's runbook.
 MAX_LATENCY_SECONDS: Final = 0.005
 MIN_BITS_PER_SECOND: Final = 0.85e9
-"""Bits per second that TCP gets out of 1 Gbit/s, with some margin."""
+"""Minimum expected bandwidth: the TCP throughput of a 1 Gbit/s link, less some margin."""
 
 TEST_WRITE_COUNT: Final = 1000
 WRITE_TEST_SECONDS: Final = 10.0
 MAX_READ_SECONDS: Final = 0.1
 
 MAX_NODE_PAIRS: Final = 4
-"""Links that are measured, one after the other."""
+"""Maximum number of node pairs to measure. They are measured one after the other."""
 
 IPERF_SECONDS: Final = 3
 PROBE_ATTEMPTS: Final = 3
@@ -53,7 +54,8 @@ class _IperfReport(msgspec.Struct):
 
 
 def _node_pairs(context: CheckContext) -> list[tuple[str, str]]:
-    """Return links from other nodes to the first voter: from voters, then from one node of each rack."""
+    """Return the (source, target) node pairs to measure. The target is the first voter. Other voters are preferred as
+    sources, then one node of each rack."""
     nodes = context.inventory.nodes
     running = [name for name in context.running_nodes if nodes[name].production_ip]
     racks = {nodes[name].rack: name for name in reversed(running)}
@@ -64,7 +66,8 @@ def _node_pairs(context: CheckContext) -> list[tuple[str, str]]:
 
 
 def _combine_with_figures(found: dict[str, CheckResult], skip_reason: str) -> CheckResult:
-    """Combine results and keep every figure: they are what was asked for."""
+    """Combine results into one with the worst state. Unlike `combine_results`, keep the measurements of the passing
+    ones too."""
     if not found:
         return skipped(skip_reason)
     worst = min(found.values(), key=lambda each: (FAILED, UNKNOWN, WARNING, OK).index(each.state))
@@ -72,7 +75,8 @@ def _combine_with_figures(found: dict[str, CheckResult], skip_reason: str) -> Ch
 
 
 async def check_latency(context: CheckContext) -> CheckResult:
-    """Time TCP handshakes with the other node's sshd: its port is open, and ping may be filtered."""
+    """Measure the latency between nodes by timing TCP handshakes with sshd, whose port is open even where ping is
+    filtered."""
 
     async def one(source: str, target: str) -> CheckResult:
         inventory = context.inventory

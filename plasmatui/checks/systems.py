@@ -25,8 +25,8 @@ _NO_RUNNING_NODE_REASON = "no node with an installed system is on"
 
 @dataclass(frozen=True)
 class SystemReading:
-    """What a node's system reports. `clock_skew`: seconds that its clock is ahead; `skew_uncertainty`: possible
-    measurement error in seconds."""
+    """A node's clock offset and free Nix store space, read over SSH. `clock_skew` is the seconds by which its clock is
+    ahead, and `skew_uncertainty` the possible measurement error."""
 
     clock_skew: float
     skew_uncertainty: float
@@ -145,8 +145,8 @@ def _check_key_file(given: str) -> CheckResult:
 
 
 async def check_host_keys(context: CheckContext) -> CheckResult:
-    """Check the host keys of running nodes: in the engine's file for systems that it installed, in known_hosts for
-    others."""
+    """Check that the SSH host key of each running node is known: in the engine's own file for systems that it
+    installed, and in known_hosts for others."""
     from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
     from plasmatui.remote.target import NoAddressError, Role
 

@@ -61,7 +61,8 @@ async def fetch_loaders_once(context: CheckContext) -> dict[str, tuple[str, Fetc
 
 
 async def check_responds(context: CheckContext, timeout: float) -> CheckResult:
-    """Whether the first loader arrives within a few seconds. Cheap enough to run often."""
+    """Check that the TFTP server delivers the first boot loader within `timeout` seconds. This is cheap enough to run
+    often."""
     pxe = context.inventory.pxe
     if pxe.server is None:
         return skipped(NO_SERVER_REASON)
@@ -113,7 +114,7 @@ async def check_loader_architecture(context: CheckContext) -> CheckResult:
 
 
 async def _check_returns_to_firmware(context: CheckContext, arch: str, name: str) -> CheckResult:
-    """Whether a loader for UEFI returns to the firmware, as far as its version shows."""
+    """Warn if the UEFI loader is an iPXE version that can hang when it hands the boot back to the firmware."""
     got = await _fetch_loader(context, name, whole=True)
     if isinstance(got, CheckResult):
         return CheckResult(WARNING, f"the version of {name} could not be read: {got.reason}")

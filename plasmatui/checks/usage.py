@@ -20,14 +20,16 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 MAX_LOAD_PER_CPU: Final = 2.0
-"""Runnable or blocked tasks for each CPU, over five minutes. A busy compute node has 1."""
+"""Five-minute load average per CPU above which a node counts as overloaded. A busy compute node has 1."""
 
 MIN_FREE_MEMORY_FRACTION: Final = 0.05
 MIN_FREE_DISK_FRACTION: Final = 0.10
-"""Shares that should be free. The second is the kubelet's threshold for evictions (nodefs.available)."""
+"""The fractions of memory and of disk space that should be free. The disk value is the kubelet's eviction threshold
+(nodefs.available)."""
 
 MAX_IO_WAIT_PERCENT: Final = 25.0
-"""Percent of the last minute in which all tasks waited for a disk (Linux, Documentation/accounting/psi.rst)."""
+"""Warning threshold for I/O pressure: the percentage of the last minute in which all tasks waited for a disk (Linux,
+Documentation/accounting/psi.rst)."""
 
 _USAGE_SCRIPT: Final = (
     f"uptime; nproc; free -k; head -n 1 /proc/stat; grep -sE '^(size|c_min) ' {ARC_STATS_PATH}; cat /proc/pressure/io"
@@ -39,7 +41,7 @@ _IO_PRESSURE_RE: Final = re.compile(r"^full \S+ avg60=([0-9]{1,3}\.[0-9]+)", re.
 
 
 async def read_usage(host: Host) -> NodeUsage | None:
-    """Return a node's usage, None if it does not report it. Raises `CommandError`."""
+    """Read a node's load, memory and disk usage. Return None if its output is not understood. Raises `CommandError`."""
     usage, table = await run_isolated_queries(host, (USAGE_ARGV, filesystems.MOUNTS_ARGV))
     mounts = filesystems.parse_mounts(output_of(table))
     questions = [filesystems.df_argv(pool) for pool in mounts.by_pool().values()]
@@ -60,7 +62,7 @@ def parse_usage(text: str, disks: tuple[DiskUsage, ...] = ()) -> NodeUsage | Non
 
 
 def shortage_lines(usage: NodeUsage) -> tuple[str, ...]:
-    """Return a line for each resource that runs short."""
+    """Return a warning line for each resource that is running short: CPU, memory, disk I/O or disk space."""
     found = []
     if usage.load > MAX_LOAD_PER_CPU * usage.cpus:
         found.append(f"load {usage.load:.1f} on {usage.cpus} CPUs")

@@ -1,4 +1,5 @@
-"""A query to a node has three outcomes: yes, no, and unknown. If it is unknown, the query is repeated."""
+"""Detects remote commands that failed without a definite answer, for example while systemd restarts, and retries
+them."""
 
 from __future__ import annotations
 
@@ -13,19 +14,20 @@ from plasmatui.text import last_lines
 T = TypeVar("T")
 
 RETRY_DELAYS: Final = (0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 10.0)
-"""Seconds between the attempts. Together they exceed the 25 s that systemd's programs wait for an answer on D-Bus."""
+"""Seconds between the attempts. Together they exceed the 25 s D-Bus timeout of systemd's programs."""
 
 SYSTEMD_UNAVAILABLE_RE: Final = re.compile(
     rb"^Failed to (?:connect to .*bus|.*: (?:Connection (?:reset by peer|timed out)|Transport endpoint is not))",
     re.MULTILINE,
 )
-"""What systemctl and systemd-run print while systemd executes itself again, as in many activations of NixOS."""
+"""Matches the errors that systemctl and systemd-run print while systemd re-executes itself, as it does in many NixOS
+activations."""
 
 _BEGIN_MARKER, _FAILED_MARKER = "--", "failed"
 
 
 class NoAnswerError(CommandError):
-    """A program has failed without saying yes or no."""
+    """A remote command failed without a definite result, so it is worth retrying."""
 
     def __init__(self, node: str, argv: Sequence[str], ran: Completed) -> None:
         reason = "".join(f": {line}" for line in last_lines(ran.err)[-1:])
@@ -33,7 +35,7 @@ class NoAnswerError(CommandError):
 
 
 def failed_without_reason(ran: Completed) -> bool:
-    """Whether a program has failed with neither a result nor a reason of its own."""
+    """Whether a program exited non-zero with no output at all, or only with an error that systemd is unavailable."""
     return (
         ran.status != 0
         and not ran.out.strip()
@@ -42,26 +44,28 @@ def failed_without_reason(ran: Completed) -> bool:
 
 
 def has_unexplained_failure(ran: Completed) -> bool:
-    """Whether a program, or a query of a `multi_query_argv`, has failed without any output. Some programs say no in
-    this way, so it is believed the second time."""
+    """Whether a program, or one query of a `multi_query_argv`, failed without any output. Some programs mean "no" by
+    that, so callers retry once and accept the second result."""
     return failed_without_reason(ran) or f"{_BEGIN_MARKER}\n{_FAILED_MARKER}\n".encode() in ran.err
 
 
 def multi_query_argv(*questions: str) -> tuple[str, ...]:
-    """Return a command that prints the answers to several queries, with a line `--` between them."""
+    """Return one `sh` command that runs several shell commands in order, and separates their outputs with a `--`
+    line."""
     marked = (f"echo {_BEGIN_MARKER} >&2; {question} || echo {_FAILED_MARKER} >&2" for question in questions)
     return ("sh", "-c", "; echo --; ".join(marked))
 
 
 def script_errors_of(ran: Completed) -> str:
-    """Return what the queries of a `multi_query_argv` have printed as errors."""
+    """Return the standard error of a `multi_query_argv` command as one line, without the marker lines."""
     return " ".join(
         line for line in ran.err.decode(errors="replace").splitlines() if line not in (_BEGIN_MARKER, _FAILED_MARKER)
     )
 
 
 def is_unanswered(error: CommandError) -> bool:
-    """Whether an error leaves open what the node would have answered."""
+    """Whether `error` is inconclusive and worth a retry: the connection was lost, or the command failed without an
+    explanation."""
     silent = isinstance(error, CommandFailedError) and failed_without_reason(
         Completed(1, err="\n".join(error.lines).encode())
     )
@@ -69,7 +73,8 @@ def is_unanswered(error: CommandError) -> bool:
 
 
 async def retry_until_answered(query: Callable[[], Awaitable[T]]) -> T:
-    """Repeat a query, or an action that may be done twice, while it gets no answer.
+    """Call `query`, and retry with `RETRY_DELAYS` while its error is inconclusive (`is_unanswered`). It must be safe to
+    run twice.
 
     Raises:
         CommandError: that of the last attempt.

@@ -20,20 +20,20 @@ if TYPE_CHECKING:
 
 
 class StopIfFails(tuple[str, ...]):
-    """A program of a batch whose failure stops the batch: those after it are not run."""
+    """Marks a batch command whose failure skips the remaining commands, without raising an error."""
 
     __slots__ = ()
 
 
 class MustSucceed(StopIfFails):
-    """A program of a batch whose failure stops the batch, and is an error."""
+    """Marks a batch command whose failure skips the remaining commands and makes `run_batch` raise an error."""
 
     __slots__ = ()
 
 
 class MustAnswer(tuple[str, ...]):
-    """A program of a batch that always prints something when it fails. If it does not, that is no answer, and an
-    error."""
+    """Marks a batch command that always prints something, even when it fails. If it fails silently, `run_batch` raises
+    `NoAnswerError`."""
 
     __slots__ = ()
 
@@ -41,8 +41,8 @@ class MustAnswer(tuple[str, ...]):
 async def run_batch_with_retries(
     host: Host, programs: Sequence[Sequence[str]], *, timeout: float, sudo: bool | None = None
 ) -> list[Completed]:
-    """Run programs as `run_batch` does, and repeat all of them while there is no answer. They must be safe to run
-    twice."""
+    """Run `programs` as `run_batch` does, and repeat the whole batch while the result is inconclusive. They must be
+    safe to run twice."""
 
     async def attempt() -> list[Completed]:
         results = await run_batch(host, programs, timeout=timeout, sudo=sudo)
@@ -58,7 +58,8 @@ async def run_batch_with_retries(
 async def run_batch(
     host: Host, programs: Sequence[Sequence[str]], *, timeout: float, sudo: bool | None = None
 ) -> list[Completed]:
-    """Run programs in order, whatever their exit status. Return their results, up to a `StopIfFails` that has failed.
+    """Run `programs` in order in one SSH command, and return their results. A failure does not stop the batch, unless
+    the program is a `StopIfFails`; the list then ends with its result.
 
     Raises:
         CommandFailedError: one that is `MustSucceed` has failed.

@@ -1,5 +1,5 @@
-"""Ask a node whether a restart would break its work: a shutdown inhibitor, a package manager, or the processes of
-`reboot --run`. No lock is taken."""
+"""Finds the work on a node that a reboot would interrupt: shutdown inhibitors, package managers, and the processes of
+`reboot --run`. It only reads, and takes no lock."""
 
 from __future__ import annotations
 
@@ -31,14 +31,16 @@ UPGRADE_LOCK_FILES: Final = frozenset(
         "/run/nixos/switch-to-configuration.lock",
     )
 )
-"""Locks that are held while the system is changed. apt's locks for lists and downloads are not listed: to break those
-harms nothing."""
+"""Lock files that are held while packages or the system are being changed. apt's locks for lists and downloads are
+omitted, because interrupting those is harmless."""
 
 PACKAGE_MANAGER_PID_FILES: Final = ("/run/zypp.pid", "/var/lib/dnf/rpmdb_lock.pid", "/run/yum.pid")
-"""zypper, dnf 4 and yum lock by writing their process id. zypper holds rpm's lock only during each single package."""
+"""The PID files that zypper, dnf 4 and yum use as locks. zypper holds rpm's lock only while it installs each single
+package."""
 
 _PID_FILE_OWNER_RE: Final = re.compile(r"zypp|dnf|yum", re.IGNORECASE)
-"""The programs that write those files. The id in a stale file may belong to any process now."""
+"""Matches the process names of the package managers that write PID files. The PID in a stale file may belong to any
+process now."""
 
 UPGRADE_UNITS: Final = (
     "apt-daily-upgrade.service",
@@ -48,7 +50,8 @@ UPGRADE_UNITS: Final = (
     "dnf5-automatic.service",
     "transactional-update.service",
 )
-"""Units that run for one upgrade, and hold a lock only for a part of it. unattended-upgrades.service always runs."""
+"""Units that are active for a whole automatic upgrade, but hold a lock for only part of it. unattended-upgrades.service
+is omitted, because it is always active."""
 
 # Not --json, which the busctl and lslocks of RHEL 8 and 7 lack.
 _LIST_INHIBITORS_ARGV: Final = (
@@ -70,13 +73,15 @@ _INHIBITOR_RE: Final = re.compile(
     rb" %b %b %b %b \d+ \d+"
     % (_QUOTED_STRING_PATTERN, _QUOTED_STRING_PATTERN, _QUOTED_STRING_PATTERN, _QUOTED_STRING_PATTERN)
 )
-"""What, who, why, mode, user and process (org.freedesktop.login1(5))."""
+"""Matches one inhibitor in busctl's output. Its fields are what, who, why, mode, UID and PID
+(org.freedesktop.login1(5))."""
 _INHIBITOR_LIST_RE: Final = re.compile(rb"^a\(ssssuu\) (\d{1,9})(.*)$", re.MULTILINE)
 _ESCAPE_RE: Final = re.compile(rb"\\(?:x([0-9a-f]{2})|([0-3][0-7]{2})|(.))")
 
 
 async def read_blockers(host: Host, timeout: float) -> tuple[Blocker, ...]:
-    """Return what a restart of the node would break now. Only root sees the locks of other users, so sudo is used.
+    """Return the inhibitors, package managers and commands that a reboot of the node would interrupt now. sudo is used,
+    because only root sees other users' locks.
 
     Raises:
         CommandError: the node cannot be asked, or nothing is found, and a program that would know gives no answer.
@@ -129,7 +134,8 @@ def _command_blockers(output: bytes) -> Iterator[Blocker]:
 
 
 def _parse_inhibitors(output: bytes) -> list[Blocker] | None:
-    """Return the inhibitors that block a shutdown, or None if this is not logind's whole list."""
+    """Parse busctl's ListInhibitors output into the inhibitors that block a shutdown. Return None if the output is
+    missing or incomplete."""
     answer = _INHIBITOR_LIST_RE.search(output)
     rows = _INHIBITOR_RE.findall(answer[2]) if answer else []
     if answer is None or len(rows) != int(answer[1]):
@@ -142,7 +148,8 @@ def _parse_inhibitors(output: bytes) -> list[Blocker] | None:
 
 
 def _lock_holders(output: bytes) -> Iterator[Blocker]:
-    """Yield each process once. A reader, such as `rpm -q`, changes nothing."""
+    """Yield a blocker for each process in lslocks' `output` that holds a write lock on one of `UPGRADE_LOCK_FILES`.
+    Readers, such as `rpm -q`, are ignored."""
     seen = set()
     for line in sorted(output.splitlines()):
         fields = line.split(b" ")
@@ -169,7 +176,8 @@ def _running_upgrades(output: bytes) -> Iterator[Blocker]:
 
 
 def _decode_escaped(escaped: bytes) -> str:
-    """Return clean text. busctl escapes bytes as C does, and lslocks in hexadecimal."""
+    """Decode the C escapes of busctl and the hexadecimal escapes of lslocks, and return text that is safe to
+    display."""
     return clean_line(decode(_ESCAPE_RE.sub(_unescape_match, escaped)), MAX_TEXT_CHARS)
 
 

@@ -16,7 +16,8 @@ from plasmatui.model.command import CommandError
 from plasmatui.text import clean_line
 
 OutputCallback = Callable[[bytes, bool], None]
-"""Receives a program's untrusted output in the order in which it arrives. True for standard error."""
+"""Callback that receives each chunk of a program's untrusted output, in order. Its second argument is True for standard
+error."""
 
 CLOSE_TIMEOUT: Final = 2.0
 TAIL_BYTES: Final = 8192
@@ -25,7 +26,8 @@ TAIL_BYTES: Final = 8192
 
 @dataclass(frozen=True)
 class LiveInput:
-    """Input that arrives while a program runs. With `restarts_timeout`, the time limit counts from the last chunk."""
+    """Standard input that is streamed to a program while it runs. With `restarts_timeout`, each chunk restarts the
+    program's timeout."""
 
     chunks: AsyncIterator[bytes]
     restarts_timeout: bool = False
@@ -102,7 +104,7 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
         return b"".join(self._tail)[-TAIL_BYTES:]
 
     def send_whole_input(self, data: bytes) -> None:
-        """Send the program its whole input. Does nothing if the program has already ended."""
+        """Write `data` to the program's standard input and close it. Does nothing if the program has already ended."""
         assert self.channel is not None
         with contextlib.suppress(OSError):
             if data:
@@ -110,7 +112,8 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
             self.channel.write_eof()
 
     def stream_input_in_background(self, source: AsyncIterator[bytes], on_piece: Callable[[], None]) -> None:
-        """Send the program its input as it arrives. The program may end without having read it."""
+        """Start a task that streams `source` to the program's standard input, and calls `on_piece` for each chunk. The
+        task is cancelled when the program ends."""
 
         async def pieces() -> AsyncIterator[bytes]:
             async for data in source:
@@ -142,12 +145,12 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
             self.channel.resume_reading()
 
     def fail(self, error: Exception) -> None:
-        """Make `wait_for_exit` raise this error, because the output could not be processed."""
+        """Make `wait_for_exit` raise `error`, unless the program has already ended."""
         if not self._finished.done():
             self._finished.set_exception(error)
 
     def terminate(self) -> None:
-        """Ask the program to end. OpenSSH forwards signals only if it runs as a user other than root (session.c,
+        """Send SIGTERM to the program. OpenSSH forwards signals only if it runs as a user other than root (session.c,
         `session_signal_req`)."""
         if self.channel is not None and not self._finished.done():
             with contextlib.suppress(OSError):

@@ -14,22 +14,25 @@ Sources: systemd-run(1), systemd.scope(5), cgroups(7), dd(1p).
 from typing import Final
 
 FIRST_OUTPUT_POSITION: Final = 10**15
-"""The position of the first byte. All positions have equally many digits, so that a shell sorts the parts."""
+"""The position number of a command's first output byte. It is large so that all positions have the same number of
+digits, and a shell sorts the `output.N` files correctly."""
 
 OUTPUT_PART_BYTES: Final = 2_000_000
-"""Bytes after which the next part begins. A part exceeds this by at most 512 KiB, and /run is in memory."""
+"""Size at which a command's output continues in a new file. A file exceeds it by at most 512 KiB. The limit matters
+because /run is in memory."""
 
 BYTES_AFTER_GAP: Final = 64_000
-"""Bytes that a reading returns if it has missed output. So endless output costs the engine little."""
+"""Number of most recent bytes to return when the requested output has already been deleted. This keeps endless output
+cheap for the engine."""
 
 MAX_READ_BYTES: Final = 3 * OUTPUT_PART_BYTES
-"""Bytes that one reading returns at most, which is more than the two parts have."""
+"""Maximum bytes of output that one read returns. It is more than the two output files can hold."""
 
 SAVE_ENVIRONMENT_SCRIPT: Final = """
 unset "$2"; { export -p; echo "umask $(umask)"; } >"$1/environment" && pwd >"$1/directory"
 """
-"""Stores the login's environment and working directory. Arguments: the directory, and a variable that the command must
-not inherit."""
+"""Saves the SSH login's environment, umask and working directory for the command. Arguments: the command's directory,
+and a variable that the command must not inherit."""
 
 SUPERVISOR_SCRIPT: Final = f"""
 cd "${{0%/*}}" || exit
@@ -82,8 +85,9 @@ run() {{
 
 "$1"
 """
-"""Stored in the directory, and started with the argument `supervise` as the main process of the unit, which therefore
-is active until the command and all its children have ended.
+"""The script that runs the command, collects its output and records its exit status. It is stored in the command's
+directory and started with `supervise` as the unit's main process, so the unit stays active until the command and all
+its children have ended.
 
 The command has a scope of its own, from which no child can escape by forking. It writes into a pipe as under sshd, so
 it can open /dev/stderr. Its own session keeps a `kill 0` away from this script. The collector has a scope too, because
@@ -105,7 +109,8 @@ process=/proc/${supervisor#MainPID=}
 cd -P "$process/cwd" 2>/dev/null || [ -e "$process/status" ] || exit 0
 has_ended() { [ "${PWD%%-*}" = /run/plasmatui ] && grep -qs '[0-9]' status; }
 """
-"""Finds the directory of whichever command the unit supervises, and exits if there is none."""
+"""A script prefix that changes to the directory of the command that the unit currently supervises, or exits if there is
+none."""
 
 ACTIVE_COMMAND_SCRIPT: Final = f"""{_ENTER_ACTIVE_DIRECTORY_SCRIPT}
 has_ended || {{ echo running; exit 0; }}

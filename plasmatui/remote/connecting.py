@@ -51,9 +51,10 @@ MAX_PARALLEL_VIA_JUMP: Final = 32
 """Maximum number of connections that are opened through a jump host at the same time. It is higher than `AT_ONCE`,
 because hosts that do not answer count as well, until they time out."""
 MAX_SSH_CROSS_CHECKS_PER_MINUTE: Final = 4
-"""Failed logins in a minute that are tried again with ssh. Each may be one more failure in the server's eyes."""
+"""Maximum number of failed logins per minute that are retried with the OpenSSH client for diagnosis. The server may
+count each as another failed login."""
 CROSS_CHECK_CACHE_SECONDS: Final = 300.0
-"""Seconds for which the result of such a login is kept."""
+"""Seconds for which the result of a diagnostic login with the OpenSSH client is cached."""
 
 _DIFFERENCES_FROM_SSH_HINT: Final = (
     "plasmatui logs in only with key files and the agent, not by GSSAPI, PKCS#11 or a master connection"
@@ -62,7 +63,8 @@ _DIFFERENCES_FROM_SSH_HINT: Final = (
 
 @dataclass(frozen=True)
 class Route:
-    """How a host was reached. `host_key`: the accepted one (`TYPE BASE64`). `jump`: the last jump host."""
+    """How a host was reached: its resolved target, the accepted `host_key` (`TYPE BASE64`), and the last jump host, if
+    any."""
 
     target: SshTarget
     host_key: str
@@ -71,7 +73,7 @@ class Route:
 
 @dataclass(frozen=True)
 class OpenConnection:
-    """A connection after its login."""
+    """An authenticated SSH connection, with its route and its host key checker."""
 
     connection: asyncssh.SSHClientConnection
     route: Route
@@ -118,7 +120,7 @@ class ConnectionOpener:
         self.nodes_logging_in: set[str] = set()
 
     async def resolve(self, target: SshTarget) -> SshTarget:
-        """Return the target completed from the settings of ssh. The other methods take only such targets.
+        """Complete `target` with the user's ssh_config settings. The other methods accept only resolved targets.
 
         Raises:
             CommandError: id "ssh-refused": a node has no address, and nothing shows that `ssh NODE` is in use.
@@ -130,7 +132,8 @@ class ConnectionOpener:
         return found
 
     async def open(self, target: SshTarget, trust: HostKeyPolicy, remembered: str) -> OpenConnection:
-        """Connect and log in. `remembered`: the key that `AcceptNew` accepted earlier, "" for none.
+        """Connect to `target`, verify its host key by the policy `trust`, and log in. `remembered` is the key that
+        `AcceptNew` accepted earlier, or "".
 
         Raises:
             ConnectError: ids "ssh-refused", "ssh-hostkey-changed".
@@ -153,7 +156,8 @@ class ConnectionOpener:
         return await self._jump_masters.open(target)
 
     async def shared_connection(self, target: SshTarget) -> OpenConnection:
-        """Return the one connection to a host that is not a node, whose host key must be known. Raises as `open`."""
+        """Return the cached connection to a host that is not a node, opening it if needed. Its host key must be known.
+        Raises the same errors as `open`."""
         async with self._shared_connection_locks.setdefault(target, asyncio.Lock()):
             if target not in self._shared_connections or self._shared_connections[target].connection.is_closed():
                 self._shared_connections[target] = await self.open(target, KnownKeysOnly(), "")
@@ -175,12 +179,13 @@ class ConnectionOpener:
         )
 
     def adopt_agent(self) -> None:
-        """Take the user's new SSH agent if ours has ended."""
+        """Switch to an SSH agent that a client has offered, if the engine's current agent has ended."""
         if self._agent_offers_dir is not None:
             agents.adopt(self._agent_offers_dir)
 
     def needs_agent(self, target: SshTarget) -> bool:
-        """Whether only the agent of a user's login has keys for a target: it has no key file that can be read."""
+        """Whether logging in to `target` depends on the SSH agent of the user's session, because there is no usable key
+        file."""
         self.adopt_agent()
         return (
             not target.settings.identity_agent
@@ -200,7 +205,8 @@ class ConnectionOpener:
         await self._jump_masters.close()
 
     def apply_ssh_settings(self, ssh: Ssh) -> None:
-        """Use other settings and host-key files from now on. Running programs continue."""
+        """Use the inventory's new `ssh` settings, including its host-key files, for future connections. Running
+        programs continue."""
         if ssh.config != self._ssh.config:
             self._resolver = TargetResolver(SshConfig(ssh.config))
         self._ssh = ssh
@@ -324,7 +330,8 @@ class ConnectionOpener:
             raise
 
     async def _can_openssh_log_in(self, target: SshTarget, error: ConnectError) -> bool:
-        """Whether ssh logs in where we did not. Asked seldom, and only where the two may differ."""
+        """Try the login that failed with `error` again with the OpenSSH client, and return whether that works. It is
+        tried only for errors where the two clients may differ, and is cached and rate-limited."""
         if (
             error.why not in (ConnectFailure.DENIED, ConnectFailure.UNKNOWN_KEY, ConnectFailure.PROTOCOL)
             or isinstance(error, AgentGoneError)
@@ -406,7 +413,8 @@ class ConnectionOpener:
 
 
 def _algorithm_options(target: SshTarget, checker: HostKeyChecker) -> dict[str, Any]:
-    """Return the options of asyncssh that keep to the algorithms which ssh's settings allow."""
+    """Return the asyncssh options that restrict the algorithms to those allowed by ssh_config. Raise `ConnectError` if
+    none of one kind is supported."""
     settings, options = target.settings, {}
     for option, keyword, allowed, supported in (
         ("kex_algs", "KexAlgorithms", settings.key_exchanges, get_kex_algs()),
@@ -424,6 +432,7 @@ def _algorithm_options(target: SshTarget, checker: HostKeyChecker) -> dict[str, 
 
 
 async def is_connection_broken(connection: asyncssh.SSHClientConnection) -> bool:
-    """Whether a connection is broken after an error. asyncssh reports it one turn of the event loop later."""
+    """Whether the connection has closed. This first yields to the event loop, because asyncssh notices a break one
+    iteration after the error."""
     await asyncio.sleep(0)
     return connection.is_closed()

@@ -1,4 +1,4 @@
-"""Explains why a connection failed: a separate reason for each cause, with what to do."""
+"""Classifies SSH connection failures by cause, and builds error messages that suggest a fix."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class ConnectFailure(enum.StrEnum):
 
 
 class ConnectError(CommandError):
-    """The connection failed. `why` gives the kind of reason, for callers that wait until it has passed."""
+    """An SSH connection failed. `why` classifies the cause, so that callers can decide whether to keep waiting."""
 
     def __init__(self, id: str, message: str, why: ConnectFailure, *, lasting: bool = False) -> None:  # noqa: A002
         super().__init__(id, message, lasting=lasting)
@@ -39,7 +39,8 @@ class ConnectError(CommandError):
 
 
 class AgentGoneError(ConnectError):
-    """A login was refused, and the SSH agent that had the keys has ended. Another may come, so waits continue."""
+    """A login was refused, and the SSH agent that held the keys has ended. Callers keep retrying, because a client may
+    offer a new agent."""
 
     def __init__(self, where: str, agent: str) -> None:
         super().__init__(
@@ -51,7 +52,8 @@ class AgentGoneError(ConnectError):
 
 
 def login_defect(error: CommandError) -> Defect | None:
-    """Return what is wrong on the node, if a failed login shows it. A missing agent is a fault of this host."""
+    """Return the node defect that a failed login indicates (key refused, host key changed), or None. A missing SSH
+    agent is a fault of this host, not of the node."""
     if not isinstance(error, ConnectError) or isinstance(error, AgentGoneError):
         return None
     return {ConnectFailure.DENIED: Defect.KEY_REFUSED, ConnectFailure.HOST_KEY: Defect.HOST_KEY_CHANGED}.get(error.why)
@@ -93,7 +95,8 @@ def explain_connect_error(error: Exception, where: str, login: str, timeout: flo
 
 
 def explain_proxy_failure(where: str, output: str) -> ConnectError:
-    """Return the error for a host that `ssh -W` or a `ProxyCommand` did not reach. `output`: its last line."""
+    """Return the error for a host that `ssh -W` or a `ProxyCommand` could not reach. `output` is that program's last
+    error line."""
     text = clean_line(output, 200) or "the connection ended before the login"
     if "open failed" not in text and "refused by peer" not in text:  # the jump host did not get as far as to try
         return _make_connect_error(where, f"the jump host or proxy failed: {text}", ConnectFailure.DROPPED)

@@ -1,4 +1,4 @@
-"""Runs programs on hosts that are not nodes, such as those with logs, over one connection each."""
+"""Runs programs on hosts that are not nodes, such as log servers, over one SSH connection per host."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ _STDERR_TAIL_BYTES: Final = 4096
 
 
 class Connections:
-    """Connections by host. `ssh` gives user and key. Hosts are `[user@]host[:port]` or aliases from ssh_config."""
+    """Keeps one SSH connection to each host that is not a node. `ssh` gives the user and key. Hosts are
+    `[user@]host[:port]` or aliases from ssh_config."""
 
     def __init__(
         self, ssh: Ssh, *, known_hosts: Sequence[Path] | None = None, connect_timeout: float = CONNECT_LIMIT
@@ -60,8 +61,8 @@ class HostCommands:
         self.name = host
 
     async def run(self, argv: Sequence[str]) -> CommandStream:
-        """Run a program, as the protocol describes. The arguments are quoted, because sshd passes them to the user's
-        shell."""
+        """Start a program on the host, and return the stream of its output. The arguments are quoted, because sshd
+        passes them to the user's shell."""
         connection = await self._connections.connection(self.name)
         stream = _SshCommandStream(self.name)
         try:
@@ -75,7 +76,8 @@ class HostCommands:
 
 
 class _SshCommandStream(asyncssh.SSHClientSession[bytes]):
-    """Receives bytes by callback, like `channel.RunningProgram`. Pauses the program while many bytes are waiting."""
+    """The output stream of a remote program. It receives bytes by callback, and pauses the program while more than
+    `_MAX_BUFFERED_BYTES` are unread."""
 
     def __init__(self, host: str) -> None:
         self.channel: asyncssh.SSHClientChannel[bytes] | None = None

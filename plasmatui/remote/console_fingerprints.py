@@ -57,8 +57,7 @@ class Fingerprint:
 
 
 def find_fingerprints(lines: Iterable[str]) -> tuple[Fingerprint, ...]:
-    """Return the host-key fingerprints in these clean lines, without duplicates, in their order, at most
-    `MAX_FINGERPRINTS`.
+    """Return the first `MAX_FINGERPRINTS` distinct SSH host key fingerprints in these console lines, in order.
 
     Lines that are not clean, are too long, or differ in any part from OpenSSH's format are ignored. The machine prints
     these lines itself: a fingerprint shows which key the machine has, not who controls it.

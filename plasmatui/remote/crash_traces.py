@@ -1,4 +1,5 @@
-"""Ask a node what the end of its previous boot has left behind: the kernel's log in pstore, and its watchdog's status.
+"""Reads evidence of how a node's previous boot ended: the kernel's crash log in pstore, and the watchdog's reset
+status.
 
 At a panic or an oops, Linux writes the end of its log to EFI variables, ACPI's ERST or reserved memory (ramoops). The
 next kernel shows each record as a file `dmesg-BACKEND-ID`. Its first line is `REASON#COUNT PartN`, and part 1 has the
@@ -46,7 +47,8 @@ _RECORD_HEADER_RE: Final = re.compile(r"(Panic|Oops)#(\d{1,9}) Part(\d{1,9})\n")
 
 
 class CrashDump(msgspec.Struct, frozen=True):
-    """The end of a kernel's log. `at`: seconds on the clock of its boot. A kernel may run on after an oops."""
+    """The end of the kernel log that pstore saved at a panic or an oops. `at` is its time in Unix seconds, on the clock
+    of the boot that crashed. A kernel may keep running after an oops."""
 
     at: float
     is_panic: bool
@@ -54,7 +56,8 @@ class CrashDump(msgspec.Struct, frozen=True):
 
 
 class CrashTraces(msgspec.Struct, frozen=True):
-    """What the end of a node's previous boot has left behind. `uptime`: of the present boot, 0 if it is unknown."""
+    """Evidence of how a node's previous boot ended: a crash dump, or a watchdog reset. `uptime` is that of the current
+    boot in seconds, or 0 if unknown."""
 
     dump: CrashDump | None = None
     was_reset_by_watchdog: bool = False
@@ -62,10 +65,11 @@ class CrashTraces(msgspec.Struct, frozen=True):
 
 
 async def read_crash_traces(host: Host, boot_id: str, seen_ago: float, known_dump: float) -> CrashTraces:
-    """Return the traces of the boot `boot_id`, which still ran `seen_ago` seconds ago.
+    """Return the crash dump and watchdog status left by the boot `boot_id`, which was last seen running `seen_ago`
+    seconds ago.
 
     Args:
-        known_dump: the time of a dump that an earlier boot has left.
+        known_dump: the time of an earlier boot's dump, which is ignored.
 
     Raises:
         CommandError: the connection fails.
@@ -93,7 +97,8 @@ async def read_crash_traces(host: Host, boot_id: str, seen_ago: float, known_dum
 
 
 async def read_watchdog_reset(host: Host) -> bool:
-    """Whether a watchdog reports that it has ended the previous boot. Many never do. Raises `CommandError`."""
+    """Whether a watchdog reports that it caused the last reset. Many watchdogs never report this. Raises
+    `CommandError`."""
     (boot_status,) = await run_isolated_queries(host, [_BOOT_STATUS_ARGV])
     return _shows_watchdog_reset(output_of(boot_status))
 
@@ -132,8 +137,8 @@ def _split_by_file(output: str) -> dict[str, str]:
 
 
 def _assemble_last_dump(at: float, headers: Mapping[str, str], ends: Mapping[str, str]) -> CrashDump | None:
-    """Return the last panic, or else the last oops, joined from its parts. A record that the kernel could not
-    decompress has no header. That of a shutdown has another reason."""
+    """Join the pstore records of the last panic, or else of the last oops, into one dump. Skip records without a
+    header, which the kernel could not decompress, and those of a normal shutdown."""
     dumps: dict[tuple[bool, int], dict[int, str]] = {}
     for path, header in headers.items():
         if found := _RECORD_HEADER_RE.match(header):

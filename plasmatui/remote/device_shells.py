@@ -17,7 +17,7 @@ from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
 from plasmatui.text import clean_line
 
 CONNECT_TIMEOUT: Final = 30.0
-"""Seconds for a login. BMCs need long for the cryptography."""
+"""Timeout in seconds for a login. It is long, because BMCs are slow at the cryptography."""
 KEEPALIVE_INTERVAL: Final = 60.0
 _SERIAL_BREAK_MS: Final = 500
 """Length of a serial break in milliseconds (RFC 4335)."""
@@ -31,7 +31,7 @@ _LEGACY_ALGORITHMS: Final = {
 
 @dataclass(frozen=True)
 class DeviceLogin:
-    """Address and credentials of a login.
+    """The SSH address, user and host key policy of a BMC or terminal server.
 
     Attributes:
         host_key: True: it must be in the known_hosts files; "SHA256:...": only this key; False: any key.

@@ -1,4 +1,4 @@
-"""Reads which machine answers at a node's address and what it runs: one round trip."""
+"""Reads a node's hardware identity and its running system (OS, NixOS generation) with one SSH command."""
 
 from __future__ import annotations
 
@@ -63,13 +63,14 @@ Symlinks = dict[str, tuple[float, str]]
 
 
 def sudo_for_reading(host: Host) -> bool | None:
-    """Return the argument `sudo` for a query that is worth asking without root, too. `read_facts` finds it out."""
+    """Return the `sudo` argument of `Host.run` for a query that is useful even without root: False if sudo has refused
+    `read_facts` on this host, else None (the inventory decides)."""
     return False if host in _HOSTS_REFUSING_SUDO else None
 
 
 async def read_facts(host: Host, *, require_quiet_shell: bool = False) -> tuple[Identity, SystemFacts]:
-    """Return the identity and the system of the machine that answers. Only root may read the UUID, so sudo is used
-    where the node has it. `require_quiet_shell`: a login shell that prints text is an error.
+    """Read the machine's identity and the facts of its running system. sudo is used where available, because only root
+    can read the UUID. With `require_quiet_shell`, a login shell that prints text is an error.
 
     Raises:
         CommandError: it cannot be reached, or its answer is not understood.
@@ -155,7 +156,8 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
 
 
 def toplevel_of_init(init: str) -> str:
-    """Return the system that contains a resolved path of `init`, or "" if it is not in the Nix store."""
+    """Return the NixOS system's store path, given the resolved path of its `init`. Return "" if that is not in the Nix
+    store."""
     return init.removesuffix("/init") if re.fullmatch(r"/nix/store/[^/\s]+/init", init) else ""
 
 
@@ -174,7 +176,8 @@ def _find_specialisation(running: str, *parents: tuple[str, list[str]]) -> tuple
 
 
 def _is_in_newer_profile(system: str, links: Symlinks) -> bool:
-    """Whether a system is the current one of a profile that was set later than the system profile."""
+    """Whether `system` is the current generation of a named profile (in `system-profiles`) that was updated no earlier
+    than the system profile."""
 
     def current(profile: str) -> tuple[float, str]:
         name = links.get(profile, (0.0, ""))[1].rpartition("/")[2]

@@ -1,4 +1,5 @@
-"""Find the last messages of the run in which a unit has failed. Those of any other run are no evidence."""
+"""Reads the last journal messages of a systemd unit's failed run. Messages of its other runs are left out, because they
+do not explain the failure."""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 MAX_ENTRIES_SEARCHED: Final = 200
-"""Entries that are searched for a run's messages. The next run may have added many."""
+"""Number of journal entries to search for the failed run's messages. The unit's next run may have added many."""
 
 LATE_OUTPUT_SECONDS: Final = 1
 """Seconds by which journald may record a program's last output after systemd's message about its end."""
@@ -59,7 +60,8 @@ _ENTRY_DECODER: Final = msgspec.json.Decoder(_JournalEntry, strict=False)
 
 
 async def read_failed_runs(host: Host, units: Sequence[str], lines: int) -> Journal:
-    """Return `lines` messages in all, with an equal share for each unit. Raises `CommandError`."""
+    """Return the last journal messages of each unit's failed run. The total of `lines` is shared equally among the
+    `units`. Raises `CommandError`."""
     reader = JournalReader(host)
     lines = max(1, min(lines, MAX_LINES))
     shown = tuple(units[:lines])
@@ -72,7 +74,8 @@ async def read_failed_runs(host: Host, units: Sequence[str], lines: int) -> Jour
 
 
 async def _read_failure_entries(reader: JournalReader, unit: str) -> list[_JournalEntry]:
-    """Return the output of the last run that has ended, if it has failed. Otherwise return systemd's own entries."""
+    """Return the journal entries of the unit's last finished run if it failed. Otherwise return systemd's own entries
+    about the unit."""
     endings = await _read_entries(reader, 1, run_end_matches(unit))
     if not endings or endings[-1].message_id != UNIT_FAILURE_MESSAGE_ID:
         return await _read_entries(reader, MAX_ENTRIES_SEARCHED, ("_PID=1", f"UNIT={unit}"))
@@ -83,7 +86,7 @@ async def _read_failure_entries(reader: JournalReader, unit: str) -> list[_Journ
 
 
 async def _read_entries(reader: JournalReader, count: int, selection: Sequence[str]) -> list[_JournalEntry]:
-    """Return the newest entries of this boot, the oldest first."""
+    """Return the last `count` journal entries of this boot that match `selection`, oldest first."""
     lines = await reader.read(lambda entries: ("journalctl", *_JSON_OPTIONS, f"--lines={entries}", *selection), count)
     entries = []
     for line in reversed(lines):
@@ -93,8 +96,8 @@ async def _read_entries(reader: JournalReader, count: int, selection: Sequence[s
 
 
 def _entries_of_run(entries: Iterable[_JournalEntry], run: str) -> Iterator[_JournalEntry]:
-    """Yield the entries that belong to a run. The output of a program that exits at once often lacks the id of its run,
-    since journald looks that up too late. It belongs to the same run as the entry before it."""
+    """Yield the entries with the invocation id `run`. An entry without an id belongs to the same run as the one before
+    it: journald often looks the id up too late for a program that exits at once."""
     current = run
     for entry in entries:
         current = entry.about_run or entry.from_run or current

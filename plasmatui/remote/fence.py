@@ -42,8 +42,8 @@ _current_token: ContextVar[tuple[str, int]] = ContextVar("token", default=("", 0
 
 @contextmanager
 def with_fencing_token(node: str, token: int) -> Iterator[None]:
-    """Send a token with the enclosed commands that run as root on this node. The node refuses them if it has seen a
-    higher one."""
+    """Attach the fencing `token` to all commands that run as root on `node` within the block. The node refuses them if
+    it has seen a higher token."""
     before = _current_token.set((node, token))
     try:
         yield

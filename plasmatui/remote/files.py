@@ -1,4 +1,4 @@
-"""Copies files to and from a node through a program's input and output.
+"""Builds the commands that copy a file to or from a node through standard input and output.
 
 This works on any POSIX system, even without an SFTP server, and through sudo, which SFTP does not support.
 """

@@ -1,4 +1,5 @@
-"""Ports that are reached through SSH, as Unix sockets in a private directory: other users cannot use them."""
+"""Forwards TCP ports over SSH to local Unix sockets. The sockets are in a private directory, so other users cannot use
+them."""
 
 from __future__ import annotations
 
@@ -30,7 +31,8 @@ OpenFarEnd: TypeAlias = Callable[[], contextlib.AbstractAsyncContextManager[tupl
 
 @contextlib.asynccontextmanager
 async def connect_from_node(hosts: Hosts, node: str, address: str, port: int) -> AsyncIterator[tuple[_Reader, _Writer]]:
-    """Connect from a node itself. Raises CommandError and OSError."""
+    """Open a TCP connection from the node to `address` and `port` by SSH port forwarding, and yield its reader and
+    writer. Raises `CommandError` or `OSError`."""
     connection = await hosts.system(node).connection()
     try:
         async with asyncio.timeout(_OPEN_TIMEOUT):
@@ -49,7 +51,8 @@ async def connect_from_node(hosts: Hosts, node: str, address: str, port: int) ->
 async def connect_from_jump_host(
     hosts: Hosts, via: SshTarget, address: str, port: int
 ) -> AsyncIterator[tuple[_Reader, _Writer]]:
-    """Connect from a jump host. `ssh -W` reports no success, so a failure is raised only at the end."""
+    """Open a TCP connection from the jump host `via` to `address` and `port`, and yield its reader and writer. `ssh -W`
+    does not confirm success, so a failure is raised only when the block ends."""
     jump = await hosts.open_jump_host(via)
     ours, theirs = socket.socketpair()
     with contextlib.closing(Transport(ours)) as transport, tempfile.TemporaryFile() as errors:
@@ -72,7 +75,8 @@ async def connect_from_jump_host(
 
 
 class PortForward:
-    """Relays each connection to the socket at `socket_path`. `last_error`: why the far end was last not reached."""
+    """Listens on the Unix socket `socket_path`, and relays each connection to a remote port. `last_error` is the most
+    recent failure to reach that port."""
 
     def __init__(self, path: str, connect: OpenFarEnd) -> None:
         self.socket_path = path
@@ -127,7 +131,7 @@ async def _copy_stream(reader: _Reader, writer: _Writer) -> None:
 
 
 class PortForwards:
-    """The forwards of an engine. Call `close` at the end."""
+    """All SSH port forwards of the engine, with the private directory of their sockets. Call `close` at the end."""
 
     def __init__(self) -> None:
         self._directory: Path | None = None

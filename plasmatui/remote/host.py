@@ -1,4 +1,5 @@
-"""One system of one node over SSH: runs programs, copies files, and checks whether it is up and which boot it is in."""
+"""SSH access to a node's installer or installed system: runs programs, copies files, reads the boot id, and waits for
+it to come up or go down."""
 
 from __future__ import annotations
 
@@ -48,10 +49,11 @@ MAX_CHANNELS: Final = 8
 needs one."""
 
 QUICK_COMMAND_TIMEOUT: Final = 15.0
-"""Seconds for a command that should answer at once."""
+"""Timeout in seconds for a command that should answer at once."""
 
 RUN_MARKER_VARIABLE: Final = "PLASMATUI_RUN"
-"""Environment variable of every started program, used to find it and its children again."""
+"""Environment variable that tags each remote program with a unique value, so that it and its children can be found and
+killed."""
 
 _SESSION_RETRY_DELAYS: Final = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 """Seconds between attempts to open a session that the server refuses. Nothing was started, so retries are safe."""
@@ -68,8 +70,8 @@ _KILL_TIMEOUT: Final = 10.0
 
 
 class Host:
-    """A system of a node. All programs share one connection, which is opened on first use and again after it is
-    lost.
+    """SSH access to a node's installer or installed system. All programs share one connection, which is opened on first
+    use and again after it is lost.
 
     Arguments reach the program unchanged: they are quoted for the login shell to which sshd passes them. Never put
     secrets in arguments, because every user of the node can read them. Use `input` instead.
@@ -92,7 +94,7 @@ class Host:
 
     @property
     def target(self) -> SshTarget:
-        """Address, port and login of the system. The settings of ssh are in it from the first connection on."""
+        """The host's address, port and login. After the first connection, it includes the ssh_config settings."""
         return self._target
 
     @property
@@ -105,8 +107,8 @@ class Host:
         return self._route.host_key if self._route else ""
 
     async def write_ssh_wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
-        """Connect, and write an `ssh` for other programs that takes the same route (`write_wrapper`). Raises as
-        `run`."""
+        """Connect, then write an `ssh` wrapper script into `directory`, so that nix and nixos-anywhere use the same
+        route and host key (`write_wrapper`). Raises the same errors as `run`."""
         await retry_until_answered(self.read_boot_id)
         assert self._route is not None
         self._opener.adopt_agent()
@@ -118,7 +120,8 @@ class Host:
 
     @property
     def has_stopped_answering(self) -> bool:
-        """Whether it has stopped answering on its last connection. A system that shuts down closes that first."""
+        """Whether the last connection ended by a keepalive timeout. A system that shuts down cleanly closes the
+        connection instead."""
         return self._shared_connection is not None and self._shared_connection.host_key_checker.keepalive_timed_out
 
     @property
@@ -169,8 +172,8 @@ class Host:
         sudo: bool | None = None,
         check: bool = False,
     ) -> Completed:
-        """Run a program as `run` does, but pass the program's output to `output` as it arrives: bytes, and whether they
-        are standard error. The result's `err` holds the last 8 KiB of both. The `input` may come later."""
+        """Run a program as `run` does, but call `output(data, is_stderr)` as its output arrives. The result's `err`
+        holds the last 8 KiB of both streams. `input` may be a `LiveInput` that is streamed while the program runs."""
         kept = OutputCollector(0)
 
         def both(data: bytes, error: bool) -> None:
@@ -216,8 +219,8 @@ class Host:
         return Completed(status, kept.out, kept.err, kept.dropped_bytes)
 
     async def run_in_background(self, argv: Sequence[str], output: OutputCallback, first_input: bytes = b"") -> None:
-        """Run a program that only reads, without sudo and without a time limit. Its input stays open after
-        `first_input`, and it must end when that input does.
+        """Run a long-lived, read-only program at low priority and wait until it ends, without sudo or a timeout. Its
+        standard input stays open after `first_input`, and it must exit when that input closes.
 
         It neither opens a connection nor keeps one open, and is ended if another program needs its session. Neither
         the audit nor the trace records it. If it cannot be started, this returns at once.
@@ -292,7 +295,8 @@ class Host:
         return (await self._ensure_connected()).connection
 
     async def check_sudo(self) -> None:
-        """Check that sudo works, if it is used. Raises as `run`, with "sudo-refused" also for an optional sudo."""
+        """Check that sudo works, if this host uses it. Raises the same errors as `run`, including "sudo-refused" even
+        if sudo is optional."""
         await self._ensure_connected()  # only then is it known who logs in
         if self._target.user != "root" and self._target.sudo:
             await retry_until_answered(self._try_sudo)
@@ -309,11 +313,13 @@ class Host:
     async def wait_until_up(
         self, timeout: float, *, other_than: str = "", on_try: AttemptCallback | None = None
     ) -> str:
-        """Wait until a command answers. Return the boot id. See `waiting.wait_until_up`."""
+        """Wait up to `timeout` seconds until the host runs commands in a boot whose id is not `other_than`. Return the
+        boot id. See `waiting.wait_until_up`."""
         return await wait_until_up(self, timeout, other_than, on_try)
 
     async def wait_until_down(self, timeout: float, *, on_try: AttemptCallback | None = None) -> str:
-        """Wait until nothing answers any more. Return what shows that. See `waiting.wait_until_down`."""
+        """Wait up to `timeout` seconds until the host stops answering or has rebooted. Return the evidence as one line.
+        See `waiting.wait_until_down`."""
         return await wait_until_down(self, timeout, on_try)
 
     async def abort_connection(self) -> None:
@@ -328,7 +334,8 @@ class Host:
         self._retire_connection()
 
     def disconnect_if_rerouted(self) -> None:
-        """Call `disconnect_when_idle` if this host's address has changed. Keepalives take a minute to notice that."""
+        """Close the connection once it is idle if the management host now uses another source address to reach the
+        node. Keepalives would take a minute to notice that."""
         if self._shared_connection is None:
             return
         own, peer = map(self._shared_connection.connection.get_extra_info, ("sockname", "peername"))
@@ -337,8 +344,8 @@ class Host:
             self._retire_connection()
 
     def set_target(self, target: SshTarget) -> None:
-        """Connect to another address from now on. Running programs continue over the old connection, which closes
-        after them."""
+        """Use `target` for future connections. Running programs continue over the old connection, which closes when
+        they have ended."""
         if target != self._declared_target:
             self._declared_target = self._target = target
             self._retire_connection()
@@ -466,8 +473,8 @@ class Host:
     async def _kill_program(
         self, link: SharedConnection, running: RunningProgram, prefix: Sequence[str], mark: str
     ) -> str:
-        """End a program and everything that it started. Return a text that says whether this is known to have
-        worked."""
+        """Kill a remote program and all its children, which are found by `mark` in their environment. Return a phrase
+        for error messages that says whether they are known to have ended."""
         running.terminate()
         killer = RunningProgram(str(self._target), lambda data, error: None)
         argv = [*prefix, "sh", "-c", _KILL_SCRIPT, "sh", mark, str(_KILL_CHECKS)]

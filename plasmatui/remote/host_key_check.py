@@ -28,7 +28,7 @@ _SIGNATURE_ALGORITHMS: Final = (
 _ASYNCSSH_VALIDATE_METHOD: Final = "validate_server_host_key"
 
 _LEGACY_ALGORITHMS: Final = ("ssh-rsa",)
-"""Offered only if `HostKeyAlgorithms` names it."""
+"""Obsolete signature algorithms, which are offered only if `HostKeyAlgorithms` lists them."""
 
 _ACCEPT_NEW_HINT: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow a login without that check"
 _NO_OTHER_KNOWN_ENTRIES: Final = ((),) * 6
@@ -86,8 +86,8 @@ class HostKeyChecker(asyncssh.SSHClient):
         self.algorithms = [name for name in (*signed, *plain) if not allowed or name in allowed]
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
-        """Wrap asyncssh's check of the host key, because its callbacks show no certificate. That method is not part of
-        asyncssh's stable API: 2.25 added an argument, and `accepted_key` does without it."""
+        """Hook into asyncssh's host key validation, because its public callbacks do not show certificates. The hooked
+        method is not stable API (2.25 added an argument), so `accepted_key` also works if the hook is never called."""
         check = getattr(conn, _ASYNCSSH_VALIDATE_METHOD, None)
 
         def validate(blob: bytes, *more: object, **named: object) -> asyncssh.SSHKey:
@@ -102,7 +102,7 @@ class HostKeyChecker(asyncssh.SSHClient):
         self.on_connection_lost()
 
     def accepted_key(self, conn: asyncssh.SSHClientConnection) -> asyncssh.SSHKey:
-        """Return the host key after a login. Raises `ConnectError` if it is forbidden."""
+        """Return the server's host key after a login. Raises `ConnectError` if ssh_config forbids that key."""
         if self._accepted_key is not None:
             return self._accepted_key
         key, rules = conn.get_server_host_key(), self._target.settings.host_key_rules
@@ -118,7 +118,8 @@ class HostKeyChecker(asyncssh.SSHClient):
 
     @property
     def may_lack_algorithm(self) -> bool:
-        """Whether the server has shown no key, while the settings forbid some usual types."""
+        """Whether the handshake may have failed for lack of a common host key algorithm: the server presented no key,
+        and `HostKeyAlgorithms` excludes some usual ones."""
         return self._presented_key is None and not set(self.algorithms) >= set(algorithms_to_offer(()))
 
     def _validate(self, blob: bytes, check: Callable[[], object]) -> asyncssh.SSHKey:
@@ -154,14 +155,15 @@ class HostKeyChecker(asyncssh.SSHClient):
         return key
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        """Check a key that is not among the known ones. Called by asyncssh."""
+        """Whether to accept a host key that is not among the known ones: it is pinned, or is the first key under
+        `AcceptNew`. Called by asyncssh."""
         self._presented_key = key
         if isinstance(self._trust, PinnedKeys):
             return key.get_fingerprint() in {pin.sha256 for pin in self._trust.fingerprints}
         return isinstance(self._trust, AcceptNew) and not self.known_hosts[0]
 
     def refusal_error(self) -> ConnectError:
-        """Return why the key is not trusted, and how to verify it."""
+        """Return the error that explains why the host key was refused, and how to verify it."""
         where = f"ssh to {self._target}: its host key {_describe_key(self._presented_key)}"
         if self._why_forbidden:
             return ConnectError(

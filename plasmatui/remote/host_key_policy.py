@@ -21,7 +21,8 @@ class PinnedKeys:
 
 @dataclass(frozen=True)
 class AcceptNew:
-    """Accept the first key, and then only that one. For installers, and only if the inventory allows it.
+    """Trust on first use: accept the first host key seen, and then only that one. Used only for installers, if the
+    inventory allows it.
 
     Attributes:
         boot_identifier: identifies this boot, for example by the id of its operation. Another boot may have another

@@ -1,4 +1,5 @@
-"""The settings of ssh that forbid host keys which would otherwise be trusted, and those that bring more of them."""
+"""Applies the ssh_config settings that reject host keys (`RevokedHostKeys`, `RequiredRSASize`) or supply more trusted
+ones (`KnownHostsCommand`)."""
 
 from __future__ import annotations
 
@@ -25,11 +26,11 @@ _KEY_TOKENS: Final = ("%f", "%K", "%t")
 
 
 class PresentedHostKey:
-    """What a server shows as its host key: a plain key, or a certificate. `signature_algorithm`: the authority's
-    algorithm.
+    """The host key or host certificate that a server presents. For a certificate, `authority` is the CA's key and
+    `signature_algorithm` the algorithm that it signed with.
 
     Raises:
-        ValueError: it is neither.
+        ValueError: `blob` is neither a key nor a certificate.
     """
 
     def __init__(self, blob: bytes) -> None:
@@ -47,7 +48,8 @@ class PresentedHostKey:
 
 
 def why_forbidden(presented: PresentedHostKey, rules: HostKeyRules) -> str:
-    """Return why a host key must not be used whoever vouches for it, "" if it may."""
+    """Return the reason why `rules` reject the host key even if it is otherwise trusted (revoked, or RSA too short),
+    else ""."""
     for file in rules.revoked_key_files:
         try:
             if _is_revoked(presented, file):
@@ -64,12 +66,13 @@ def why_forbidden(presented: PresentedHostKey, rules: HostKeyRules) -> str:
 
 
 def command_needs_host_key(target: SshTarget) -> bool:
-    """Whether `run_known_hosts_command` needs the key that the server shows."""
+    """Whether the target's `KnownHostsCommand` has a token (%f, %K or %t) that needs the server's host key."""
     return any(token in target.settings.host_key_rules.known_hosts_command for token in _KEY_TOKENS)
 
 
 async def run_known_hosts_command(target: SshTarget, key: asyncssh.SSHKey | None) -> asyncssh.SSHKnownHosts:
-    """Return the lines that `KnownHostsCommand` prints. If it fails, the connection does, as in ssh.
+    """Run the target's `KnownHostsCommand`, and return the known hosts that it prints. As in ssh, its failure fails the
+    connection.
 
     Raises:
         ConnectError: it failed.
@@ -114,7 +117,8 @@ def _is_revoked(presented: PresentedHostKey, file: str) -> bool:
 
 @functools.lru_cache(maxsize=8)
 def _revoked_keys(file: str, _stamp: object) -> frozenset[bytes] | None:
-    """Return the keys of a text file in base64; None for a revocation list."""
+    """Return the base64 keys in a `RevokedHostKeys` text file, or None if the file is a binary key revocation list
+    (KRL)."""
     data = Path(file).read_bytes()
     if data.startswith(_KRL_MAGIC):
         return None
@@ -131,8 +135,8 @@ def _revoked_keys(file: str, _stamp: object) -> frozenset[bytes] | None:
 
 @functools.lru_cache(maxsize=4096)
 def _is_in_krl(line: str, file: str, _stamp: object) -> bool:
-    """Ask ssh-keygen whether a revocation list has the key. This blocks for milliseconds, once for each key: asyncssh
-    cannot await a verdict."""
+    """Whether `ssh-keygen -Q` finds the key in a key revocation list. This blocks for milliseconds, once per key,
+    because asyncssh's host key check is synchronous."""
     argv = ("ssh-keygen", "-Q", "-f", file, "/dev/stdin")
     done = subprocess.run(argv, input=f"{line}\n".encode(), capture_output=True, timeout=LOOKUP_TIMEOUT)
     if done.returncode and b"REVOKED" not in done.stdout:

@@ -19,7 +19,7 @@ from plasmatui.remote.jump_hosts import JumpHost
 from plasmatui.remote.target import Role, SshTarget, kexec_target, other_host_target, target_of
 
 _KEXEC_ROLE = "kexec"
-"""Stands in place of a role for the installer at the address of the system."""
+"""A pseudo-role for an installer or rescue system that answers at the installed system's address, as after kexec."""
 
 
 class Hosts:
@@ -55,8 +55,8 @@ class Hosts:
         self._hosts: dict[tuple[str, str], Host] = {}
 
     def installer(self, node: str, trust: HostKeyPolicy) -> Host:
-        """Return the installer that a node runs now. The same trust returns the same host. A new trust, as at the
-        next boot, returns a new host, and the old one opens no more connections.
+        """Return the `Host` for the installer that the node is running. The same `trust` returns the same object. A
+        different one, as after the next boot, creates a new `Host` and blocks new connections on the old one.
 
         Raises:
             CommandError: id "ssh-refused": the node or its address is unknown, or `AcceptNew` is not allowed.
@@ -72,7 +72,8 @@ class Hosts:
         return self._get_or_create_host(node, Role.INSTALLER, trust)
 
     def kexec_installer(self, node: str, host_key: str) -> Host:
-        """Return the installer that kexec has started on a node, and that has the host key of the old system.
+        """Return the `Host` for an installer started by kexec. It must present `host_key`, the key of the system that
+        it replaced.
 
         Raises:
             CommandError: id "ssh-refused": the node is unknown.
@@ -80,17 +81,17 @@ class Hosts:
         return self._get_or_create_host(node, _KEXEC_ROLE, PinnedKeys(frozenset((fingerprint_of(host_key),))))
 
     def rescue_system(self, node: str, fingerprint: str) -> Host:
-        """Return the hoster's rescue system, whose host key a person has confirmed. Like an installer after kexec, it
-        has only root, at the address of the system. Raises as `kexec_installer`."""
+        """Return the `Host` for the hosting provider's rescue system, pinned to a `fingerprint` that the user has
+        confirmed. It logs in as root at the installed system's address. Raises the same errors as `kexec_installer`."""
         return self._get_or_create_host(node, _KEXEC_ROLE, PinnedKeys(frozenset((Fingerprint(fingerprint),))))
 
     async def read_rescue_fingerprint(self, node: str) -> Fingerprint:
-        """Return the host key that a rescue system presents now, as `read_host_fingerprint` does for other systems."""
+        """Return the fingerprint of the host key that the node's rescue system presents now. It is not verified."""
         return await self._opener.read_host_fingerprint(await self._opener.resolve(kexec_target(self._inventory, node)))
 
     def initrd(self, node: str, host_key: str, port: int) -> Host:
-        """Return the initrd of a node's system over a separate connection. Only `host_key` is trusted there, whatever
-        the host-key files say. The caller must close it (`close_permanently`).
+        """Return a new `Host` for the sshd in the node's initrd, on `port`. Only `host_key` is trusted, whatever the
+        host-key files say. The caller must close it (`close_permanently`).
 
         Raises:
             CommandError: id "ssh-refused": the node is unknown.
@@ -102,7 +103,8 @@ class Hosts:
         return Host(target, PinnedKeys(frozenset((fingerprint_of(host_key),))), self._opener)
 
     async def read_host_fingerprint(self, node: str, role: Role) -> Fingerprint:
-        """Return the host key that a node presents now. It is not trusted yet: a person must compare it.
+        """Return the fingerprint of the host key that the node presents now. It is not verified: the user must compare
+        it.
 
         Raises:
             CommandError: "ssh-refused": the node or its address is unknown, or nothing answers.
@@ -110,7 +112,7 @@ class Hosts:
         return await self._opener.read_host_fingerprint(await self.resolve_target(node, role))
 
     async def resolve_target(self, node: str, role: Role) -> SshTarget:
-        """Return how a system is reached, with the settings of ssh.
+        """Return the SSH address, login and jump hosts of the node's `role`, from the inventory and ssh_config.
 
         Raises:
             CommandError: id "ssh-refused": the node or its address is unknown.
@@ -118,22 +120,25 @@ class Hosts:
         return await self._opener.resolve(target_of(self._inventory, node, role))
 
     async def open_jump_host(self, via: SshTarget) -> JumpHost:
-        """Log in to the jump host of what `resolve_target` returned. Raises CommandError."""
+        """Open or reuse the master connection to the jump host `via`, the `last_jump` of a resolved target. Raises
+        `CommandError`."""
         return await self._opener.open_jump_host(via)
 
     def knows_host_key(self, target: SshTarget) -> bool:
-        """Whether a host key is known for what `target` returned. Raises CommandError if a file cannot be read."""
+        """Whether a host key is known for `target`, a result of `resolve_target`. Raises `CommandError` if a host-key
+        file cannot be read."""
         return self._opener.knows_host_key(target)
 
     async def needs_agent(self, node: str) -> bool:
-        """Whether logins to a node's system end with the SSH agent of the user's login."""
+        """Whether logging in to the node depends on the user's SSH agent, and so stops working when the user logs
+        out."""
         try:
             return self._opener.needs_agent(await self.resolve_target(node, Role.SYSTEM))
         except CommandError:
             return False
 
     def system(self, node: str) -> Host:
-        """Return the system installed on a node. Its host key must be known.
+        """Return the shared `Host` for the node's installed system. Connecting requires its host key to be known.
 
         Raises:
             CommandError: id "ssh-refused": the node or its address is unknown.
@@ -141,7 +146,7 @@ class Hosts:
         return self._get_or_create_host(node, Role.SYSTEM, KnownKeysOnly())
 
     def system_with_key(self, node: str, key: str) -> Host:
-        """Return the installed system over a separate connection that uses only the given private key. The caller
+        """Return a new `Host` for the node's installed system that logs in only with the private key `key`. The caller
         must close it (`close_permanently`).
 
         Args:
@@ -155,7 +160,8 @@ class Hosts:
         )
 
     async def accepts_key(self, host: str, key: str) -> bool:
-        """Whether a host that is not a node (`[user@]host[:port]`: a jump host, a log host) accepts a private key.
+        """Try to log in to `host` (`[user@]host[:port]`, such as a jump or log host) with only the private key file
+        `key`. Return whether it is accepted.
 
         Raises:
             CommandError: it cannot be reached.

@@ -42,8 +42,8 @@ _FILE_HEADER: Final = "# Host keys of systems that plasmatui installed; written 
 
 @dataclass(frozen=True)
 class _KeyEntry:
-    """The keys of one system. `hardware_ids`: its MAC addresses and its BMC, by which it is found under a new name.
-    `changed_at`: Unix seconds, 0 if unknown. `former_keys`: keys that are no longer trusted."""
+    """The host keys of one system. `hardware_ids` are its MAC addresses and its BMC, which identify it after a rename.
+    `changed_at` is in Unix seconds, or 0 if unknown. `former_keys` are no longer trusted."""
 
     keys: tuple[str, ...] = ()
     hardware_ids: frozenset[str] = frozenset()
@@ -87,8 +87,8 @@ class HostKeyFile:
         return frozenset(name for name, entry in self._current_entries().items() if entry.keys)
 
     def hardware_ids_by_name(self) -> dict[str, frozenset[str]]:
-        """Return the hardware ids of the machines with keys, by the names that the files have for them. Raises as
-        `keys_of`."""
+        """Return the hardware ids (MAC addresses, BMC) of each machine that has host keys, by its name as stored in the
+        files, before any rename. Raises the same errors as `keys_of`."""
         entries = dict(self._own_entries())
         for name, entry in self._site_entries().items():
             entries.setdefault(name, entry)
@@ -97,7 +97,8 @@ class HostKeyFile:
         }
 
     def site_file_problem(self) -> str:
-        """Return why the site's file would not serve another host, or ""."""
+        """Return a message if the site's known_hosts file is unreadable, has a git conflict, or lacks keys that another
+        management host would need. Otherwise return ""."""
         if self.inventory is None:
             return ""
         site = site_known_hosts(self.inventory.path)
@@ -135,16 +136,17 @@ class HostKeyFile:
         await self._change_keys(name, lambda _: ())
 
     async def sync_files(self, *, to_site: bool = True) -> None:
-        """Give each file what only the other one has. Without `to_site`, as for a read-only query, the site's file is
-        not written. Raises as `replace`."""
+        """Merge the engine's and the site's host-key files, and write the result to both. With `to_site` false, as for
+        a read-only query, the site's file is not written. Raises the same errors as `replace`."""
         async with self._write_lock:
             entries = self._current_entries()
             if entries or self.path.exists():
                 await asyncio.to_thread(self._write, entries, to_site=to_site)
 
     async def apply_renames(self, moves: Mapping[str, str], machines: Mapping[str, Machine]) -> None:
-        """Give the engine's keys the new names of their machines. From now on they move only by this method, since the
-        engine knows more of the machines than the hardware ids in the file. Raises as `replace`."""
+        """Move the keys in the engine's file from old to new node names, as given by `moves`. After the first call,
+        that file's renames are no longer detected from its hardware ids, because the engine knows the machines better.
+        Raises the same errors as `replace`."""
         async with self._write_lock:
             self._tracked_machines = None
             self._cached = None
@@ -186,7 +188,8 @@ class HostKeyFile:
         return self._cached[2]
 
     def _merged_entries(self, inventory: Inventory) -> _KeyEntries:
-        """Return the entries of both files, under the names that their machines have now."""
+        """Merge the entries of the engine's and the site's file, and return them under the current names of their
+        machines."""
         own = self._own_entries()
         site = self._site_entries()
         incoming = _new_site_entries(site, _read_entries(self._last_seen_site_path), own)
@@ -227,8 +230,8 @@ class HostKeyFile:
 
 
 def _is_shared_with_site(name: str) -> bool:
-    """Whether a system's keys go into the site's file. The keys of installers, and of machines that have lost their
-    name, stay on this host. Their names have a dot."""
+    """Whether the keys of the system `name` belong in the site's file. Names with a dot (installers, and machines that
+    have lost their name) stay on this host."""
     return "." not in name
 
 
@@ -239,7 +242,8 @@ def _hardware_ids_of(name: str, inventory: Inventory | None) -> frozenset[str]:
 
 
 def _new_site_entries(site: _KeyEntries, seen: _KeyEntries, own: _KeyEntries) -> _KeyEntries:
-    """Return the site's entries that the engine has not taken in yet. The others may still have their old names."""
+    """Return the site file's entries that have changed since they were last `seen`, or have keys unknown to the engine.
+    The rest are skipped, because they may still have old node names."""
     known = {key for entry in own.values() for key in (*entry.keys, *entry.former_keys)}
     return {
         name: entry
@@ -267,7 +271,8 @@ def _newer_entry(ours: _KeyEntry, theirs: _KeyEntry) -> _KeyEntry:
 
 
 def _was_edited_without_date(ours: _KeyEntry, theirs: _KeyEntry) -> bool:
-    """Whether a person or version 0.6.0 has changed the site's keys. Otherwise they are from an older copy."""
+    """Whether the site's entry `theirs` was changed without updating its date, by hand or by version 0.6.0, as opposed
+    to being the same as `ours` or an older copy."""
     if theirs.keys == ours.keys:
         return False
     if theirs.changed_at == ours.changed_at:
@@ -329,7 +334,8 @@ def _conflict_line_number(path: Path) -> int:
 
 
 def _read_entries(path: Path) -> _KeyEntries:
-    """Read a file. If a merge has left two entries of a system in it, the newer one counts."""
+    """Parse a host-key file into entries by system name. If a git merge has left two entries for a system, the newer
+    one is used."""
     entries: _KeyEntries = {}
     dates: dict[str, int] = {}
     for number, line in enumerate(_read_lines(path), 1):
@@ -355,7 +361,8 @@ def _read_entries(path: Path) -> _KeyEntries:
 
 
 def _write_if_changed(path: Path, entries: _KeyEntries, mode: int = 0o600) -> None:
-    """Write the file unless it has these entries already. The machine is the comment of each key. Raises OSError."""
+    """Write `entries` to the file atomically, unless it already has them. Each key's comment holds the hardware ids of
+    its machine. Raises `OSError`."""
     if _read_entries(path) != entries:
         lines = []
         for name, entry in sorted(entries.items()):

@@ -1,4 +1,4 @@
-"""Run several queries on a node, so that one that hangs does not cost the answers of the others."""
+"""Runs several queries on a node in such a way that a hanging one does not lose the results of the others."""
 
 from __future__ import annotations
 
@@ -17,15 +17,16 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 QUERY_TIMEOUT: Final = 15.0
-"""Seconds for one query."""
+"""Timeout in seconds for the whole batch, and then for each query that is repeated separately."""
 
 MAX_PARALLEL_QUERIES: Final = 4
-"""Half of a connection's channels, because ending a program that hangs needs another one."""
+"""Maximum number of queries at a time. It is half of a connection's channels, because killing a hung program needs a
+channel too."""
 
 
 async def run_isolated_queries(host: Host, programs: Sequence[Sequence[str]]) -> list[Completed | None]:
-    """Return the result of each program, None for one that hangs. They may run twice, and without sudo if the node
-    refuses it.
+    """Run `programs` as one batch; if that times out, run each again separately. Return the result of each, or None for
+    one that hangs. They run without sudo if the node refuses it.
 
     `timeout` on the node would not do: it waits for its child, and no signal ends a program that waits for a dead disk.
 
@@ -57,7 +58,8 @@ def output_of(done: Completed | None) -> str:
 
 
 def why_failed(program: str, done: Completed | None) -> str:
-    """Say why a result of `run_isolated_queries` is of no use."""
+    """Return a message that explains an unusable result of `run_isolated_queries`: a timeout, a non-zero exit status,
+    or output that was not understood."""
     if done is None:
         return f"{program} did not answer within {QUERY_TIMEOUT:g} s"
     if done.status == 0:

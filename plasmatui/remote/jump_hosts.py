@@ -1,5 +1,5 @@
-"""Jump hosts. ssh itself logs in to them, so all of its settings apply, and a master connection that the user opened
-with a second factor is used."""
+"""Manages master connections to jump hosts. The OpenSSH client makes the login, so all of ssh_config applies, and a
+master connection that the user opened with a second factor is reused."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ from plasmatui.remote.target import SshTarget
 from plasmatui.text import clean_line, decode
 
 MASTER_IDLE_TIMEOUT: Final = 60
-"""Seconds after which our master connection ends if nothing uses it. So none is left by an engine that was killed."""
+"""Idle seconds after which the engine's master connection ends (`ControlPersist`), so that a killed engine leaves none
+behind."""
 
 _UNATTENDED_OPTIONS: Final = (
     "BatchMode=yes",
@@ -46,7 +47,7 @@ _MAX_LOG_BYTES: Final = 64 * 1024
 
 @dataclass(frozen=True)
 class SshCall:
-    """A call of ssh that asks no questions, and trusts no unknown host key."""
+    """A non-interactive `ssh` command line for one host, with strict host key checking."""
 
     options: tuple[str, ...]
     host: str
@@ -55,7 +56,8 @@ class SshCall:
     def for_target(
         cls, target: SshTarget, config: Sequence[str], known_hosts: Sequence[Path], proxy: str = ""
     ) -> SshCall:
-        """Return the call for a host. `config`: the arguments that name ssh's settings. `proxy`: how it is reached."""
+        """Build the `ssh` command line for `target`. `config` has the arguments that select the ssh_config file, and
+        `proxy` is an optional `ProxyCommand`."""
         keys = (os.path.expanduser(target.key), *target.settings.identity_files) if target.key else ()
         settings = (
             *_UNATTENDED_OPTIONS,
@@ -68,11 +70,13 @@ class SshCall:
         return cls((*source, *options, "-l", target.user, "-p", str(target.port)), target.config_host or target.address)
 
     def argv(self, *options: str) -> tuple[str, ...]:
-        """Return the command line. Of two values for a setting, ssh takes the first."""
+        """Return the full command line. The extra `options` come first and therefore take precedence, because ssh uses
+        the first value of a setting."""
         return ("ssh", *options, *self.options, "-o", "ControlMaster=no", "--", self.host)
 
     async def succeeds(self, *options: str, command: Sequence[str] = (), seconds: float) -> bool:
-        """Run it. Raises `OSError` if there is no ssh, and `TimeoutError`."""
+        """Run ssh with `options` and the remote `command`, and return whether it exits with 0. Raises `TimeoutError`
+        after `seconds`, and `OSError` if ssh is missing."""
         nothing = subprocess.DEVNULL
         process = await asyncio.create_subprocess_exec(
             *self.argv(*options), *command, stdin=nothing, stdout=nothing, stderr=nothing, start_new_session=True
@@ -88,13 +92,15 @@ class SshCall:
 
 @dataclass(frozen=True)
 class JumpHost:
-    """A jump host to which a master connection is open. `master_log`: that of the master, if it is ours."""
+    """A jump host with an open master connection. `master_log` is the master's log file, or None if the user opened the
+    master."""
 
     ssh_call: SshCall
     master_log: Path | None = None
 
     def forward_command(self, host: str, port: int) -> str:
-        """Return the shell command whose input and output are a port behind the jump host."""
+        """Return the `ssh -W` shell command that connects its standard input and output to `host` and `port` through
+        the jump host."""
         return shlex.join(self.ssh_call.argv("-W", f"[{host}]:{port}"))
 
     @property
@@ -104,8 +110,8 @@ class JumpHost:
         return shlex.join((program, "-W", "[%h]:%p", *rest))
 
     def last_failure(self) -> str:
-        """Return why the jump host last failed to reach a port, "" if that is unknown. Only the master gets that
-        message."""
+        """Return why the jump host last failed to open a forwarded connection, or "" if unknown. It is read from the
+        master's log, because only the master receives that message."""
         found = _OPEN_FAILED_RE.findall(_read_log(self.master_log)) if self.master_log else []
         return found[-1].strip() if found else ""
 
@@ -126,7 +132,7 @@ class JumpMasters:
         self._last_failures: dict[SshCall, tuple[float, ConnectError]] = {}
 
     async def open(self, target: SshTarget) -> JumpHost:
-        """Return a jump host, after a login to it and to those before it if no master is open.
+        """Return the jump host `target`, first opening master connections to it and to any earlier hops that have none.
 
         Raises:
             ConnectError: ssh cannot log in.
@@ -147,7 +153,8 @@ class JumpMasters:
                 raise
 
     async def close(self) -> None:
-        """Let our masters end with their last user: a build that outlives the engine may be one."""
+        """Tell the engine's master connections to exit when their last session ends. They are not killed, because a
+        build that outlives the engine may be using one."""
         sockets, self._control_sockets = self._control_sockets, {}
         for ssh, socket in sockets.items():
             with contextlib.suppress(OSError, TimeoutError):

@@ -1,4 +1,4 @@
-"""The host-key files of the system and the user, which are only read."""
+"""Reads the known_hosts files of the system, the user and the inventory. They are never written."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Asks systemd-networkd and lldpd on a node for their LLDP neighbours."""
+"""The command that asks systemd-networkd and lldpd on a node for their LLDP neighbours, and the parsers of its
+output."""
 
 from __future__ import annotations
 
@@ -12,7 +13,7 @@ from plasmatui.remote.answers import multi_query_argv
 from plasmatui.text import clean_line
 
 _BOUNDED_COMMAND_TEMPLATE: Final = "timeout 3 {} | head -c 500000"
-"""Limits a command's time and output. Neither a daemon that hangs nor a flood of neighbours may cost the other answers
+"""Limits a command's run time and output, so that a hung daemon or a flood of neighbours cannot spoil the other queries
 of a reading."""
 
 LLDP_ARGV: Final = multi_query_argv(
@@ -25,7 +26,8 @@ LLDP_ARGV: Final = multi_query_argv(
 
 _MAX_FIELD_CHARS: Final = 64
 _MAX_NEIGHBOURS_PER_NIC: Final = 2
-"""An unmanaged switch may pass on the frames of several others."""
+"""Maximum number of LLDP neighbours to keep per NIC. An unmanaged switch may forward the frames of several other
+switches."""
 
 _STATION_CAPABILITY: Final = 1 << 7
 """The capability of a neighbour that forwards nothing, such as a server (IEEE 802.1AB, table 8-4)."""
@@ -34,7 +36,8 @@ _NETWORKCTL_COLUMNS: Final = ("LINK", "CHASSIS-ID", "SYSTEM-NAME", "CAPS", "PORT
 
 
 def parse_switch_ports(output: str) -> list[SwitchPort]:
-    """Parse the output of `LLDP_ARGV`. What is not understood names no port."""
+    """Parse the output of `LLDP_ARGV` into the switch ports that the node's NICs are connected to. Output that is not
+    understood is ignored."""
     sections = re.split(r"^--\n", output, flags=re.MULTILINE)
     if len(sections) != 3:
         return []

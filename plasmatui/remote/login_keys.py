@@ -1,4 +1,4 @@
-"""The keys with which a login is tried, from files and from an agent, in the order of OpenSSH (`pubkey_prepare`).
+"""Selects the keys to offer in an SSH login, from files and from an agent, in OpenSSH's order (`pubkey_prepare`).
 
 The order matters: sshd ends a connection after six refused keys (MaxAuthTries).
 """
@@ -29,7 +29,8 @@ _DEFAULT_KEY_FILES: Final = ("id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", 
 
 @dataclass(frozen=True)
 class _IdentityFile:
-    """A key file. If it is public or has a passphrase, it only says which key of the agent is meant.
+    """An SSH identity file. If it is a public key or has a passphrase, it serves only to select the matching key in the
+    agent.
 
     Attributes:
         public_blob: b"" if it cannot be read. problem: why there is no private key.
@@ -48,13 +49,13 @@ def agent_socket_of(target: SshTarget) -> str:
 
 
 def describe_login(target: SshTarget) -> str:
-    """Return the keys and the user of a login, for messages."""
+    """Describe the target's login key and user for error messages, such as "key FILE for user root"."""
     named = target.key or (", ".join(target.settings.identity_files) if target.settings.identities_only else "")
     return f"{f'key {named}' if named else 'the key of the agent or the user'} for user {target.user}"
 
 
 def has_key_file(target: SshTarget) -> bool:
-    """Whether a login can be tried without an agent."""
+    """Whether the target has a readable private key file without a passphrase, so that a login needs no agent."""
     return any(each.private_key for each in _identity_files_of(target))
 
 
@@ -71,7 +72,8 @@ def check_inventory_key(target: SshTarget) -> None:
 
 @contextlib.asynccontextmanager
 async def open_login_keys(target: SshTarget) -> AsyncIterator[list[asyncssh.SSHKeyPair]]:
-    """Yield the keys in the order in which they are offered. Those of the agent can sign until the block ends.
+    """Yield the key pairs to offer, in order. The connection to the SSH agent stays open until the block ends, so that
+    its keys can sign.
 
     Raises:
         ConnectError: the key that the inventory names cannot be used.
@@ -131,7 +133,8 @@ def _load_identity_file(file: str) -> _IdentityFile:
 
 
 def _read_cached(reader: Callable[[str], T], path: str) -> T | str:
-    """Return the content of a file, or why it cannot be read. It is parsed again only after it has changed."""
+    """Parse the file at `path` with `reader`, and return the result, or an error message if that fails. The result is
+    cached until the file changes."""
     found: T | str = _parse_key_file(reader, path, stamp_of(Path(path)))  # type: ignore[assignment]
     return found
 

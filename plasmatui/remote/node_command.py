@@ -1,7 +1,7 @@
 """Runs a user's command on a node in a systemd unit, where no lost connection can end it.
 
-A directory in /run holds the command, its output and its exit status. Making it is the claim to start the command, so
-that happens at most once in a boot. `command_scripts.py` has what runs on the node.
+A directory in /run holds the command, its output and its exit status. Only the caller that creates it starts the
+command, so that happens at most once per boot. `command_scripts.py` has what runs on the node.
 Sources: systemd-run(1), systemd.unit(5), systemd.kill(5).
 """
 
@@ -24,15 +24,15 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 COMMAND_UNIT: Final = "plasmatui-run.service"
-"""All commands have this name, so systemd never runs two at once."""
+"""The systemd unit in which every user command runs. The name is fixed, so that two never run at once."""
 
 COMMAND_UNITS_GLOB: Final = "plasmatui-run*"
-"""Matches that unit, and the scope with the command's processes."""
+"""Matches `COMMAND_UNIT` and the scopes that hold the command's processes."""
 
 QUERY_TIMEOUT: Final = 60.0
 MAX_NAMED_CHILDREN: Final = 5
 MAX_LINE_BYTES: Final = 32_000
-"""Bytes after which a line without an end is passed on."""
+"""Length in bytes beyond which an unterminated output line is treated as complete."""
 
 _UNIT_STATE_ARGV: Final = MustAnswer(("systemctl", "is-active", COMMAND_UNIT))
 _INACTIVE_UNIT_STATES: Final = (b"inactive", b"failed", b"unknown")
@@ -108,7 +108,8 @@ def describe_children(children: tuple[ChildProcess, ...]) -> str:
 
 
 async def release_earlier_command(host: Host) -> None:
-    """Stop waiting for the children of an earlier command, so that another can start. Raises `CommandError`."""
+    """Stop the supervisor of an earlier command that has exited, so that another can start. Its children keep running.
+    Raises `CommandError`, also if that command is still running."""
     await run_batch_with_retries(
         host, (MustSucceed(("sh", "-c", scripts.FREE_UNIT_SCRIPT, "free-unit", COMMAND_UNIT)),), timeout=QUERY_TIMEOUT
     )
@@ -124,7 +125,8 @@ async def require_root(host: Host) -> None:
 
 @dataclass(frozen=True)
 class NodeCommand:
-    """The command of the operation with this `operation_mark`, in the boot with this id."""
+    """A user's command on a node, identified by its operation (`operation_mark`) and by the boot in which it runs
+    (`boot_id`)."""
 
     operation_mark: str
     boot_id: str
@@ -134,7 +136,8 @@ class NodeCommand:
         return f"/run/plasmatui-run-{self.operation_mark}"
 
     async def start(self, host: Host, text: str) -> None:
-        """Start it, unless it was started before or the node has restarted. Raises `CommandError`."""
+        """Start the shell command `text` in `COMMAND_UNIT`. Do nothing if it was already started or the node has
+        rebooted. Raises `CommandError`."""
         from plasmatui.remote.host import (
             RUN_MARKER_VARIABLE,  # monitoring imports this module, and must not load asyncssh with it
         )

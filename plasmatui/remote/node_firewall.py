@@ -1,4 +1,4 @@
-"""What a running node says about its firewall, and about the address that this host comes from."""
+"""Reads a node's nftables allow list, and the source address that the node sees for the management host."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ _RANGE_RE: Final = re.compile(r"([\d./]+)(?:-([\d.]+))?")
 
 
 async def read_source_address(host: Host, address: str) -> IPv4Address | None:
-    """Return where a node sees the requests come from that this host sends to `address`. Raises CommandError."""
+    """Return the source address that the node sees when this host connects to its `address`, or None if unknown. Raises
+    `CommandError`."""
     with sent.listening(None):
         # sudo drops the variable.
         ran = await host.run(("printenv", "SSH_CONNECTION"), timeout=QUERY_TIMEOUT, sudo=False)
@@ -45,7 +46,8 @@ async def read_source_address(host: Host, address: str) -> IPv4Address | None:
 async def read_source_addresses(
     inventory: Inventory, nodes: Iterable[str], host_of: Callable[[str], Host]
 ) -> dict[str, IPv4Address]:
-    """Return `read_source_address` for the services of each node that answers in time."""
+    """Return, for each node, the source address that it sees when this host connects to its services. Nodes that do not
+    answer in time, and loopback addresses, are omitted."""
 
     async def read(node: str) -> IPv4Address | None:
         try:
@@ -60,15 +62,16 @@ async def read_source_addresses(
 
 
 async def read_allow_list(host: Host, port: int) -> frozenset[IPv4Network]:
-    """Return `parse_allow_list` for the rules that a node runs. Raises CommandError."""
+    """Read the node's nftables ruleset, and return the source networks that may connect to TCP `port`
+    (`parse_allow_list`). Raises `CommandError`."""
     with sent.listening(None):
         ran = await host.run(("nft", "--stateless", "list", "ruleset"), timeout=QUERY_TIMEOUT, check=True)
     return await asyncio.to_thread(parse_allow_list, decode(ran.out), port)
 
 
 def parse_allow_list(ruleset: str, port: int) -> frozenset[IPv4Network]:
-    """Return the sources that rules of the generated form admit to a TCP port. There are none if any rule blocks that
-    port by its number, because its clients may then be blocked too."""
+    """Return the source networks that plasmatui's generated accept rules allow on TCP `port`. Return an empty set if
+    any rule drops or rejects that port by number, because it may block them too."""
     sources: set[IPv4Network] = set()
     table = ""
     try:

@@ -1,4 +1,4 @@
-"""Passes a program's output on only as fast as the receiver takes it, so that gigabytes pass without being buffered."""
+"""Streams a remote program's output to a sink with backpressure, so that gigabytes can pass without being buffered."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class OutputRelay:
         self._stderr_collector = OutputCollector(0)
 
     def attach_program(self, running: RunningProgram) -> None:
-        """Set the program that is about to start."""
+        """Set the program to pause and resume when the sink falls behind. Call this before the program starts."""
         self._program = running
 
     def __call__(self, data: bytes, error: bool) -> None:
@@ -53,7 +53,8 @@ class OutputRelay:
         self._wakeup.set()
 
     async def feed_sink(self) -> None:
-        """Feed the sink until `close`. An exception of the sink also ends the program."""
+        """Pass buffered output to the sink until `close` is called. If the sink raises an exception, the program is
+        ended too."""
         try:
             while True:
                 self._wakeup.clear()

@@ -1,4 +1,5 @@
-"""Completes a target from the user's ssh settings. The inventory wins; ssh decides what it leaves open."""
+"""Completes an SSH target from the user's ssh_config. The inventory takes precedence, and ssh_config fills in the
+rest."""
 
 from __future__ import annotations
 
@@ -16,7 +17,8 @@ MAX_JUMPS: Final = 8
 
 
 class TargetResolver:
-    """Resolves targets. asyncssh and the ssh of nix both get only the result, so they cannot disagree."""
+    """Merges SSH targets from the inventory with ssh_config. asyncssh and the ssh that nix runs both use only the
+    merged result, so they cannot disagree."""
 
     def __init__(self, config: SshConfig) -> None:
         self.config = config
@@ -58,7 +60,7 @@ class TargetResolver:
         return replace(found, jump=jump, last_jump=await self.resolve(_last_jump_target(target, jump), jumps + 1))
 
     async def has_host_block(self, target: SshTarget) -> bool:
-        """Whether the settings have a block for a host."""
+        """Whether ssh_config has settings for the target's address that differ from those for an unknown host."""
         return await self.config.settings_for(target.address) != await self.config.default_settings()
 
     async def _resolve_user(self, target: SshTarget, settings: HostSettings) -> str:
@@ -72,7 +74,8 @@ class TargetResolver:
 
 
 def _last_jump_target(target: SshTarget, jump: str) -> SshTarget:
-    """Return the last host of `[user@]host[:port],...`, which is reached through those before it."""
+    """Return the target for the last hop in `jump` (`[user@]host[:port],...`). The earlier hops become its own jump
+    hosts."""
     before, _, last = jump.rpartition(",")
     gate = other_host_target(last.removeprefix("ssh://"), target.jump_user, target.key, prefer_config_user=True)
     unset = gate.defaulted_fields - {"jump"} if before else gate.defaulted_fields
@@ -82,7 +85,8 @@ def _last_jump_target(target: SshTarget, jump: str) -> SshTarget:
 
 
 def _expand_settings(target: SshTarget, *, has_inventory_route: bool) -> HostSettings:
-    """Return the settings as they apply to the target. `has_inventory_route`: the inventory says how it is reached."""
+    """Return the target's ssh_config settings with tokens and paths expanded, and missing files dropped. With
+    `has_inventory_route`, the inventory sets the jump host, so `ProxyJump` and `ProxyCommand` are cleared."""
     settings, tokens = target.settings, target.config_tokens
 
     def files(names: tuple[str, ...]) -> tuple[str, ...]:

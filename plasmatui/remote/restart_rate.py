@@ -1,5 +1,5 @@
-"""Detects that a unit that was steady has begun to restart every few seconds. Monitoring and the health gate both use
-this. Pure.
+"""Detects that a previously steady systemd unit has begun to restart every few seconds. Monitoring and the health gate
+both use this. It does no I/O.
 
 How its runs end does not matter: a pipe in a start script hides the status, and the journal may not keep it.
 """
@@ -13,18 +13,19 @@ from plasmatui.remote.unit_endings import MIN_RESTARTS_FOR_LOOP, STABLE_RUN_SECO
 from plasmatui.remote.units import Unit, UnitsSnapshot, is_ignored
 
 STEADY_RUN_SECONDS: Final = 60
-"""Seconds of one run that make a unit as steady as it can be."""
+"""Run time in seconds at which a unit counts as fully steady. Longer runs are capped at this value."""
 
 QUICK_RESTART_FRACTION: Final = 2 / 3
-"""Restarts are quick if they follow each other within this share of the steady run. That is 40 s at most, which covers
-a unit that dies at once and has the RestartSec=30s of NixOS's etcd."""
+"""A restart counts as quick if it follows the previous one within this fraction of the unit's steady run time. That is
+40 s at most, which covers a unit that dies at once and has the RestartSec=30s of NixOS's etcd."""
 
 
 def steady_seconds_by_unit(units: UnitsSnapshot, earlier: Mapping[str, int]) -> dict[str, int]:
-    """Return the seconds for which each service is known to run without a restart, up to `STEADY_RUN_SECONDS`.
+    """Return, for each service, the longest time in seconds that it is known to have run without a restart, capped at
+    `STEADY_RUN_SECONDS`.
 
     Args:
-        earlier: the answer at the last reading. A unit does not lose its past when it gets worse.
+        earlier: this function's result at the previous reading. A unit's value never decreases.
     """
     found = {}
     for name, unit in units.loaded.items():
@@ -62,7 +63,8 @@ class RestartRateTracker:
         self._quick_restart_streaks: dict[str, int] = {}
 
     def observe(self, units: UnitsSnapshot, steady: Mapping[str, int]) -> None:
-        """Take a new reading. `steady`: the `steady_seconds_by_unit` of the node's past."""
+        """Update the sets of restarting units from a new reading. `steady` is the result of `steady_seconds_by_unit`
+        for the node's earlier readings."""
         restarts = restarts_between(self.last_reading, units)
         series = {}
         for name, seconds in steady.items():
@@ -82,8 +84,7 @@ class RestartRateTracker:
         self.in_restart_loop = frozenset(name for name, count in series.items() if count >= MIN_RESTARTS_FOR_LOOP)
 
     def _restart_interval(self, units: UnitsSnapshot, unit: Unit, count: int) -> float:
-        """Return the longest time, in seconds, that can have passed between a unit's last `count` restarts, on
-        average."""
+        """Return an upper bound, in seconds, for the average interval between the unit's last `count` restarts."""
         last = self.last_reading
         earlier = units.earlier_state(unit, last)
         if last is None or earlier is None:

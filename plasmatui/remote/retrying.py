@@ -1,4 +1,4 @@
-"""Run a program on a node until it gives an answer."""
+"""Runs one program on a node, and retries it after an inconclusive failure."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 async def run_with_retries(
     host: Host, argv: Sequence[str], *, timeout: float, check: bool = False, **options: Any
 ) -> Completed:
-    """Run a program as `Host.run` does, and repeat it while it gives no answer. It must be safe to run twice."""
+    """Run a program as `Host.run` does, and retry if the connection is lost, systemd is unavailable, or it fails
+    without output. It must be safe to run twice."""
 
     async def attempt() -> Completed:
         if has_unexplained_failure(ran := await host.run(argv, timeout=timeout, **options)):

@@ -1,4 +1,5 @@
-"""Ask a node's kernel what it does after a panic or a hang.
+"""Reads the kernel settings that decide whether a node reboots automatically after a panic or a hang: `kernel.panic`,
+the crash kernel and the watchdogs.
 
 Only sysfs is read. Opening a watchdog's device would arm it (Linux, Documentation/watchdog/watchdog-api.rst).
 """
@@ -31,13 +32,15 @@ SETTINGS_ARGV: Final = (
 )
 
 _SOFTDOG_IDENTITY: Final = "Software Watchdog"
-"""The identity of drivers/watchdog/softdog.c. It is a timer of the kernel, and stops when the kernel does."""
+"""The identity of drivers/watchdog/softdog.c. This watchdog is only a kernel timer, so it cannot reset a hung
+kernel."""
 
 _WDIOF_ALARMONLY: Final = 0x0400
 """WDIOF_ALARMONLY of include/uapi/linux/watchdog.h: the device raises an alarm instead of resetting the machine."""
 
 _INTEL_AMT_IDENTITY: Final = "iamt_wdt"
-"""The identity of drivers/watchdog/mei_wdt.c, which has that flag. Older kernels do not show `options` in sysfs."""
+"""The identity of drivers/watchdog/mei_wdt.c, which only raises an alarm (WDIOF_ALARMONLY). It is matched by name,
+because older kernels do not show `options` in sysfs."""
 
 
 @dataclass(frozen=True)
@@ -57,8 +60,8 @@ class Watchdog:
 
 @dataclass(frozen=True)
 class SelfRestartSettings:
-    """What a kernel does after a panic or a hang. `panic_timeout`: seconds from a panic to the restart. With 0 the
-    kernel waits for ever, and below 0 not at all."""
+    """The settings that decide whether a node reboots after a panic or a hang. `panic_timeout` is the seconds from a
+    panic to the reboot: 0 means never, and a negative value means at once."""
 
     panic_timeout: int
     has_crash_kernel: bool = False
@@ -66,7 +69,8 @@ class SelfRestartSettings:
 
 
 async def read_self_restart(host: Host) -> SelfRestartSettings | None:
-    """Return a node's settings, or None if it does not report them. Raises `CommandError`."""
+    """Read a node's panic timeout, crash kernel and watchdogs. Return None if it does not report them. Raises
+    `CommandError`."""
     (done,) = await run_isolated_queries(host, (SETTINGS_ARGV,))
     return parse_self_restart(output_of(done))
 

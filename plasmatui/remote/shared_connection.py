@@ -18,8 +18,8 @@ CHANNEL_WAIT_TIMEOUT: Final = 60.0
 
 
 class SharedConnection:
-    """A connection, and the number of programs that run over it or wait for a channel. `max_channels`: their
-    maximum."""
+    """An SSH connection that at most `max_channels` programs use at a time. It counts the running and waiting ones, so
+    that it can close when idle."""
 
     def __init__(self, opened: OpenConnection, max_channels: int) -> None:
         self.connection = opened.connection
@@ -32,7 +32,7 @@ class SharedConnection:
 
     @contextlib.asynccontextmanager
     async def reserve_channel(self, what: str, timeout: float) -> AsyncIterator[None]:
-        """Hold one of the channels.
+        """Wait for a free channel slot on the connection, and hold it for the block.
 
         Args:
             what: host and program, in words. timeout: the program's, in seconds.
@@ -58,7 +58,8 @@ class SharedConnection:
             self._close_if_idle()
 
     async def run_in_background(self, command: str, running: RunningProgram, first_input: bytes) -> None:
-        """Run a program that gives way to others; see `Host.run_in_background`."""
+        """Run a low-priority program until it ends. It takes no channel slot, and is ended if another program needs its
+        SSH session. See `Host.run_in_background`."""
         self._background_programs.add(running)
         try:
             with contextlib.suppress(asyncssh.Error, OSError):

@@ -1,4 +1,4 @@
-"""Ask a node's journal whether an earlier boot has ended with a shutdown."""
+"""Checks in a node's systemd journal whether an earlier boot ended with a clean shutdown."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 SHUTDOWN_MESSAGE_ID: Final = "98268866d1d54a499c4e98921d93bc40"
-"""The id of logind's "System is rebooting" (SD_MESSAGE_SHUTDOWN in sd-messages.h). It comes before /var is unmounted,
-whereas systemd reaches shutdown.target also without logind."""
+"""The message id of logind's "System is rebooting" (SD_MESSAGE_SHUTDOWN in sd-messages.h). It is logged before /var is
+unmounted. shutdown.target is searched for as well, because systemd reaches it even without logind."""
 
 _JOURNALCTL_ARGV: Final = ("journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1")
 _SYSTEMD_INFO_MATCHES: Final = ("_PID=1", "PRIORITY=6")
-"""Selects systemd's informational messages. A journal that lacks systemd's messages of this level has also dropped the
-one that ends a shutdown."""
+"""The journalctl matches for systemd's informational messages. If a journal has none, it does not record shutdowns
+either."""
 
 _PERSISTENT_JOURNAL_DIR: Final = "/var/log/journal"
 JOURNAL_FILE_SYSTEM_ARGV: Final = (
@@ -50,8 +50,8 @@ def last_entry_argv(boot_id: str) -> tuple[str, ...]:
 
 
 async def read_shutdown_evidence(host: Host, boot_id: str) -> ShutdownEvidence:
-    """Return whether the journal shows a shutdown at the end of a boot. Raises `CommandError` if the connection
-    fails."""
+    """Return whether the node's journal shows that the boot `boot_id` ended with a clean shutdown. Raises
+    `CommandError` if the connection fails."""
     boot = _boot_id_match(boot_id)
     if boot is None:
         return ShutdownEvidence.UNKNOWN
@@ -67,7 +67,8 @@ async def read_shutdown_evidence(host: Host, boot_id: str) -> ShutdownEvidence:
 
 
 async def why_shutdown_is_not_recorded(host: Host) -> str:
-    """Return why the journal will not show how the present boot has ended, or "". Raises `CommandError`."""
+    """Return the reason why the node's journal will not show whether the current boot ends cleanly, or "" if it will.
+    Raises `CommandError`."""
     of_this_boot = (*_JOURNALCTL_ARGV, "--boot", *_SYSTEMD_INFO_MATCHES)
     questions = (of_this_boot, (*of_this_boot, f"--directory={_PERSISTENT_JOURNAL_DIR}"), JOURNAL_FILE_SYSTEM_ARGV)
     anywhere, persistent, file_system = await run_isolated_queries(host, questions)

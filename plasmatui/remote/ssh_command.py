@@ -14,7 +14,8 @@ _USER_KNOWN_HOSTS: Final = "~/.ssh/known_hosts"
 
 
 class BatchScript(tuple[str, ...]):
-    """The command that runs a batch. It prints its random `marker` after each program."""
+    """The argv of the shell script that runs a batch of `programs`. The script prints the random `marker` after each
+    program."""
 
     marker = ""
     programs: Sequence[Sequence[str]] = ()
@@ -29,7 +30,7 @@ def build_ssh_argv(
     inline: Sequence[str] = (),
     config: str = "",
 ) -> tuple[str, ...]:
-    """Return the program and its arguments.
+    """Return the `ssh` command line with which a user reaches `target` by the same route as the engine.
 
     Args:
         keys: the engine's host-key file, if it has a key of this system; None leaves the check to ssh.

@@ -1,5 +1,5 @@
-"""Reads what the user's ssh would do for a host. ssh itself says so (`ssh -G`), so `Match`, `Include` and every later
-keyword mean the same here as there."""
+"""Reads the user's ssh_config settings for a host by running `ssh -G`, so that `Match`, `Include` and future keywords
+work exactly as in ssh."""
 
 from __future__ import annotations
 
@@ -26,9 +26,10 @@ CONFIG_ENV_VARIABLE: Final = "PLASMATUI_SSH_CONFIG"
 MAX_PARALLEL_LOOKUPS: Final = 4
 """Maximum number of `ssh -G` that run at the same time."""
 LOOKUP_TIMEOUT: Final = 10.0
-"""Seconds for one of them. `Match exec` and `CanonicalizeHostname` may wait for the network."""
+"""Timeout in seconds for one `ssh -G`. `Match exec` and `CanonicalizeHostname` may wait for the network."""
 CACHE_MAX_AGE: Final = 300.0
-"""Seconds for which an answer is kept while no file changes. `Match exec` may answer otherwise in another network."""
+"""Seconds for which results of `ssh -G` are cached while no config file changes. `Match exec` may give another result
+on another network."""
 
 _SYSTEM_CONFIG_FILE: Final = "/etc/ssh/ssh_config"
 _MAX_CONFIG_FILES: Final = 1000
@@ -42,7 +43,7 @@ _LAX_HOST_KEY_SETTINGS: Final = {
     "NoHostAuthenticationForLocalhost": ("true", "yes"),
     "GSSAPIKeyExchange": ("true", "yes"),
 }
-"""Settings with which ssh trusts a host whose key is unknown. We do not."""
+"""The settings and values with which ssh would trust an unknown host key. plasmatui does not honour them."""
 _INCLUDE_RE: Final = re.compile(r"(?im)^[ \t]*include[ \t=]+(.*)")
 _DEFAULT_KNOWN_HOSTS_RE: Final = re.compile(r"(?:/\.ssh/|^/etc/ssh/ssh_)known_hosts$|^/dev/null$")
 _ENV_REFERENCE_RE: Final = re.compile(r"\$\{(\w+)\}")
@@ -50,7 +51,8 @@ _ENV_REFERENCE_RE: Final = re.compile(r"\$\{(\w+)\}")
 
 @dataclass(frozen=True)
 class HostKeyRules:
-    """The settings that decide which host keys are trusted, besides the files of known hosts. Empty: not set.
+    """The ssh_config settings that decide which host keys are trusted, apart from the known_hosts files. An empty value
+    means not set.
 
     Attributes:
         revoked_key_files: files of `RevokedHostKeys`. known_hosts_command: `KnownHostsCommand`. min_rsa_bits:
@@ -101,8 +103,8 @@ class HostSettings:
 
 
 class SshConfig:
-    """The settings of ssh by host. Each host is looked up when it is first needed, and none if no file has a setting
-    that we use.
+    """Looks up and caches the ssh_config settings of each host on first use. `ssh -G` is not run at all if no config
+    file has a setting that plasmatui uses.
 
     Args:
         file: as `Ssh.config`.
@@ -136,7 +138,7 @@ class SshConfig:
         return await self.settings_for("no-such-host.invalid")
 
     def file_arguments(self) -> tuple[str, ...]:
-        """Return the arguments with which ssh reads these settings."""
+        """Return the `-F` arguments that make ssh read this config file, or () if ssh's default is the right one."""
         if self.file:
             return ("-F", self.file)
         own = os.path.expanduser("~/.ssh/config")
@@ -145,7 +147,8 @@ class SshConfig:
         return ("-F", own if os.path.exists(own) else _SYSTEM_CONFIG_FILE)  # ssh ignores HOME
 
     def _invalidate_if_stale(self) -> None:
-        """Forget all answers if a file has changed, or if they are old."""
+        """Clear the cache and scan the config files again if one has changed, or if the cache is older than
+        `CACHE_MAX_AGE`."""
         if self.file == "none":
             return
         unchanged = all(stamp_of(Path(path)) == stamp for path, stamp in self._file_stamps.items())
@@ -237,7 +240,8 @@ def parse_settings(output: str) -> HostSettings:
 
 
 def expand_tokens(text: str, tokens: Mapping[str, str]) -> str:
-    """Replace the tokens of ssh_config(5), "TOKENS". `tokens` has those that depend on the host."""
+    """Expand the `%` tokens of ssh_config(5) in `text`. `tokens` gives the host-specific values, such as `h` and
+    `p`."""
     host = socket.gethostname()
     local = {"%": "%", "d": os.path.expanduser("~"), "i": str(os.getuid()), "l": host, "L": host.partition(".")[0]}
     known = {**local, "u": local_user(), **tokens}

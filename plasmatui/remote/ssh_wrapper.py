@@ -1,5 +1,5 @@
-"""Writes the `ssh` that nix and nixos-anywhere start. It reaches a node exactly as the engine did: same address, jump
-hosts and keys, and only the host key that the engine has just accepted."""
+"""Writes the `ssh` wrapper script that nix and nixos-anywhere run. It reaches a node exactly as the engine did: same
+address, jump hosts and keys, and only the host key that the engine has just accepted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Calls sudo, or the program that takes its place, and tells its refusal from a program that failed under it."""
+"""Builds the command prefix for sudo or a replacement such as doas, and distinguishes its refusal from a failure of the
+command."""
 
 from __future__ import annotations
 
@@ -13,13 +14,14 @@ _REFUSAL_PREFIXES: Final = (*(f"{name}: " for name in _KNOWN_SUDO_PROGRAMS), "So
 
 
 def sudo_prefix(sudo: bool | str) -> tuple[str, ...]:
-    """Return the arguments before a command for the inventory's `sudo`. The known programs are told never to ask."""
+    """Return the command prefix for the inventory's `sudo` setting. sudo, sudo-rs and doas get `-n`, so that they never
+    prompt for a password."""
     argv = sudo.split() if isinstance(sudo, str) else ["sudo"]
     return (*argv, "-n", "--") if argv[-1].rpartition("/")[2] in _KNOWN_SUDO_PROGRAMS else tuple(argv)
 
 
 def sudo_refusal(status: int, errors: bytes, program: str = "sudo") -> str:
-    """Return what sudo said when it did not run the program, "" if it ran it.
+    """Return sudo's error message if it refused to run the command or is not installed, else "".
 
     Args:
         status: the exit status. errors: standard error, from its beginning.

@@ -12,8 +12,8 @@ from plasmatui.remote.ssh_config import HostSettings
 
 
 class Role(enum.StrEnum):
-    """The two systems of a node. Both may answer at the same address, with different host keys. `OTHER` is a
-    host that is not a node: a jump host, a log host."""
+    """Which system an SSH target is: a node's installer or its installed system. Both may answer at the same address,
+    with different host keys. `OTHER` is a host that is not a node, such as a jump host or a log host."""
 
     INSTALLER = "installer"
     SYSTEM = "system"
@@ -22,7 +22,8 @@ class Role(enum.StrEnum):
 
 @dataclass(frozen=True)
 class SshTarget:
-    """One system of one node, first as the inventory has it, then completed by `resolver.TargetResolver`.
+    """The SSH address and login of a node's installer or installed system. It is built from the inventory, then
+    completed from ssh_config by `resolver.TargetResolver`.
 
     Attributes:
         key: the inventory's. sudo: used if the user is not root; a text names the program.
@@ -86,7 +87,7 @@ def host_key_name(node: str, role: Role) -> str:
 
 
 class NoAddressError(CommandError):
-    """Nothing says where a system is. Waiting does not help."""
+    """Neither the inventory nor ssh_config gives an address for the node, so retrying is useless."""
 
     def __init__(self, node: str, role: Role, problem: str = "") -> None:
         wanted = "provisioning_ip" if role is Role.INSTALLER else "production_ip"
@@ -96,9 +97,9 @@ class NoAddressError(CommandError):
 
 
 def target_of(inventory: Inventory, node: str, role: Role) -> SshTarget:
-    """Return what the inventory says about a system. An installer is at provisioning_ip and has only root. An installed
-    system is at production_ip, else at provisioning_ip, else where `ssh NODE` goes. The node's own `ssh` overrides
-    these addresses, and the settings for all nodes.
+    """Build the SSH target for the node's `role` from the inventory. An installer is reached as root at
+    provisioning_ip. An installed system is at production_ip, else at provisioning_ip, else wherever `ssh NODE` goes.
+    The node's own `ssh` entry overrides these addresses and the global settings.
 
     Raises:
         CommandError: id "ssh-refused": the inventory has no such node, or no address for its installer.
@@ -135,7 +136,8 @@ def target_of(inventory: Inventory, node: str, role: Role) -> SshTarget:
 
 
 def kexec_target(inventory: Inventory, node: str) -> SshTarget:
-    """Return the installer that kexec has started: it is where the system was. Raises as `target_of`."""
+    """Return the SSH target of an installer started by kexec: root at the installed system's address, on the kexec
+    port. Raises the same errors as `target_of`."""
     system = target_of(inventory, node, Role.SYSTEM)
     unset = system.defaulted_fields - {"user", "port"}
     return replace(
@@ -144,10 +146,10 @@ def kexec_target(inventory: Inventory, node: str) -> SshTarget:
 
 
 def other_host_target(host: str, user: str, key: str, *, prefer_config_user: bool = False) -> SshTarget:
-    """Return a host that is not a node: `[user@]host[:port]`.
+    """Build the SSH target for a host that is not a node, given as `[user@]host[:port]`.
 
     Args:
-        user: the login unless `host` has one. prefer_config_user: or unless the settings of ssh have one for this host.
+        user: the login unless `host` has one. prefer_config_user: a user in ssh_config also overrides `user`.
     """
     named, address, port = split_host(host, "")
     unset = {"jump": True, "port": port is None, "user": prefer_config_user and not named}

@@ -1,4 +1,4 @@
-"""Finds the settings of ssh that apply to a target, without connecting to it."""
+"""Finds the ssh_config settings that apply to an SSH target, without connecting to it."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from plasmatui.remote.target import Role, SshTarget
 
 
 async def find_settings(config: SshConfig, target: SshTarget) -> tuple[str, HostSettings]:
-    """Return the name whose settings apply, and these settings."""
+    """Return the ssh_config host name that applies to `target` (its node name or its address), and the settings for
+    that name."""
     user = "" if "user" in target.defaulted_fields else target.user
     port = None if "port" in target.defaulted_fields else target.port
     if not _is_ip(target.address) or target.role is Role.OTHER:
@@ -29,7 +30,8 @@ async def find_settings(config: SshConfig, target: SshTarget) -> tuple[str, Host
 
 
 def jump_hosts_of(target: SshTarget, settings: HostSettings) -> str:
-    """Return the jump hosts on the way to a target, or "". The inventory wins over `ProxyJump`, also with `none`."""
+    """Return the target's comma-separated jump hosts, or "". The inventory's `jump` overrides `ProxyJump`, even if it
+    is `none`."""
     if "jump" in target.defaulted_fields:
         return settings.proxy_jump
     return target.jump

@@ -17,7 +17,8 @@ from plasmatui.trace.recording import Record
 async def traced_program(
     node: str, argv: Sequence[str], output: OutputCallback, *, has_input: bool
 ) -> AsyncIterator[Record]:
-    """Record a program with what it has printed, even if it does not end. The caller sets the record's status."""
+    """Record the SSH command that runs within the block in the trace, with its output so far even if it fails or times
+    out. The caller sets the record's status."""
     collected = output if isinstance(output, OutputCollector) else None
     batch = argv if isinstance(argv, BatchScript) else None
     command = _batch_without_marker(tuple(map(tuple, batch.programs))) if batch else argv
@@ -33,5 +34,5 @@ async def traced_program(
 
 @lru_cache(maxsize=32)
 def _batch_without_marker(programs: tuple[tuple[str, ...], ...]) -> tuple[str, ...]:
-    """Return a batch without its random marker, so that repetitions are recognised."""
+    """Return a batch's command line without its random marker, so that the trace recognises repeated batches."""
     return ("sh", "-c", "; ".join(map(shlex.join, programs)))

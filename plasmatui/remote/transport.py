@@ -15,12 +15,13 @@ from plasmatui.text import last_lines
 
 
 class ProxyError(Exception):
-    """The program ended before the server had sent anything. The message is its last line."""
+    """The proxy command exited before the SSH server sent anything. The message is its last error line."""
 
 
 @dataclass
 class Transport:
-    """A socket on which the server has already sent data, so that a dead host never occupies a handshake slot.
+    """A connected socket on which the SSH server has already sent data. Waiting for that first keeps a dead host from
+    occupying a handshake slot.
 
     Attributes:
         peer_ip: the server's IP address; "" behind a program.
@@ -31,7 +32,7 @@ class Transport:
     proxy_process: subprocess.Popen[bytes] | None = None
 
     def kill_proxy(self) -> None:
-        """End the program. It would not notice by itself that a dead host is no longer wanted."""
+        """Kill the proxy process, if there is one. It would otherwise keep waiting for a dead host."""
         process, self.proxy_process = self.proxy_process, None
         if process is not None:
             with contextlib.suppress(OSError):
@@ -64,7 +65,8 @@ async def connect_tcp(host: str, port: int) -> Transport:
 
 
 async def connect_via_program(command: str) -> Transport:
-    """Start a shell command, as ssh starts a `ProxyCommand`. Raises `ProxyError` and `OSError`."""
+    """Start `command` as a `ProxyCommand`, and return the transport once the SSH server has sent data through it.
+    Raises `ProxyError` or `OSError`."""
     ours, theirs = socket.socketpair()
     transport = Transport(ours)
     try:

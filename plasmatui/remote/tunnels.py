@@ -1,4 +1,5 @@
-"""Ports behind a jump host, as Unix sockets in a private directory: other users of this host cannot use them."""
+"""Makes TCP ports behind a jump host available as local Unix sockets. The sockets are in a private directory, so other
+users cannot use them."""
 
 from __future__ import annotations
 
@@ -19,7 +20,8 @@ _TunnelKey = tuple[str, str, int]
 
 
 class Tunnels:
-    """All tunnels through one jump host share its master connection. Each connection to a socket is an `ssh -W`."""
+    """Forwards local Unix sockets to ports behind jump hosts. Each connection to a socket starts an `ssh -W` over the
+    jump host's shared master connection."""
 
     def __init__(self, ssh: Ssh) -> None:
         self._ssh = ssh
@@ -30,7 +32,8 @@ class Tunnels:
         self._ssh_processes: list[subprocess.Popen[bytes]] = []
 
     async def socket_path(self, jump: str, host: str, port: int) -> str:
-        """Return the socket that leads to a port.
+        """Return the path of a Unix socket that forwards to `host` and `port` through `jump`. Log in to the jump host
+        and create the socket if needed.
 
         Raises:
             CommandError: the jump host cannot be used.
@@ -50,7 +53,7 @@ class Tunnels:
         return str(self._listeners[key].getsockname())
 
     async def apply_ssh_settings(self, ssh: Ssh) -> None:
-        """Log in with other settings from now on."""
+        """Use the inventory's new `ssh` settings for future logins to jump hosts."""
         self._ssh = ssh
         self._opener.apply_ssh_settings(ssh)
 

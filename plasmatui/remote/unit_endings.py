@@ -1,4 +1,5 @@
-"""Tell a unit that crashes from one that is meant to end and start again. Monitoring and the health gate both use this.
+"""Distinguishes a systemd unit that crashes from one that exits normally and is restarted. Monitoring and the health
+gate both use this.
 
 systemd's `NRestarts` counts both kinds. Only the journal has the result of each run.
 """
@@ -24,8 +25,8 @@ SD_MESSAGE_UNIT_FAILURE_RESULT in sd-messages.h."""
 
 MIN_RESTARTS_FOR_LOOP: Final = 3
 STABLE_RUN_SECONDS: Final = 600.0
-"""Crashes in a row make a loop if there are `MIN_RESTARTS_FOR_LOOP` of them, and the unit has not run for this many
-seconds between them."""
+"""Seconds that a unit must run for its earlier crashes to be forgotten. `MIN_RESTARTS_FOR_LOOP` consecutive crashes
+without such a run are a crash loop."""
 
 MAX_UNITS: Final = 64
 _MAX_RUNS: Final = 10
@@ -37,7 +38,7 @@ _SERIAL_GETTY_RE: Final = re.compile(r"serial-getty@(\w+)\.service", re.ASCII)
 
 @dataclass(frozen=True)
 class RunOutcomes:
-    """How a unit's last runs have ended. If neither attribute is set, that is unknown.
+    """Whether a unit's most recent runs crashed or succeeded. If neither attribute is set, the outcome is unknown.
 
     Attributes:
         crashes: how many have failed since the last good one.
@@ -53,7 +54,8 @@ class RunOutcomes:
 
 
 def restarts_between(earlier: UnitsSnapshot | None, units: UnitsSnapshot) -> dict[str, int]:
-    """Return how often systemd has restarted each unit since an earlier reading. Without one, its whole counter."""
+    """Return how often systemd has restarted each unit since the `earlier` snapshot, or its total count if there is
+    none. Units without restarts are omitted."""
     found = {}
     for name, unit in units.loaded.items():
         before = units.earlier_state(unit, earlier)
@@ -64,7 +66,8 @@ def restarts_between(earlier: UnitsSnapshot | None, units: UnitsSnapshot) -> dic
 
 
 def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> RunOutcomes:
-    """Return how a unit's last `runs` runs have ended.
+    """Decide from `journal` whether the unit's last `runs` runs crashed or succeeded. If it has no such messages, infer
+    that from the unit's state and `Restart=`.
 
     Args:
         journal: its last messages about the end of a run, as JSON lines, the oldest first.
@@ -91,7 +94,8 @@ def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> Ru
 
 
 def _parse_entry(line: str) -> tuple[object, object, float]:
-    """Return the id of a message, the unit's result that it names, and its seconds after the kernel's start."""
+    """Parse a JSON journal line into (MESSAGE_ID, UNIT_RESULT, seconds since boot). Return (None, None, 0.0) if it is
+    malformed."""
     try:
         entry = json.loads(line)
         return entry["MESSAGE_ID"], entry.get("UNIT_RESULT"), int(entry.get("__MONOTONIC_TIMESTAMP", 0)) / 1e6
@@ -113,8 +117,8 @@ def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
 async def read_run_outcomes(
     host: Host, units: UnitsSnapshot, restarts: Mapping[str, int], earlier: UnitsSnapshot | None = None
 ) -> dict[str, RunOutcomes]:
-    """Return how the runs have ended that led to each unit's `restarts` since an `earlier` reading. Raises
-    `CommandError`."""
+    """For each unit in `restarts`, read from the journal whether its runs since the `earlier` snapshot crashed or
+    succeeded. Raises `CommandError`."""
     names = sorted(restarts)[:MAX_UNITS]
     answers = await run_isolated_queries(host, [_journal_argv(name, restarts[name]) for name in names]) if names else []
     journals = dict(zip(names, map(output_of, answers), strict=True))
@@ -142,10 +146,10 @@ async def find_crash_loops(host: Host, units: UnitsSnapshot) -> set[str]:
 
 
 async def without_portless_gettys(host: Host, units: UnitsSnapshot) -> UnitsSnapshot:
-    """Return the units without each getty that ends only because the machine lacks its serial port. Raises
-    `CommandError`.
+    """Return `units` without the serial gettys that fail only because the machine lacks their serial port, which is
+    tested with stty on the node. Raises `CommandError`.
 
-    `console=ttyS0` starts one on any machine. NixOS's unit counts its end as a failure, unlike systemd's own.
+    `console=ttyS0` starts a getty on any machine. NixOS's unit counts its end as a failure, unlike systemd's own.
     """
     restarted = (name for name, unit in units.loaded.items() if unit.restarts or unit.is_restarting_after_crash)
     gettys = [found for name in sorted({*restarted, *units.failed}) if (found := _SERIAL_GETTY_RE.fullmatch(name))]

@@ -23,16 +23,18 @@ MAX_OUTPUT_BYTES: Final = 512 * 1024
 JOURNALCTL_TIMEOUT: Final = 20.0
 
 _KEPT_TAIL_CHARS: Final = 300
-"""Characters that a long line keeps of its end, where an error follows a progress meter."""
+"""Number of characters to keep from the end of an overlong line, where an error often follows a progress meter."""
 
 NO_PERMISSION_MESSAGE: Final = (
     "The SSH user may not read the system journal. Add it to the group systemd-journal, or set `ssh.sudo`."
 )
 _NO_PERMISSION_RE: Final = re.compile(rb"insufficient permissions|not seeing messages from")
-"""journalctl fails with the first if it can open no file. With the second, it succeeds and shows the user's own."""
+"""Matches journalctl's two permission messages. It fails with the first if it can open no file. With the second, it
+succeeds but shows only the user's own entries."""
 
 _TEXT_OPTIONS: Final = ("--output=short-iso", "--all", "--no-pager")
-"""Without `--all`, a message with a carriage return or in Latin-1 is printed as "[158B blob data]"."""
+"""The journalctl options for readable output. Without `--all`, a message with a carriage return or in Latin-1 is
+printed as "[158B blob data]"."""
 
 # This runs on the node, because our own calls can outnumber all other entries by thousands.
 # - Only the entry that names a command has our mark. Its continuations and PAM's entries share its process id.
@@ -60,7 +62,7 @@ _WHOLE_JOURNAL_SCRIPT: Final = (
 
 
 class JournalReader:
-    """Runs journalctl on a node, with sudo only once the login has proved unable to read the journal.
+    """Runs journalctl on a node. It uses sudo only after an attempt without it has failed for lack of permission.
 
     Attributes:
         problem: why the first incomplete answer lacks lines, or "".
@@ -72,7 +74,8 @@ class JournalReader:
         self._needs_sudo = False
 
     async def read(self, argv_for: Callable[[int], Sequence[str]], entries: int) -> list[str]:
-        """Return the raw lines of the command for so many entries, or for fewer if they are too large.
+        """Run the command `argv_for(entries)`, and return its raw output lines. Retry with fewer entries if the output
+        is too large.
 
         Raises:
             CommandError: as `Host.run`.
@@ -97,7 +100,8 @@ class JournalReader:
 async def read_journal(
     host: Host, groups: Sequence[Sequence[str]], lines: int, *, previous_boot: bool = False
 ) -> Journal:
-    """Read the lines of some groups of units, each with an equal share. Without any, read the whole journal.
+    """Read the newest `lines` journal lines, shared equally among the `groups` of units and merged by time. If `groups`
+    is empty, read from the whole journal.
 
     Raises:
         CommandError: as `Host.run`.

@@ -1,4 +1,5 @@
-"""The systemd units of a node: which have failed, which restart in a loop, and whether the boot has finished."""
+"""Reads the state of a node's systemd units: which have failed, how often each has restarted, and whether the boot has
+finished."""
 
 from __future__ import annotations
 
@@ -28,7 +29,8 @@ _SHOW_PROPERTIES: Final = (
 _MULTI_USER_TARGET: Final = "multi-user.target"
 _AUTO_RESTART_SUBSTATE: Final = "auto-restart"
 _UNCLEAN_STOP_RESULTS: Final = ("exit-code", "signal", "core-dump", "timeout")
-"""The results that `systemctl stop` can leave. With "watchdog" or "oom-kill", systemd has stopped a faulty unit."""
+"""The failure results that a deliberate `systemctl stop` can leave. "watchdog" and "oom-kill" are omitted, because they
+mean that the unit was faulty."""
 _UPTIME_RE: Final = re.compile(rb"\d{1,12}\.\d{1,9}")
 _UNIT_SUFFIX_RE: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
 _SESSION_UNIT_RE: Final = re.compile(
@@ -78,14 +80,15 @@ class Unit:
     has_timer: bool = False
 
     def is_runtime_limit_end(self, result: object) -> bool:
-        """Whether a run with this result has only reached its planned end. systemd calls the end at `RuntimeMaxSec=` a
-        timeout. A unit whose start times out is never active."""
+        """Whether a run that ended with `result` merely reached its `RuntimeMaxSec=`, which systemd reports as
+        "timeout". A start timeout is told apart by the unit never becoming active."""
         return result == "timeout" and self.has_runtime_limit and (self.active_state == "active" or self.has_started)
 
     @property
     def is_stopped(self) -> bool:
-        """Whether it is down without a crash. After `systemctl stop`, systemd still says "failed" if the program exits
-        with an error, as Java does with 143, or has to be killed."""
+        """Whether the unit is inactive or was stopped deliberately, as opposed to having crashed. After `systemctl
+        stop`, systemd still says "failed" if the program exits with an error, as Java does with 143, or has to be
+        killed."""
         if self.active_state != "failed":
             return self.active_state == "inactive"
         return (
@@ -96,12 +99,13 @@ class Unit:
 
     @property
     def waits_to_restart(self) -> bool:
-        """Whether it has ended, and `Restart=` will start it again. systemd calls that "activating", never "failed"."""
+        """Whether the unit has exited and is waiting for `Restart=` to start it again. systemd calls that "activating",
+        never "failed"."""
         return self.sub_state.startswith(_AUTO_RESTART_SUBSTATE)
 
     @property
     def is_restarting_after_crash(self) -> bool:
-        """Whether it waits to restart after a failure, unlike a job that is meant to end and run again."""
+        """Whether the unit is waiting to be restarted after a failure, as opposed to after a normal exit."""
         return self.waits_to_restart and self.result != "success" and not self.is_runtime_limit_end(self.result)
 
 
@@ -124,15 +128,15 @@ class UnitsSnapshot:
 
     @property
     def waits_for_passphrase(self) -> bool:
-        """Whether its services have started, and an optional disk keeps the boot unfinished until a person unlocks
-        it."""
+        """Whether the boot has reached multi-user.target, but is still waiting for the passphrase of an optional
+        encrypted disk."""
         target = self.loaded.get(_MULTI_USER_TARGET)
         starting = (name for name, unit in self.loaded.items() if unit.active_state == "activating")
         is_unlocking = any(name.startswith("systemd-cryptsetup@") for name in starting)
         return is_unlocking and target is not None and target.active_state == "active"
 
     def get(self, name: str) -> Unit | None:
-        """Return a unit by its name as systemctl takes it. None if the node has no such unit."""
+        """Return the unit `name`, or None if the node has no such unit. As in systemctl, ".service" may be omitted."""
         return self.loaded.get(name if _UNIT_SUFFIX_RE.search(name) else f"{name}.service")
 
     def run_age_of(self, unit: Unit) -> float | None:
@@ -141,7 +145,8 @@ class UnitsSnapshot:
         return self.uptime - unit.started_at_uptime if 0 < unit.started_at_uptime <= self.uptime else None
 
     def earlier_state(self, unit: Unit, earlier: UnitsSnapshot | None) -> Unit | None:
-        """Return a unit as an earlier reading has it, unless a boot or a person has reset its counter since."""
+        """Return `unit` as it was in the `earlier` snapshot. Return None if it is not there, or if a reboot or a user
+        has reset its restart counter since."""
         if earlier is None or earlier.uptime > self.uptime:
             return None
         found = earlier.loaded.get(unit.id)
@@ -149,8 +154,8 @@ class UnitsSnapshot:
 
 
 def is_ignored(unit: str, patterns: Iterable[str]) -> bool:
-    """Whether a failure of this unit does not count: the user accepts it, or the unit is only a session. A pattern for
-    services needs no suffix."""
+    """Whether to ignore a failure of `unit`, because it matches one of the user's glob `patterns` or belongs to a
+    single login, connection or command. Patterns may omit ".service"."""
     if _SESSION_UNIT_RE.fullmatch(unit):
         return True
     names = (unit, unit.removesuffix(".service"))
@@ -158,7 +163,7 @@ def is_ignored(unit: str, patterns: Iterable[str]) -> bool:
 
 
 def parse_failed_units(output: bytes) -> tuple[str, ...]:
-    """Return the names that `FAILED_UNITS_ARGV` printed, sorted. An output that cannot be read counts as none."""
+    """Return the sorted unit names in the output of `FAILED_UNITS_ARGV`, or () if it cannot be parsed."""
     try:
         return tuple(sorted(clean_line(str(unit["unit"]), 120) for unit in json.loads(output)))
     except (ValueError, TypeError, KeyError, RecursionError):
@@ -166,8 +171,8 @@ def parse_failed_units(output: bytes) -> tuple[str, ...]:
 
 
 def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
-    """Return the command that prints what `parse_units` reads. `wanted` are named, because a pattern matches only units
-    in memory."""
+    """Return the command whose output `parse_units` reads. It shows all loaded services and the `wanted` units, which
+    are listed by name because a pattern matches only units in memory."""
     show = ("systemctl", "show", f"--property={_SHOW_PROPERTIES}", "--", "*.service", _MULTI_USER_TARGET, *wanted)
     parts = ("systemctl is-system-running", shlex.join(FAILED_UNITS_ARGV), shlex.join(show))
     # The uptime comes last, so that no unit is younger. The exit status stays that of systemctl.
@@ -175,7 +180,8 @@ def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
 
 
 async def read_units(host: Host, wanted: Iterable[str], timeout: float) -> UnitsSnapshot:
-    """Return a node's units; none if it has no systemd. Raises `CommandError`."""
+    """Read the state of the node's services and of the `wanted` units. The snapshot is empty if the node has no
+    systemd. Raises `CommandError`."""
     argv = units_argv(wanted)
 
     async def attempt() -> UnitsSnapshot:
@@ -191,7 +197,7 @@ async def read_units(host: Host, wanted: Iterable[str], timeout: float) -> Units
 
 
 def units_from_result(done: Completed | None) -> UnitsSnapshot | None:
-    """Return the units from a result of `units_argv`, or None if systemd has not listed the failed ones."""
+    """Parse the result of `units_argv`. Return None if there is no result, or if it lacks the list of failed units."""
     if done is None or not _split_sections(done.out)[1].strip().startswith(b"["):
         return None
     return parse_units(done.out)
@@ -202,7 +208,7 @@ def _split_sections(output: bytes) -> list[bytes]:
 
 
 def _monotonic_timestamp(values: Mapping[str, str], name: str) -> float:
-    """Return seconds after the kernel's start, or 0."""
+    """Return the unit property `<name>TimestampMonotonic` in seconds since boot, or 0 if it is not set."""
     digits = values.get(f"{name}TimestampMonotonic", "")[:20]
     return int(digits) / 1e6 if digits.isdecimal() else 0.0
 
@@ -234,8 +240,9 @@ def _describe_failure(values: Mapping[str, str]) -> str:
 
 
 def _last_start_uptime(values: Mapping[str, str]) -> float:
-    """Return when the last run began. A unit also leaves the inactive state when it begins to wait for its restart. It
-    has no main process until its `ExecStartPre=` has ended."""
+    """Return when the unit's last run began, in seconds since boot. This is `InactiveExit`, since there is no main
+    process during `ExecStartPre=`. While the unit waits to restart, it is `ExecMainStart`, because that wait also
+    updates `InactiveExit`."""
     left_inactive = _monotonic_timestamp(values, "InactiveExit")
     if values.get("SubState", "").startswith(_AUTO_RESTART_SUBSTATE):
         return _monotonic_timestamp(values, "ExecMainStart") or left_inactive

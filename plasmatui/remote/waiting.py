@@ -1,4 +1,4 @@
-"""Waits for a node to come up or go down. Each attempt and its reason can be observed."""
+"""Polls a node over SSH until it comes up or goes down, and reports each failed attempt to a callback."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from plasmatui.remote.target import NoAddressError
 
 _FIRST_RETRY_DELAY, _MAX_RETRY_DELAY = 0.5, 5.0
 _DENIED_RETRY_DELAY: Final = 15.0
-"""Seconds between failed attempts that sshd penalises (PerSourcePenalties)."""
+"""Seconds to wait after a refused login. It is long, because sshd penalises repeated failures (PerSourcePenalties)."""
 _ATTEMPT_TIMEOUT: Final = 10.0
 _FAILURES_MEANING_DOWN: Final = (
     ConnectFailure.REFUSED,
@@ -57,7 +57,7 @@ class PollableHost(Protocol):
 
 
 async def wait_until_up(host: PollableHost, timeout: float, other_than: str, on_try: AttemptCallback | None) -> str:
-    """Retry until a command answers. Return the boot id.
+    """Poll the host over SSH until it runs a command in a boot whose id is not `other_than`. Return that boot id.
 
     Every failure is retried, because it may pass: an old system that still answers with its key, or a login that does
     not exist yet. The exceptions are a private key that cannot be used and a missing address. If sshd penalises failed
@@ -94,10 +94,10 @@ async def wait_until_up(host: PollableHost, timeout: float, other_than: str, on_
 
 
 async def wait_until_down(host: PollableHost, timeout: float, on_try: AttemptCallback | None) -> str:
-    """Poll until nothing answers, or something else does: another boot, or a system with another host key.
+    """Poll the host over SSH until it is unreachable, has rebooted, or presents another host key.
 
     Returns:
-        what shows it, in one line.
+        the evidence, as one line.
 
     Raises:
         CommandError: id "ssh-timeout": it still answers when the time is up.

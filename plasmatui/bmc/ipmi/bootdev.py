@@ -47,7 +47,7 @@ class CommandSender(Protocol):
 
 
 class BootOptions:
-    """The boot override of one BMC, and whether the BMC can report it."""
+    """Reads and writes one BMC's boot override, and remembers whether the BMC can report it."""
 
     def __init__(self, bmc: CommandSender) -> None:
         self._bmc = bmc
@@ -78,7 +78,7 @@ class BootOptions:
         )
 
     async def write(self, boot: BootDevice) -> None:
-        """Set the override so that it lasts until the machine boots, not only for 60 seconds.
+        """Set the boot override, and disable the BMC's 60-second expiry so that it lasts until the machine boots.
 
         If no firmware mode is chosen, the BMC's mode is kept, even when the override is cleared. IPMI has no value for
         "any mode", and a clear bit means BIOS mode.
@@ -110,7 +110,7 @@ class BootOptions:
             )
 
     def encode(self, boot: BootDevice) -> bytes:
-        """Return the five bytes of parameter 5."""
+        """Encode `boot` as the five bytes of the boot flags (boot option parameter 5)."""
         first = _VALID_BIT | (_PERSISTENT_BIT if boot.persistent else 0) | (_EFI_BIT if boot.uefi else 0)
         other = boot.device is Device.DISK and boot.uefi and self._has_quirk(UEFI_DISK)
         return bytes([first, _QUIRK_UEFI_DISK_SELECTOR if other else _CODE_BY_DEVICE.get(boot.device, 0) << 2, 0, 0, 0])
@@ -126,12 +126,13 @@ class BootOptions:
             self._manufacturer_id = int.from_bytes(reply.data[6:9], "little") & 0xFFFFF if known else -1
 
     def _raise_if_busy(self, reply: Reply, netfn: int, command: int) -> None:
-        """Raise an error for "not now", which must not be taken for "not supported"."""
+        """Raise a temporary `BmcError` if the reply says that the BMC is busy, so that this is not mistaken for "not
+        supported"."""
         if reply.code in TEMPORARY_CODES:
             self._bmc.check_reply(reply, netfn, command, "the boot device")
 
     async def _read_boot_flags(self) -> bytes | None:
-        """Return the BMC's parameter 5, or None if it does not support boot options."""
+        """Return the boot flags (boot option parameter 5), or None if the BMC does not support boot options."""
         reply = await self._bmc.command(NETFN_CHASSIS, _GET_BOOT_OPTIONS, bytes([_BOOT_FLAGS, 0, 0]))
         if reply.code in INVALID_COMMAND_CODES + _NO_SUCH_PARAMETER_CODES:
             return None
@@ -147,7 +148,7 @@ class BootOptions:
         return await self._bmc.command(NETFN_CHASSIS, _SET_BOOT_OPTIONS, bytes([parameter]) + value)
 
     async def _set_optional_parameter(self, parameter: int, value: bytes) -> bool:
-        """Set a parameter that many BMCs do not support. Return False if this one does not."""
+        """Set a boot option parameter that many BMCs do not support. Return whether this BMC accepted it."""
         reply = await self._set_parameter(parameter, value)
         self._raise_if_busy(reply, NETFN_CHASSIS, _SET_BOOT_OPTIONS)
         if reply.code:
@@ -156,9 +157,11 @@ class BootOptions:
 
 
 def decode_boot_flags(flags: bytes) -> BootDevice:
-    """Return parameter 5 as a `BootDevice`. Flags that are not marked valid mean no override.
+    """Decode the boot flags (boot option parameter 5) into a `BootDevice`. Flags that are not marked valid mean no
+    override.
 
-    Without an override, a clear bit does not show the firmware mode, because it is also clear if a mode was never set.
+    Without an override, a clear EFI bit does not show the firmware mode, because it is also clear if a mode was never
+    set.
     """
     code = (flags[1] >> 2) & 0x0F
     if not flags[0] & _VALID_BIT or code == 0:

@@ -44,7 +44,7 @@ _TRY_PYGHMI_HINT: Final = "; if other IPMI tools work with it, try driver: pyghm
 
 
 class IpmiController(IpmiControllerBase):
-    """A `Controller` over RMCP+. Also usable alone: a Redfish driver may use one for the serial console."""
+    """A `Controller` for IPMI 2.0 (RMCP+). The Redfish driver also uses one for the serial console."""
 
     def __init__(self, target: BmcTarget) -> None:
         super().__init__(target)
@@ -109,8 +109,8 @@ class IpmiController(IpmiControllerBase):
 
     @contextlib.asynccontextmanager
     async def _exclusive_access(self) -> AsyncIterator[None]:
-        """Let one caller at a time in. If the BMC fails or the controller is closed during the wait, raise that
-        error."""
+        """Hold the lock that serializes calls to this BMC. Raise `BmcError` if a login failed or the controller was
+        closed while waiting for the lock."""
         asked, closings = time.monotonic(), self._close_count
         async with self._lock:
             if self._close_count != closings:
@@ -138,8 +138,8 @@ class IpmiController(IpmiControllerBase):
                     self._stale_session.remember(session)
 
     async def _ensure_session(self) -> Session:
-        """Return a session that works. One that has stopped answering is kept, with its console, until a new login
-        works and it still does not answer."""
+        """Return a working session, logging in if necessary. An unresponsive session and its console are kept until a
+        new login reaches the BMC and the old session still does not answer, or until `SESSION_TIMEOUT` has passed."""
         old = self.session
         if old is not None and old.last_packet_at > self._timed_out_at:
             return old
@@ -197,7 +197,8 @@ class IpmiController(IpmiControllerBase):
         raise self.error(failed.id, f"{failed}{_TRY_PYGHMI_HINT if failed.is_cause_unclear else ''}") from failed
 
     async def _diagnose_timeout(self, unresponsive: Session, timeout: float) -> BmcError:
-        """Return why a command got no answer. A new login shows whether the session was lost or the BMC is dead."""
+        """Log in again after a command timed out, to tell a lost session from a dead BMC. Return the error to raise for
+        the command."""
         self._timed_out_at = asyncio.get_running_loop().time()
         try:
             session = await self._ensure_session()
@@ -218,7 +219,7 @@ class IpmiController(IpmiControllerBase):
             console.report_down("bmc-reset", self.error("bmc-reset", why).message)
 
     async def _resolve_addresses(self) -> list[tuple[int, Sockaddr]]:
-        """Return the BMC's addresses. Numeric ones need no name lookup."""
+        """Return the BMC's socket addresses, each with its address family. DNS is queried only for a host name."""
         address, port = self.target.address, self.target.port or IPMI_PORT
         try:
             numeric = ipaddress.ip_address(address)

@@ -1,5 +1,5 @@
-"""Sensors, event log and hardware inventory. pyghmi's blocking decoders run in a few threads, their commands on the
-event loop."""
+"""Reads sensors, the event log (SEL) and the hardware inventory (FRU) with pyghmi's decoders. They block, so they run
+in a thread pool, while the IPMI commands that they send run on the event loop."""
 
 from __future__ import annotations
 
@@ -38,10 +38,11 @@ READING_TIMEOUT: Final = 90.0
 """Seconds for one complete reading, counted from when it gets a thread. A large SDR takes half a minute on a slow
 BMC."""
 MAX_COMMANDS_PER_READING: Final = 8192
-"""Maximum commands for one reading: twice what a long event log or the largest real SDR or FRU needs in small
-pieces."""
+"""Maximum number of IPMI commands for one reading. It is twice as many as a long event log, or the largest real SDR or
+FRU, needs when read in small pieces."""
 COMMAND_REPLY_TIMEOUT: Final = 40.0
-"""Seconds; longer than a command with a new login takes. Ends the thread if the event loop has stopped."""
+"""Seconds that a decoder thread waits for a reply, so that it ends if the event loop has stopped. It is longer than a
+command takes with a new login."""
 MAX_FIELD_CHARS: Final = 256
 MAX_SEL_RECORDS: Final = 4096
 
@@ -51,9 +52,10 @@ _READ_SENSOR: Final = (0x04, 0x2D)
 _READ_SDR: Final = (0x0A, 0x23)
 _BMC_SLAVE_ADDRESS: Final = 0x20
 _EXPECTED_SDR_CODES: Final = (0, 0xC5, 0xCA, INSUFFICIENT_PRIVILEGE)
-"""Codes that pyghmi handles, or that are the same for every record."""
+"""Completion codes of Get SDR that are passed on to pyghmi, because it handles them or because they apply to every
+record."""
 _EMPTY_LAST_SDR_RECORD: Final = bytes((0xFF, 0xFF, 0, 0, 0x51, 0xFF, 0))
-"""Answer to Get SDR: an empty record of no known type, and the last one."""
+"""A made-up reply to Get SDR that ends the repository: an empty record of unknown type, marked as the last one."""
 _GET_FRU_SIZE, _READ_FRU = (0x0A, 0x10), (0x0A, 0x11)
 _CANNOT_RETURN_LENGTH, _LENGTH_EXCEEDED, _NO_RECORD = 0xC8, 0xC9, 0xCB
 _MAX_RELATIVE_TIMESTAMP: Final = 0x20000000
@@ -71,8 +73,8 @@ _DRIVE_BAY_SENSOR: Final = 0x0D
 _FAULT_NAME_RE: Final = re.compile(r"(?<![a-z])(?:fault|fail|failed|failure)(?![a-z])", re.IGNORECASE)
 
 _HEALTH_BY_BIT: Final = {Health.Failed: "failed", Health.Critical: "critical", Health.Warning: "warning"}
-"""Our word for each of pyghmi's health bits. Worst first. pyghmi sets a bit for each threshold that is crossed, so a
-fan that stands still has all three."""
+"""Maps pyghmi's health bits to plasmatui's health values, worst first. pyghmi sets a bit for each threshold that is
+crossed, so a stopped fan has all three."""
 _SEVERITY_BY_HEALTH: Final = {
     Health.Ok: "ok",
     Health.Warning: "warning",
@@ -103,7 +105,8 @@ class CommandSender(Protocol):
 
 
 class _BridgedSession:
-    """Replaces pyghmi's session in a helper thread. Each command runs on the event loop."""
+    """Stands in for pyghmi's session in a decoder thread, and forwards each IPMI command to the controller on the event
+    loop."""
 
     ipmiversion = 2.0
     privlevel = 4
@@ -120,7 +123,7 @@ class _BridgedSession:
 
     @property
     def has_ended(self) -> bool:
-        """Whether further commands will get no answer."""
+        """Whether the reading has failed, was stopped or has timed out, so that further commands will get no answer."""
         return self.failure is not None or self.stopped.is_set() or time.monotonic() > self.deadline
 
     def raw_command(
@@ -179,7 +182,8 @@ class _BridgedSession:
 
 
 class _BridgedCommand(pyghmi_command.Command):  # type: ignore[misc]
-    """pyghmi's `Command` with a `_BridgedSession`. Its own constructor would log in."""
+    """pyghmi's `Command`, set up to use a `_BridgedSession`. The base constructor is skipped, because it would log
+    in."""
 
     _sdr: Any
 
@@ -218,7 +222,8 @@ class _EmptySdr:
 
 
 class Helpers:
-    """Runs the slow readings of one BMC, one at a time. Sensor descriptions are read once and cached."""
+    """Reads one BMC's sensors, event log and FRU data with pyghmi, one reading at a time. The sensor descriptions (SDR)
+    are read once and cached."""
 
     def __init__(self, bmc: CommandSender) -> None:
         self._bmc = bmc
@@ -327,8 +332,9 @@ def _read_sensors(command: Any) -> tuple[SensorReading, ...]:
 
 
 def _read_sensor(command: Any, record: Any) -> SensorReading | None:
-    """Return None for a sensor of a part that is absent. A sensor is named by its owner and number (IPMI 2.0, section
-    43.1): the BMC would answer with its own sensor of that number."""
+    """Read the sensor that the SDR `record` describes. Return None if its part is absent. A sensor of another
+    controller is reported as unreadable: numbers are unique only per owner (IPMI 2.0, section 43.1), so the BMC would
+    answer with its own sensor of that number."""
     name = _clean_text(record.name)
     if record.sensor_owner != _BMC_SLAVE_ADDRESS:
         return unreadable_sensor(name, f"belongs to controller 0x{record.sensor_owner:02x}", single=True)
@@ -350,7 +356,7 @@ def _read_sensor(command: Any, record: Any) -> SensorReading | None:
 
 
 def _interpret_by_sensor_type(reading: SensorReading, record: Any) -> SensorReading:
-    """Add what follows from the sensor's type and its type of reading."""
+    """Return `reading` with the presence, redundancy or fault that the record's sensor type and reading type imply."""
     kind = record.sensor_type_number
     if reading.health == "unknown":
         return reading
@@ -399,7 +405,7 @@ def _read_sel(command: Any) -> tuple[SelEntry, ...]:
 
 
 class _EndlessRecordsError(Exception):
-    """The BMC's records do not end."""
+    """The BMC keeps returning records, because its list loops or is too long."""
 
 
 class _BoundedList(list[Any]):
@@ -414,7 +420,8 @@ class _BoundedList(list[Any]):
 
 
 class _SelRecordList(_BoundedList):
-    """Ends an event log whose records point back at an earlier one."""
+    """A list of event log records that raises `_EndlessRecordsError` when a record repeats, to stop reading a log that
+    loops."""
 
     def __init__(self, limit: int) -> None:
         super().__init__(limit)

@@ -32,8 +32,8 @@ _INVALID_SESSION: Final = 0x02
 _ROLE_REFUSED_CODES: Final = (0x09, 0x0D)
 """Status codes of RAKP 2 for a user without the requested privilege level."""
 _MAX_UNANSWERED_OPENS: Final = 2
-"""Unanswered requests after which another cipher suite is proposed: some BMCs do not answer if they do not support
-one."""
+"""Number of unanswered Open Session requests after which the next cipher suite is proposed. Some BMCs ignore a request
+for a suite that they do not support."""
 _NAME_ONLY_LOOKUP: Final = 0x10
 _AES_CBC: Final = 1
 _GET_CHANNEL_AUTH_CAPABILITIES: Final = 0x38
@@ -43,11 +43,12 @@ _ANSWER_NAMES: Final = {
     packets.RAKP4: "RAKP 4",
 }
 _MAX_TRACE_LINES: Final = 40
-"""A login that tries every cipher suite and privilege level has fewer messages."""
+"""Maximum number of trace lines for one login. Even a login that tries every cipher suite and privilege level needs
+fewer."""
 
 
 class LoginHandshake:
-    """One login.
+    """The state machine of one RMCP+ login.
 
     Attributes:
         suite: number of the cipher suite that is proposed or agreed on.
@@ -56,7 +57,8 @@ class LoginHandshake:
         cipher: protects the session's packets; None until the session is open.
         open_with_privilege: Open Session names the privilege level instead of asking for the highest. Most BMCs take
             both, and some only one (`model.quirks.OPEN_SESSION_LEVEL`). It is switched on when the BMC needs it.
-        trace_lines: its messages in words, for the trace. Their bytes stay out: the password can be guessed from them.
+        trace_lines: a description of each message, for the trace. Raw bytes are omitted, as they allow password
+            guessing.
     """
 
     def __init__(
@@ -102,7 +104,8 @@ class LoginHandshake:
         return self._expected_payload_type == packets.OPEN_SESSION_RESPONSE
 
     def start(self) -> bytes:
-        """Start, or start again: BMCs do not accept RAKP 1 or 3 twice."""
+        """Return the Open Session request that starts a new handshake. A retry also starts here, because BMCs do not
+        accept RAKP 1 or 3 twice."""
         self._unanswered_opens = 0
         self._client_session_id = random.getrandbits(31) + 1  # tells sessions apart, protects nothing
         self._message_tag = (self._message_tag + 1) & 0xFF
@@ -120,7 +123,8 @@ class LoginHandshake:
         )
 
     def packet_after_timeout(self, has_answered: bool) -> bytes:
-        """Return what to send when no answer came. `has_answered`: this BMC has answered before."""
+        """Return the packet to send after the previous one got no answer. `has_answered` says whether the BMC has
+        answered any packet of this login."""
         if not self.awaits_open_response:
             return self.start()
         self._unanswered_opens += 1
@@ -143,7 +147,8 @@ class LoginHandshake:
         return packet
 
     def process_answer(self, kind: int, payload: bytes) -> bytes | None:
-        """Process an answer and return the next packet, or None: the session is open, or the answer does not count.
+        """Process an answer and return the next packet to send. Return None if the session is now open, or if the
+        answer is ignored.
 
         Raises:
             LogonError: the BMC refuses.
@@ -213,8 +218,9 @@ class LoginHandshake:
         )
 
     def _on_open_refused(self, status: int) -> bytes:
-        """Propose something else. BMCs refuse a disabled cipher suite with all kinds of status codes, and no user has
-        been named yet, so this cannot lock an account."""
+        """Return an Open Session request for the next cipher suite, or raise `LogonError` if all were refused. BMCs
+        refuse a disabled suite with all kinds of status codes. No user has been named yet, so retrying cannot lock an
+        account."""
         if self.suite == self._suites[-1]:
             if self._no_resources_status:
                 raise login_error_for_status(self._no_resources_status)

@@ -1,4 +1,4 @@
-"""Keeps an open IPMI session from timing out, whoever uses it and however rarely."""
+"""Keeps an idle IPMI session from timing out on the BMC."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi.session import Session
 
 KEEP_ALIVE_INTERVAL: Final = 15.0
-"""Seconds after the last answered command until another one is sent, as in ipmitool. A BMC ends a session after 60 s
-(IPMI 2.0, section 6.12.15), ipmi_sim after 30 s. Console packets do not count: not every BMC counts them."""
+"""Seconds after the last answered command until a keep-alive command is sent, as in ipmitool. A BMC ends a session
+after 60 s (IPMI 2.0, section 6.12.15), ipmi_sim after 30 s. Console packets do not count: not every BMC counts them."""
 RETRY_INTERVAL: Final = 1.0
 """Seconds between two attempts while the BMC does not answer."""
 _TIMER_GRANULARITY: Final = 0.5

@@ -1,6 +1,6 @@
-"""Packets and messages of IPMI over LAN, as a client writes and reads them (IPMI 2.0, section 13).
+"""Encodes and decodes the packets and messages of IPMI over LAN, on the client's side (IPMI 2.0, section 13).
 
-Nothing here waits or sends. Packets may be forged: what does not fit is returned as None.
+This module does no I/O. Packets may be forged, so the decoders return None for an invalid one.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ MIN_PACKET_BYTES: Final = 16
 IPMI_MESSAGE, SOL = 0x00, 0x01
 OPEN_SESSION_REQUEST, OPEN_SESSION_RESPONSE, RAKP1, RAKP2, RAKP3, RAKP4 = 0x10, 0x11, 0x12, 0x13, 0x14, 0x15
 IPMI_15_MESSAGE: Final = -1
-"""Stands for a message in a packet of IPMI 1.5, which has no payload type."""
+"""Placeholder payload type for IPMI 1.5 packets, which have no such field."""
 
 _NO_AUTHENTICATION, _RMCP_PLUS = 0, 6
 _ENCRYPTED_BIT, _AUTHENTICATED_BIT, _PAYLOAD_TYPE_MASK = 0x80, 0x40, 0x3F
@@ -50,17 +50,17 @@ CIPHER_SUITES: Final = {17: CipherSuite(3, 4, "sha256", 16), 3: CipherSuite(1, 1
 
 
 def pack_sessionless(kind: int, payload: bytes) -> bytes:
-    """Return a packet outside of a session."""
+    """Build an unauthenticated RMCP+ packet with the payload type `kind`, for use before a session is open."""
     return RMCP_HEADER + struct.pack("<BBIIH", _RMCP_PLUS, kind, 0, 0, len(payload)) + payload
 
 
 def pack_sessionless_ipmi15(payload: bytes) -> bytes:
-    """Return an IPMI 1.5 packet outside of a session."""
+    """Build an unauthenticated IPMI 1.5 packet, for use before a session is open."""
     return RMCP_HEADER + bytes(9) + bytes([len(payload)]) + payload
 
 
 def unpack_sessionless(data: bytes) -> tuple[int, bytes] | None:
-    """Return payload type and payload of a packet outside of a session."""
+    """Return the payload type and payload of a packet received before the session is open, or None if it is invalid."""
     if len(data) < MIN_PACKET_BYTES or data[0] != RMCP_HEADER[0] or data[2:4] != RMCP_HEADER[2:]:
         return None
     if data[4] == _NO_AUTHENTICATION:
@@ -96,7 +96,8 @@ class SessionCipher:
         return RMCP_HEADER + body + self._suite.mac(self._integrity_key, body)[: self._suite.auth_code_length]
 
     def unpack(self, data: bytes) -> tuple[int, int, bytes] | None:
-        """Return payload type, sequence number and payload, if the packet is the BMC's and belongs to the session."""
+        """Verify and decrypt a packet. Return its payload type, sequence number and payload, or None if it is not
+        authentic or belongs to another session."""
         length = self._suite.auth_code_length
         if len(data) < MIN_PACKET_BYTES + length or data[4] != _RMCP_PLUS or not data[5] & _AUTHENTICATED_BIT:
             return None
@@ -117,7 +118,8 @@ class SessionCipher:
 def build_request(
     netfn: int, command: int, number: int, data: bytes, *, lun: int = 0, bridge: dict[str, int] | None = None
 ) -> bytes:
-    """Return a message to the BMC (section 13.8), or through it: `bridge` has channel and address of the receiver."""
+    """Build an IPMI request with the sequence number `number` (section 13.8). With `bridge`, wrap it so that the BMC
+    forwards it to the given channel and address."""
     if not bridge:
         return _build_message(_BMC_ADDRESS, netfn, lun, _CLIENT_ADDRESS, number, command, data)
     inner = _build_message(bridge.get("addr", 0), netfn, lun, _BMC_ADDRESS, number, command, data)
@@ -146,7 +148,8 @@ class ResponseMessage:
 
     @property
     def was_forwarded(self) -> bool | None:
-        """Whether a bridged request was passed on to its receiver; None if this is not about that."""
+        """Whether the BMC forwarded a bridged request to its receiver. None if this is not a response to Send
+        Message."""
         return self.completion_code == 0 if (self.netfn, self.command) == (NETFN_APP | 1, _SEND_MESSAGE) else None
 
 

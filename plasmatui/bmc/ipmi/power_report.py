@@ -1,6 +1,7 @@
 """Reads the chassis status and the event log for a `PowerReport`.
 
-The records are read as they are. pyghmi would first read all sensor descriptions, which takes up to half a minute.
+The records are decoded here, because pyghmi would first read all sensor descriptions, which takes up to
+half a minute.
 """
 
 from __future__ import annotations
@@ -41,7 +42,8 @@ _READ_WHOLE_RECORD: Final = 0xFF
 _SYSTEM_EVENT_RECORD_TYPE: Final = 0x02
 _NO_TIMESTAMP: Final = 0xFFFFFFFF
 _SEL_RECORD_FORMAT: Final = struct.Struct("<2xBI3xBxBB2x")
-"""Record type, stamp, sensor type, direction with event type, and the first byte of data (table 32-1)."""
+"""Extracts from a SEL record its type, timestamp, sensor type, event direction and type, and first data byte (table
+32-1)."""
 
 SendStorageCommand = Callable[[int, bytes], Awaitable[bytes]]
 """Sends a storage command with its data, and returns the answer. Raises `BmcError`."""
@@ -74,7 +76,8 @@ def _parse_power_record(record: bytes) -> PowerRecord | None:
 
 
 def _describe_event(sensor_type: int, event_type: int, offset: int) -> str:
-    """Name an event by its sensor's type, because the sensor's name is not read."""
+    """Describe an event as "sensor type: description". The sensor's name is not available, because the SDR is not
+    read."""
     from pyghmi.ipmi.private import constants
 
     if event_type == SENSOR_SPECIFIC_EVENT_TYPE:
@@ -87,14 +90,15 @@ def _describe_event(sensor_type: int, event_type: int, offset: int) -> str:
 
 
 class EventLog:
-    """The records of one BMC. While its last record stays the same, the others are not read again."""
+    """Reads and caches one BMC's raw event log (SEL) records. The log is read again only when its last record has
+    changed."""
 
     def __init__(self, send: SendStorageCommand) -> None:
         self._send = send
         self._cached_records: list[bytes] = []
 
     async def read_records(self) -> list[bytes]:
-        """Return the records, or none if the BMC has no log or does not show it.
+        """Return all raw records, or an empty list if the BMC has no event log or refuses access to it.
 
         Raises:
             BmcError: only a part could be read, which would hide the newest records.

@@ -1,5 +1,5 @@
-"""The driver `pyghmi`: IPMI with the login, packets and console of pyghmi, which has been used on real hardware for
-years."""
+"""The `pyghmi` driver: an alternative IPMI driver that leaves the login, packets and console to the pyghmi library,
+which has been used on real hardware for years."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _ERROR_KEYWORDS: Final = (
     ("bmc-session-limit", ("insufficient resources",)),
     ("bmc-unreachable", ("timeout", "unreachable", "not known", "name resolution", "no longer connected")),
 )
-"""Error ids by the words in pyghmi's messages, which have no codes. The last match wins."""
+"""Maps keywords in pyghmi's error messages, which have no codes, to `BmcError` ids. The last match wins."""
 
 
 class PyghmiController(IpmiControllerBase):
@@ -90,7 +90,7 @@ class PyghmiController(IpmiControllerBase):
         await self._stop_worker("closed: the session is ended")
 
     def write_to_console(self, data: bytes | None) -> None:
-        """Send keystrokes, or a break for None."""
+        """Send `data` to the console, or a serial break if `data` is None."""
         stdin = self._process.stdin if self._process is not None else None
         if stdin is not None and stdin.transport.get_write_buffer_size() > MAX_QUEUED_BYTES:
             raise self.error("rejected", "accepts input too slowly, so the last input was not sent")
@@ -103,8 +103,8 @@ class PyghmiController(IpmiControllerBase):
                 await self._run_request({"do": "close"})
 
     async def _run_request(self, request: dict[str, object] | None) -> dict[str, Any]:
-        """Log in if needed, and return the answer. The exchange continues if the caller is cancelled, so that the next
-        request does not get its answer."""
+        """Send `request` to the worker process and return its answer, logging in first if needed. The exchange
+        continues if the caller is cancelled, so that the next request does not receive this one's answer."""
         async with self._lock:
             if self._request_task is not None:
                 await asyncio.wait({self._request_task})
@@ -189,7 +189,8 @@ class PyghmiController(IpmiControllerBase):
             console.on_down("bmc-reset", self.error("", why).message)
 
     async def _stop_worker(self, why: str) -> None:
-        """End the process, which logs out if it can."""
+        """Stop the worker process, giving it time to log out before it is killed. An open console is reported as ended,
+        with the reason `why`."""
         process, self._process, reader, self._reader_task = self._process, None, self._reader_task, None
         if process is None or reader is None:
             return

@@ -1,6 +1,6 @@
 """Replaces faulty parts of pyghmi's decoders of sensor, event and FRU records.
 
-This uses private parts, so `install` checks every part that is used. Any version that has them is tried.
+This uses private parts, so `install` checks that each one is unchanged. Any version that passes is accepted.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _EXPECTED_SIGNATURES: Final = {
     (pyghmi_command, "Command", "oem_init"): ("self",),
     (pyghmi_command, "Command", "_get_zero_fru"): ("self",),
 }
-"""Parameters of the methods that are called or replaced, by module, class and name."""
+"""The expected parameters of each pyghmi method that is called or replaced, by module, class and method name."""
 
 _LAST_LINEARIZATION_FORMULA: Final = 0x0B  # of the linearizations in IPMI 2.0, table 43-1
 _BCD_PLUS, _PACKED_ASCII = 1, 2
@@ -32,11 +32,11 @@ _BCD_PLUS_TRANSLATION: Final = str.maketrans("ABCDEF", " -.:,_")
 
 
 class UnsupportedPyghmiError(RuntimeError):
-    """The installed pyghmi lacks a part that is used."""
+    """The installed pyghmi version lacks an internal that plasmatui uses, or has changed it."""
 
 
 def install() -> None:
-    """Check pyghmi and replace what is wrong in it. Can safely be repeated.
+    """Check pyghmi's internals and monkey-patch the faulty ones. Calling it again does nothing.
 
     Raises:
         UnsupportedPyghmiError: with the version found, and each missing or changed part.
@@ -83,8 +83,8 @@ def _tlv_decode(self: object, tlv: int, data: bytearray) -> str:
 
 
 def _make_sdr_entry(self: Any, sdrbytes: bytearray) -> object:
-    """Share equal records between BMCs, because a rack has hundreds of each. A sensor without a formula gets its own
-    record, into which pyghmi writes the factors of each reading."""
+    """Return a parsed SDR entry from a cache that all BMCs share, because a rack has hundreds of identical ones. A
+    sensor without a fixed formula gets a copy, because pyghmi writes each reading's factors into its entry."""
     entry = _cached_sdr_entry(bytes(sdrbytes), self.ipmicmd.get_event_constants(), self.mfg_id, self.prod_id)
     return copy.copy(entry) if (entry.linearization or 0) > _LAST_LINEARIZATION_FORMULA else entry
 
@@ -95,8 +95,8 @@ def _cached_sdr_entry(record: bytes, constants: object, maker: int, product: int
 
 
 class _DisabledCache(dict[object, object]):
-    """Replaces pyghmi's cache of sensor descriptions, which all BMCs with the same product and firmware share. One
-    BMC must not describe another's sensors, nor fill the memory with invented products."""
+    """A dict that stores nothing. It replaces pyghmi's SDR cache, which BMCs with the same product and firmware would
+    share. One BMC must not be able to describe another's sensors, or to fill the memory with invented products."""
 
     def __setitem__(self, key: object, value: object) -> None:
         """Store nothing."""

@@ -41,7 +41,8 @@ class Worker:
         self._console: Any = None
 
     def idle(self) -> float:
-        """Let pyghmi read the console and keep its session alive. Return how long it can wait for the next turn."""
+        """Let pyghmi read the console and keep its session alive. Return the seconds to wait for a request before
+        calling this again."""
         Command.wait_for_rsp(0 if self._console is None else CONSOLE_POLL_INTERVAL)
         return IDLE_POLL_INTERVAL if self._console is None else 0.0
 
@@ -95,7 +96,8 @@ class Worker:
 
 
 def _read_requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
-    """Yield the requests, and call `idle` between them: all of pyghmi runs in this one thread."""
+    """Yield the JSON requests from standard input. Call `idle` while there is none, because all of pyghmi runs in this
+    one thread."""
     lines: queue.Queue[str] = queue.Queue(maxsize=16)
 
     def read() -> None:
@@ -115,8 +117,8 @@ def _read_requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
 
 
 def _cap_pyghmi_wait() -> None:
-    """Limit how long pyghmi waits. It sleeps through an answer that comes before it waits, until it would retransmit:
-    for a power command, never. This is the one use of a private part of pyghmi."""
+    """Patch pyghmi's private `_io_wait` to sleep for at most `IDLE_POLL_INTERVAL`. Otherwise pyghmi misses an answer
+    that arrives just before it sleeps, until its next retransmission, which a power command never has."""
     wait = session._io_wait
     session._io_wait = lambda timeout, *more, **named: wait(min(timeout, IDLE_POLL_INTERVAL), *more, **named)
 

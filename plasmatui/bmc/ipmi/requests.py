@@ -1,4 +1,5 @@
-"""What is asked of a BMC over IPMI, and what its answers mean, whichever driver holds the session."""
+"""The base class of both IPMI drivers: implements power, boot device and the other `Controller` methods as IPMI
+commands."""
 
 from __future__ import annotations
 
@@ -41,8 +42,8 @@ if TYPE_CHECKING:
 
 IPMI_PORT: Final = 623
 POWER_RETRANSMIT_SECONDS: Final = 1.5
-"""Seconds during which a power command is sent again if a packet was lost. The BMC may carry out each copy. During the
-short "off" of a cycle, or at the start of a reset, that changes nothing, but later it would restart a booting
+"""Seconds during which a power command is retransmitted after a lost packet. The BMC may execute every copy. That is
+harmless during the short off phase of a cycle or at the start of a reset, but later it would restart a booting
 machine."""
 MAX_USERNAME_BYTES, MAX_PASSWORD_BYTES = 16, 20  # IPMI 2.0, sections 13.28 and 22.30
 
@@ -66,7 +67,8 @@ _UNSUPPORTED_CONTROL_CODES: Final = (INVALID_FIELD, 0xC9)
 
 
 class IpmiControllerBase(ABC):
-    """The part of a `Controller` that needs only `command`."""
+    """Implements the `Controller` methods that are plain IPMI commands. Subclasses provide the session through
+    `command`."""
 
     def __init__(self, target: BmcTarget) -> None:
         self.target = target
@@ -95,7 +97,7 @@ class IpmiControllerBase(ABC):
 
     @property
     def _privilege(self) -> int:
-        """The session's level, as far as it is known."""
+        """The session's privilege level, or the requested level if the actual one is unknown."""
         return self._requested_privilege
 
     def check_reply(self, reply: Reply, netfn: int, command: int, what: str) -> bytes:
@@ -126,7 +128,8 @@ class IpmiControllerBase(ABC):
         return BmcError(id, f"{self.target.node}: BMC {self._host_and_port} {what}")
 
     async def _read_credentials(self) -> tuple[bytes, bytes, bytes | None]:
-        """Return user, password and BMC key."""
+        """Return the user name, the password and the optional BMC key (Kg). Raise `BmcError` if one is unavailable or
+        too long for IPMI."""
         where = f"{self.target.node}: BMC {self._host_and_port}"
         text = await read_password(self.target, where)
         user, password = self.target.username.encode(), text.encode()
@@ -234,8 +237,8 @@ class IpmiControllerBase(ABC):
                 raise
 
     async def _load_decoders(self) -> Helpers:
-        """Return what reads sensors, event log and hardware. It is loaded on first use: pyghmi's modules take a tenth
-        of a second and 6 MB, and an engine that monitors power and consoles needs none of them."""
+        """Return the reader for sensors, event log and FRU data, importing it on first use. pyghmi's modules take 0.1 s
+        and 6 MB to load, and monitoring power and consoles needs none of them."""
         if self._loaded_decoders is None:
             module = await asyncio.to_thread(importlib.import_module, "plasmatui.bmc.ipmi.decoders")
             self._loaded_decoders = self._loaded_decoders or module.Helpers(self)
@@ -258,8 +261,8 @@ class IpmiControllerBase(ABC):
         return parse_restore_policy(await self._read_chassis_status())
 
     async def identity(self, *, full: bool = False) -> Identity:
-        """Read the system GUID (IPMI 2.0, section 22.14). The one in the login is not used: virtual BMCs invent it at
-        each start."""
+        """Return the machine's identity from Get System GUID (IPMI 2.0, section 22.14). The GUID in the login handshake
+        is not used, because virtual BMCs invent a new one at each start."""
         reply = await self.command(NETFN_APP, _GET_SYSTEM_GUID)
         guid = str(uuid.UUID(bytes_le=bytes(reply.data))) if reply.code == 0 and len(reply.data) == 16 else ""
         model = serial = ""
@@ -282,7 +285,8 @@ class IpmiControllerBase(ABC):
 
 
 def _parse_bmc_key(text: str) -> bytes:
-    """Return Kg from text, or from `0x` and hexadecimal digits, as in ipmitool's options -k and -y."""
+    """Parse the BMC key (Kg), given as plain text or as `0x` and hexadecimal digits, as in ipmitool's options -k and
+    -y."""
     try:
         return bytes.fromhex(text[2:]) if text.startswith("0x") else text.encode()
     except ValueError:

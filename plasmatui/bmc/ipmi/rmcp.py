@@ -1,4 +1,4 @@
-"""Privilege levels and status codes of IPMI, in words, and how a session can fail."""
+"""IPMI's privilege levels, completion codes and status codes with their descriptions, and the errors of a session."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _INACTIVE_SESSION = 0x08  # OpenBMC's answer for a user that is disabled
 class LogonError(Exception):
     """A login failed. `id` is as in `BmcError`. The text gives the reason, without address or secret.
 
-    `is_cause_unclear`: the BMC answers, but names no reason that a user could act on.
+    `is_cause_unclear` is true if the BMC answers, but names no reason that a user could act on.
     """
 
     def __init__(self, id: str, why: str, *, is_cause_unclear: bool = False) -> None:  # noqa: A002 - as in BmcError
@@ -56,13 +56,13 @@ class Reply:
 
 
 def describe_completion_code(netfn: int, command: int, code: int) -> str:
-    """Return a completion code in words."""
+    """Return a readable description of an IPMI completion code."""
     text = get_ipmi_error({"netfn": netfn | 1, "command": command, "code": code})
     return f"{text} (code 0x{code:02x})"
 
 
 def describe_status_code(code: int) -> str:
-    """Return a status code of RMCP+ or RAKP in words."""
+    """Return a readable description of an RMCP+ or RAKP status code."""
     meaning = constants.rmcp_codes.get(code, "unknown") if code else "no error"
     return f"status 0x{code:02x} ({meaning})"
 

@@ -1,4 +1,5 @@
-"""One RMCP+ session with a BMC: commands, their repetition, serial console, and the end (IPMI 2.0, section 6.12)."""
+"""One RMCP+ session with a BMC: login, commands and their retransmission, SOL payloads, and logout (IPMI 2.0, section
+6.12)."""
 
 from __future__ import annotations
 
@@ -40,15 +41,16 @@ _GET_CHASSIS_STATUS: Final = 0x01
 _USER_LEVEL_COMMANDS: Final = frozenset(
     {(NETFN_CHASSIS, _GET_CHASSIS_STATUS), (NETFN_APP, GET_SESSION_INFO), (NETFN_APP, GET_DEVICE_ID)}
 )
-"""Commands that need no more than the level with which each session begins. Reading the power is one of them."""
+"""Commands that work at the User privilege level, at which every session starts. They include reading the power."""
 _MAX_SEQUENCE_LAG: Final = 16
-"""How far behind the newest packet an answer may be: networks change the order (section 6.12.13)."""
+"""How far an answer's sequence number may lag behind the newest packet's, since networks reorder packets (section
+6.12.13)."""
 
 _FIRST_RETRANSMIT_DELAY, _RAKP_RETRANSMIT_DELAY, _BACKOFF_FACTOR = 0.5, 1.5, 1.4
-"""Seconds until the first repetition (at random up to twice as long), the same for RAKP, which takes a small BMC a
-second, and the factor for each further one."""
+"""Seconds until the first retransmission (randomly up to twice as long), the same delay for RAKP, which takes a small
+BMC a second, and the factor by which each further delay grows."""
 _LOSS_PROBE_INTERVAL: Final = 0.35
-"""Seconds between two tests whether a power command was lost."""
+"""Seconds between the harmless probe commands that test whether an unanswered power command was lost."""
 _RESPONSE_TIME_FACTOR: Final = 1.5
 """Factor for the wait during the login, relative to the BMC's last response time. A BMC that needs seconds per
 answer would otherwise get a new request before it can reply, and each request invalidates the one before."""
@@ -141,8 +143,9 @@ class Session:
         bridge: dict[str, int] | None = None,
         retransmit_for: float = math.inf,
     ) -> Reply:
-        """Send a command and wait for its answer. With `retransmit_for`, it is retransmitted for at most so many
-        seconds, and only once a later command has been answered: a BMC that is merely slow would carry out every copy.
+        """Send a command and wait for its answer, raising the session's privilege level first if needed. With
+        `retransmit_for`, retransmit only within that many seconds, and only after a later probe command was answered: a
+        BMC that is merely slow would execute every copy.
 
         Raises:
             TimeoutError: no answer within `timeout` seconds.
@@ -158,8 +161,8 @@ class Session:
         return reply
 
     async def raise_privilege(self, timeout: float) -> bool:
-        """Set the level that was asked for in the login, or the highest one below that the BMC grants. Return False if
-        the BMC is busy, which says nothing about the level."""
+        """Raise the session to the privilege level requested at login, or to the highest lower one that the BMC grants.
+        Return False if the BMC is too busy to decide."""
         wanted = self._handshake.privilege
         while self.privilege < wanted:
             reply = await self._send_and_wait(NETFN_APP, _SET_PRIVILEGE, bytes([wanted]), timeout)
@@ -382,8 +385,8 @@ class Session:
     # --- the timer -----------------------------------------------------------------------------------------------
 
     def _set_timer(self, seconds: float, latest: float) -> None:
-        """Act if there is no answer in `seconds`, or at the time `latest`. There is one timer, which is started again
-        when it fires too early."""
+        """Schedule `_on_timer` in `seconds`, but no later than the loop time `latest`. A pending timer that is due
+        earlier is reused, and reschedules itself when it fires."""
         self._timer_due_at = min(self._loop.time() + seconds, latest)
         if self._timer is not None and self._timer.when() > self._timer_due_at:
             self._timer.cancel()
@@ -404,7 +407,8 @@ class Session:
 
 
 async def open_session(family: int, peer: Sockaddr, handshake: LoginHandshake, timeout: float = 0.0) -> Session:
-    """Open a session with the BMC at `peer`. `timeout`: seconds for one answer, if not the usual ones.
+    """Log in to the BMC at `peer` and return the session. A non-zero `timeout` overrides the default seconds to wait
+    for one answer.
 
     Raises:
         LogonError: "bmc-auth", "bmc-session-limit", "bmc-unreachable" or "unsupported".

@@ -1,4 +1,4 @@
-"""UDP sockets to BMCs. A few of them serve a whole fleet."""
+"""A pool of UDP sockets that the IPMI sessions share, so that a whole fleet needs only a few."""
 
 from __future__ import annotations
 
@@ -46,8 +46,8 @@ class SharedSocket:
         return peer not in self.receivers and len(self.receivers) < SESSIONS_PER_SOCKET
 
     def send(self, packet: bytes, peer: Sockaddr) -> OSError | None:
-        """Send a packet. Errors are returned, not raised: a retransmission solves a full buffer, and a lost route
-        may come back."""
+        """Send a packet, and return the `OSError` if that fails, else None. The error is not raised, because a full
+        buffer or a lost route may be gone by the next retransmission."""
         try:
             self._socket.sendto(packet, peer)
         except OSError as error:
@@ -84,7 +84,8 @@ class SocketPool:
         self._sockets: list[SharedSocket] = []
 
     def attach(self, receiver: Receiver, family: int, peer: Sockaddr) -> SharedSocket:
-        """Return a socket that no other receiver uses for `peer`, so that two sessions with one BMC never mix."""
+        """Register `receiver` for packets from `peer`, and return its socket. Two sessions with the same BMC get
+        different sockets, so that their packets never mix."""
         channel = next((c for c in self._sockets if c.family == family and c.can_add_peer(peer)), None)
         if channel is None:
             channel = SharedSocket(self._loop, family)
@@ -108,7 +109,7 @@ _pool_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, SocketPool] 
 
 
 def current_socket_pool() -> SocketPool:
-    """Return the sockets of the running event loop."""
+    """Return the socket pool of the running event loop, creating it on first use."""
     loop = asyncio.get_running_loop()
     found = _pool_by_loop.get(loop)
     if found is None:

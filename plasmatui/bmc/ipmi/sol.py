@@ -23,7 +23,8 @@ log = logging.getLogger(__name__)
 RETRANSMIT_DELAY: Final = 0.6
 MAX_SEND_ATTEMPTS: Final = 7
 FIRST_NACK_DELAY, MAX_NACK_DELAY, NACK_TIMEOUT = 0.02, 0.5, 5.0
-"""Seconds: first and longest pause after a refused packet, and the time after which unsent input is dropped."""
+"""In seconds: the first and the longest pause after the BMC refuses a packet (NACK), and the time after which unsent
+input is dropped."""
 OWNER_CHECK_INTERVAL: Final = 60.0
 """Seconds without a packet after which the BMC is asked which session owns the console."""
 CLOSE_TIMEOUT: Final = 2.0
@@ -69,7 +70,7 @@ class SolLink:
         send: sends a SOL payload.
         on_data: receives the machine's output, in order and without duplicates.
         on_end: called at most once, with the reason why the link ended.
-        max_chunk_bytes: maximum characters that the BMC accepts in one packet.
+        max_chunk_bytes: maximum number of bytes that the BMC accepts in one packet.
     """
 
     def __init__(
@@ -95,7 +96,7 @@ class SolLink:
 
     @property
     def queued_bytes(self) -> int:
-        """Number of characters that are not sent or not acknowledged yet."""
+        """Number of input bytes that the BMC has not acknowledged yet, including those still waiting to be sent."""
         return self._queued_bytes
 
     def write(self, data: bytes) -> None:
@@ -176,7 +177,7 @@ class SolLink:
         self._transmit()
 
     def _next_chunk(self) -> bytes | None:
-        """Return the characters for one packet, or None for a break."""
+        """Remove the data for one packet from the queue and return it. Return None if a serial break is next."""
         first = self._queue.pop(0)
         if first is None:
             return None
@@ -260,7 +261,7 @@ class SolConsole:
         self._owner_check_timer = loop.call_later(OWNER_CHECK_INTERVAL, self._schedule_owner_check)
 
     def write(self, data: bytes) -> None:
-        """Queue bytes for the machine.
+        """Queue `data` as input to the machine.
 
         Raises:
             BmcError: "rejected": more than `MAX_QUEUED_BYTES` bytes are waiting.
@@ -285,13 +286,14 @@ class SolConsole:
                 await self._bmc.command(NETFN_APP, _DEACTIVATE_PAYLOAD, _SOL_INSTANCE + bytes(4), timeout=CLOSE_TIMEOUT)
 
     async def close_and_report(self, id: str, message: str) -> None:  # noqa: A002
-        """Close the console and report its end, because the session will be closed."""
+        """Deactivate the console and call `on_down` with `id` and `message`. Used when the IPMI session is about to be
+        closed."""
         if not self._has_ended:
             await self.close()
             self._on_down(id, message)
 
     def report_down(self, id: str, message: str) -> None:  # noqa: A002
-        """Report the console's end, once."""
+        """Stop the console and call `on_down` with `id` and `message`, unless it has already ended."""
         if not self._has_ended:
             self._stop()
             self._on_down(id, message)
@@ -348,7 +350,8 @@ class SolConsole:
         )
 
     async def _read_owning_session(self) -> int | None:
-        """Return the session that owns the console, 0 for none, or None if the BMC cannot report it."""
+        """Return the id of the session that owns the console, 0 if no session does, or None if the BMC cannot report
+        it."""
         reply = await self._bmc.command(NETFN_APP, _GET_PAYLOAD_INSTANCE_INFO, _SOL_INSTANCE)
         if reply.code or len(reply.data) < 4:
             return None
@@ -359,8 +362,8 @@ class SolConsole:
         return session is not None and owner == session.id
 
     def _schedule_owner_check(self) -> None:
-        """Check while the console has no output whether another client has taken it over: the BMC does not report
-        that."""
+        """Schedule `_check_owner` for when the console has been silent for `OWNER_CHECK_INTERVAL` seconds. The BMC
+        sends no notice when another client takes the console over."""
         loop = asyncio.get_running_loop()
         left = self._last_packet_at + OWNER_CHECK_INTERVAL - loop.time()
         if left > 0:
@@ -390,8 +393,8 @@ class SolConsole:
 
 
 def _chunk_size(data: bytes) -> int:
-    """Return the characters per packet, from the answer to Activate Payload: its inbound size without the header,
-    limited to valid values.
+    """Return the maximum data bytes per SOL packet. This is the inbound payload size in `data`, the reply to Activate
+    Payload, minus the header and clamped to a valid value.
 
     Some BMCs return nonsense (0, or swapped bytes). The count in an acknowledgement has eight bits.
     """

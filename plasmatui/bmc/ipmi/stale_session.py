@@ -1,4 +1,5 @@
-"""Closes a lost session of ours. The BMC counts it, and its console, as open until it ends idle sessions.
+"""Closes an IPMI session that plasmatui has lost. The BMC counts that session and its console as open until its idle
+timeout.
 
 That takes a minute (IPMI 2.0, section 6.12.15), during which our own lost session would look like another client. So
 the next session closes it, if the BMC confirms that it is the lost one.
@@ -14,7 +15,8 @@ from plasmatui.bmc.ipmi.rmcp import NETFN_APP, SessionLostError
 from plasmatui.bmc.ipmi.session import CLOSE_SESSION, GET_SESSION_INFO, Session
 
 MIN_SESSION_LIFETIME: Final = 57.0
-"""Seconds after its last packet during which a session cannot time out, so its number still belongs to it."""
+"""Seconds after its last packet during which a session cannot have timed out, so that its id cannot have been
+reused."""
 COMMAND_TIMEOUT: Final = 1.5
 
 _LOOKUP_BY_SESSION_ID: Final = 0xFF
@@ -34,8 +36,8 @@ class StaleSession:
         self._expires_at = session.last_packet_at + MIN_SESSION_LIFETIME
 
     async def close_through(self, session: Session) -> None:
-        """Close the lost session through the new one, to free its slot and console. Raises only cancellation: if the
-        BMC does not support this, it ends the session itself later."""
+        """Close the remembered lost session by a command on the new `session`, to free its slot and console. Failures
+        are ignored, because the BMC's idle timeout ends it later anyway."""
         id_, self._session_id = self._session_id, 0
         if not id_ or id_ == session.id or time.monotonic() >= self._expires_at:
             return
@@ -46,8 +48,8 @@ class StaleSession:
             return
 
     async def _is_our_lost_session(self, session: Session, id_: int) -> bool:
-        """Whether the session with that number comes from our old port (Get Session Info, IPMI 2.0, section 22.20).
-        A restarted BMC may have given the number to another client."""
+        """Whether the BMC's session `id_` comes from our old local port (Get Session Info, IPMI 2.0, section 22.20). A
+        restarted BMC may have given that id to another client."""
         reply = await session.exchange(
             NETFN_APP,
             GET_SESSION_INFO,

@@ -1,4 +1,4 @@
-"""Consoles on a network port: terminal servers, ser2net, emulators. As plain bytes or telnet."""
+"""Serial consoles on a TCP port, such as those of terminal servers, ser2net and emulators, over raw TCP or telnet."""
 
 from __future__ import annotations
 
@@ -17,13 +17,16 @@ UNENCRYPTED_NOTICE: Final = "without encryption: everybody on the way can read w
 _KEEPALIVE_IDLE, _KEEPALIVE_INTERVAL, _KEEPALIVE_PROBES = 60, 10, 3
 """Seconds before the first TCP keepalive probe, seconds between probes, and their number. They detect a dead server."""
 _READ_BATCH_INTERVAL: Final = 0.05
-"""Maximum seconds for which the kernel collects a busy console's bytes. A read for each packet costs far more."""
+"""Maximum seconds for which reading from a busy console pauses, so that its output is read in batches. Reading each
+packet separately costs far more CPU."""
 _MAX_ECHO_BYTES, _MIN_FLOOD_BYTES = 32, 16_384
-"""No pause follows so few bytes that they may be the echo of a key, or so many that the sender would have to wait."""
+"""Reading pauses only after a read whose size is between these limits. A smaller read may be the echo of a key, and
+after a larger one a pause would stall the sender."""
 
 
 class NetworkConsoleSource:
-    """A console on a network port. `telnet`: use that protocol; otherwise the bytes are passed on unchanged."""
+    """A serial console on a TCP port. With `telnet`, speak the telnet protocol; otherwise pass the bytes on
+    unchanged."""
 
     def __init__(self, node: str, host: str, port: int, *, telnet: bool) -> None:
         self._host, self._port = host, port
@@ -31,7 +34,7 @@ class NetworkConsoleSource:
         self._message_prefix = f"{node}: console {f'[{host}]' if ':' in host else host}:{port}"
 
     async def wait_until_ready(self, on_waiting: Callable[[str], None]) -> None:
-        """Return at once: only the server can say whether the console is available."""
+        """Return at once, because only a connection attempt shows whether the console is available."""
 
     async def open(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool

@@ -23,15 +23,15 @@ from plasmatui.bmc.lines.stream import ConsoleStream
 from plasmatui.trace import private
 
 TERMINATE_TIMEOUT: Final = 2.0
-"""Seconds for a program to end after it was asked to."""
+"""Seconds to wait for a console program to exit after each signal."""
 OUTPUT_DRAIN_TIMEOUT: Final = 0.2
 """Seconds to read the remaining output of a program that has ended."""
 MAX_PARALLEL_STARTS: Final = 8
 """Number of programs to start at the same time: each start blocks the event loop for some milliseconds."""
 _ROWS, _COLUMNS = 24, 80
 _CONTROLLING_TTY_ARGV: Final = ("sh", "-c", 'exec 0<>"$0" 1>&0 2>&0 && exec "$@"')
-"""Reopens the terminal, which makes it the program's controlling terminal. The program then ends when the engine
-dies."""
+"""A shell wrapper that reopens the pty, which makes it the program's controlling terminal. The program then ends when
+the engine dies."""
 
 
 _start_slots_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = (
@@ -45,7 +45,7 @@ class ProgramConsoleSource:
         self._command = command
 
     async def wait_until_ready(self, on_waiting: Callable[[str], None]) -> None:
-        """Return at once: only the program can say whether the console is available."""
+        """Return at once, because only starting the program shows whether the console is available."""
 
     async def open(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
@@ -64,7 +64,8 @@ class ProgramConsoleSource:
 
 
 class _ProgramConsole:
-    """A program that runs in a terminal: without one, many refuse to work or behave differently."""
+    """A console program that runs in a pseudo-terminal, because many refuse to work or behave differently without
+    one."""
 
     def __init__(self, stream: ConsoleStream) -> None:
         self.stream = stream

@@ -1,4 +1,4 @@
-"""Consoles behind an SSH login to a BMC, whose own command line opens them, or to a terminal server."""
+"""Serial consoles that are reached over SSH, either through a BMC's command line or on a terminal server."""
 
 from __future__ import annotations
 
@@ -17,24 +17,25 @@ from plasmatui.text import clean_line
 from plasmatui.trace import private
 
 PROMPT_TIMEOUT: Final = 8.0
-"""Seconds to wait for a prompt after the login. Without a prompt, the login is the console itself."""
+"""Seconds to wait for a prompt after the SSH login. If none appears, the SSH session itself is taken to be the
+console."""
 FAILURE_PROMPT_TIMEOUT: Final = 2.0
 """Seconds after a command during which a prompt means that the command failed. Some BMCs print nothing on success."""
 CONSOLE_EXIT_DELAY: Final = 1.0
-"""Seconds without output after a prompt, after which the BMC counts as having left the console."""
+"""Seconds of silence after the BMC's prompt reappears before the console counts as ended."""
 _KEYSTROKE_INTERVAL: Final = 0.005
 """Seconds between two characters: some command lines lose faster input."""
 _ANY_PROMPT_RE: Final = re.compile(rb"[>#$%:\]] ?\Z")
 _SHELL_PROMPT_RE: Final = re.compile(rb"[>#$%] ?\Z")
 LOGIN_IS_CONSOLE: Final = ("none",)
-"""Value of `enter` for a login that is the console, whatever it prints first."""
+"""Value of the `enter` setting which says that the SSH session is already the console, whatever it prints first."""
 _OPENBMC_CONSOLE_PORT: Final = 2200
 _MAX_RECENT_KEYS: Final = 4
-"""Number of typed keys to remember, to recognise those that leave a console."""
+"""Number of typed keys to remember, to recognise the escape sequences that leave a console."""
 
 
 class Shell(Protocol):
-    """An interactive login."""
+    """An interactive SSH session."""
 
     def write(self, data: bytes) -> None: ...
 
@@ -44,14 +45,14 @@ class Shell(Protocol):
 
 
 OpenShell = Callable[[str, Callable[[bytes], None], Callable[[str], None]], Awaitable[Shell]]
-"""Logs in with a password ("" for none). The first callback receives the bytes, the second why it ended. Raises
-`CommandError`."""
+"""A function that opens a `Shell` with a password ("" for none). The first callback receives the output, and the second
+the reason why the shell ended. Raises `CommandError`."""
 
 
 @dataclass(frozen=True)
 class _VendorCli:
-    """A BMC's command line, recognised by its prompt. No operating system has this prompt, so nothing is typed into
-    a machine.
+    """A vendor's BMC command line, recognised by its prompt. No operating system uses such a prompt, so these commands
+    are never typed into a machine's shell.
 
     Attributes:
         start_commands: sequences of commands that open the console; if one fails, the next is tried.
@@ -88,7 +89,7 @@ class SshConsoleSource:
         self._connect = connect
 
     async def wait_until_ready(self, on_waiting: Callable[[str], None]) -> None:
-        """Return at once: only the login can say whether the console is available."""
+        """Return at once, because only an SSH login shows whether the console is available."""
 
     async def open(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
@@ -196,7 +197,8 @@ class _ShellConsole:
         return f"{command}: {clean_line(' '.join(lines), 200).strip() or 'it did not open'}"
 
     async def _wait_for_prompt(self, timeout: float, prompts: tuple[re.Pattern[bytes], ...]) -> bool:
-        """Whether one of the prompts appeared in time."""
+        """Wait up to `timeout` seconds for one of `prompts`, and return whether it appeared. The prompt is added to
+        `_seen_prompts`."""
         try:
             async with asyncio.timeout(timeout):
                 while not any(prompt.search(self._recent_output) for prompt in prompts):

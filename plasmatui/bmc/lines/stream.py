@@ -1,4 +1,5 @@
-"""Common parts of consoles that are a plain stream of bytes: how they start and end."""
+"""Code that the TCP, SSH and program consoles share: decides when a byte stream counts as open, and reports why it
+ended."""
 
 from __future__ import annotations
 
@@ -44,8 +45,8 @@ class ConsoleStream:
                 self._early_output += data
 
     def report_end(self, why: str, *, is_private: bool = False) -> None:
-        """Report that the other side closed the stream, with its last line, which often gives the reason.
-        `is_private`: a program of the user has printed that line."""
+        """Report that the other side closed the stream. The message has `why` and the last line of output, which often
+        gives the reason. With `is_private`, that line comes from a user's program and is marked as private."""
         if self.has_ended:
             return
         self.has_ended = True
@@ -61,7 +62,7 @@ class ConsoleStream:
             self._on_down("sol-in-use" if held else "bmc-reset", message)
 
     async def wait_until_open(self) -> None:
-        """Wait until the stream counts as open.
+        """Wait until the stream has stayed up for `MIN_OPEN_SECONDS`, then deliver the output received so far.
 
         Raises:
             BmcError: it ended before that.
@@ -79,7 +80,7 @@ class ConsoleStream:
         return BmcError("console-silent", f"{self.message_prefix} {why}")
 
     def check_queue_space(self, waiting: int, more: int) -> None:
-        """Raise `BmcError` if too many bytes wait to be written."""
+        """Raise `BmcError` if adding `more` bytes to the `waiting` ones would exceed `MAX_QUEUED_BYTES`."""
         if waiting + more > MAX_QUEUED_BYTES:
             raise BmcError(
                 "rejected", f"{self.message_prefix} accepts input too slowly, so the last input was not sent"

@@ -15,8 +15,8 @@ _MAX_SUBNEGOTIATION_BYTES: Final = 4096
 
 
 class TelnetDecoder:
-    """Removes the protocol from received data. `pending_reply` holds the bytes to send back; the caller clears it after
-    sending."""
+    """Strips telnet commands from received data. `pending_reply` holds the bytes to send back; the caller clears it
+    after sending."""
 
     def __init__(self) -> None:
         self.pending_reply = bytearray()
@@ -26,7 +26,7 @@ class TelnetDecoder:
         self._ended_with_cr = False
 
     def feed(self, data: bytes) -> bytes:
-        """Return the console's bytes in `data`. An incomplete command is kept until the rest arrives."""
+        """Return `data` without its telnet commands. An incomplete command is kept until the rest arrives."""
         data, self._incomplete_command = self._incomplete_command + data, b""
         out = bytearray()
         at = 0
@@ -44,7 +44,8 @@ class TelnetDecoder:
         return bytes(out) if self._is_binary_mode else self._strip_nul_after_cr(bytes(out))
 
     def _process_command(self, data: bytes) -> int:
-        """Return the length of the command at the start of `data`, or 0 if it is incomplete."""
+        """Handle the telnet command at the start of `data`, queueing a reply if it needs one. Return its length, or 0
+        if it is incomplete."""
         if len(data) < 2:
             return 0
         verb = data[1]
@@ -64,7 +65,8 @@ class TelnetDecoder:
         return 3
 
     def _answer_option(self, verb: int, option: int) -> None:
-        """Answer an option, but never twice the same, so that two sides cannot answer each other forever."""
+        """Queue the reply to an option request, unless the same reply was sent before. This prevents an endless
+        negotiation loop."""
         answer = bytes((IAC, verb, option))
         if answer not in self._sent_answers:
             self._sent_answers.add(answer)
@@ -81,6 +83,6 @@ class TelnetDecoder:
 
 
 def escape_iac(data: bytes) -> bytes:
-    """Encode bytes for the machine as telnet. Enter stays a single carriage return, because a NUL after it would
-    reach the machine."""
+    """Escape `data` for telnet by doubling each IAC byte (0xFF). No NUL is added after a carriage return, because it
+    would reach the machine."""
     return data.replace(b"\xff", b"\xff\xff")

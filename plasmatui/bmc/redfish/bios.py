@@ -20,14 +20,14 @@ MAX_SETTINGS: Final = 5000
 _SECRET_NAME_RE: Final = re.compile("passw|passphrase|secret|pwd", re.I)
 _INACTIVE_FIRMWARE_RE: Final = re.compile("(?:Previous|Available)-")
 _VARYING_ID_PARTS_RE: Final = re.compile(r"^(?:Installed|Current)-.*?__|-serial-\w+")
-"""Parts of ids that differ between equal machines: an iDRAC's version (`Installed-159-1.8.2__BIOS.Setup.1-1`), a
-CIMC's serial number of a disk."""
+"""Matches the parts of firmware ids that differ between identical machines: the version on an iDRAC
+(`Installed-159-1.8.2__BIOS.Setup.1-1`), and a disk's serial number on a CIMC."""
 _SECURE_BOOT_STATES: Final = {True: "Enabled", False: "Disabled"}
 
 
 async def read_bios(http: RedfishHttp, system: parse.ComputerSystem, *, versions: bool) -> Bios:
-    """Return the BIOS settings and versions that the BMC reports. `versions`: also the firmware inventory, which may
-    take a hundred requests."""
+    """Return the BIOS settings and the BIOS and BMC versions. With `versions`, also read the whole firmware inventory,
+    which may take a hundred requests."""
     body = (await http.get(system.path)).body
     path = parse.link_at(body, "Bios")
     bios = await resources.read_optional(http, path)
@@ -64,7 +64,7 @@ def _settings_path(bios: Json) -> str:
 
 
 def _ami_settings_path(bios: str) -> str:
-    """Return where AMI's firmware has its settings resource. Gigabyte's does not link to it."""
+    """Return the path at which AMI's firmware keeps pending BIOS settings. Gigabyte's BMCs do not link to it."""
     return bios and f"{bios.rstrip('/')}/SD"
 
 
@@ -99,7 +99,7 @@ async def _read_firmware_versions(http: RedfishHttp) -> dict[str, str]:
 
 
 async def change_settings(http: RedfishHttp, system: parse.ComputerSystem, wanted: Mapping[str, str]) -> None:
-    """Store settings for the next boot.
+    """Store the `wanted` BIOS settings, which take effect at the next boot.
 
     Raises:
         BmcError: "rejected": a setting does not exist or has another type, and nothing was sent; or the BMC refuses.
@@ -132,7 +132,8 @@ async def change_settings(http: RedfishHttp, system: parse.ComputerSystem, wante
 async def _patch_first_supported(
     http: RedfishHttp, paths: tuple[str, ...], request: Mapping[str, object]
 ) -> RedfishResponse:
-    """Change the first resource that takes changes. Its task may be a job that ends only at the next boot."""
+    """Send `request` as a PATCH to the first of `paths` that supports it. The wait for its task is limited, because
+    that may be a job that ends only at the next boot."""
     first: BmcError | None = None
     for path in paths:
         try:
@@ -148,8 +149,8 @@ async def _patch_first_supported(
 async def _change_by_job(
     http: RedfishHttp, system: parse.ComputerSystem, settings: str, request: Mapping[str, object], *, needs_job: bool
 ) -> None:
-    """Change the settings of an iDRAC. It applies pending values only by a job. New iDRACs create the job when an apply
-    time is given, old ones must be asked to."""
+    """Change the BIOS settings of an iDRAC, which applies pending values only through a configuration job. New iDRACs
+    create the job when an apply time is given; for old ones it is created here."""
     try:
         answer = await _patch_first_supported(http, (settings,), request)
         if needs_job and not (answer.status == 202 and answer.header("location")):
@@ -187,7 +188,8 @@ async def _create_job(http: RedfishHttp, system: parse.ComputerSystem, settings:
 
 
 def _convert_to_setting_type(http: RedfishHttp, name: str, text: str, current: object) -> object:
-    """Return a value with the JSON type that the setting has."""
+    """Convert `text` to the JSON type of the setting's `current` value. Raise `BmcError` if it does not fit, or if the
+    setting does not exist."""
     if isinstance(current, str):
         return text
     word, expected = text.lower(), "true or false" if isinstance(current, bool) else "a whole number"

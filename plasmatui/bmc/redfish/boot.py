@@ -1,5 +1,5 @@
-"""Boot override over Redfish (DMTF DSP0268, `ComputerSystem.Boot`): what a BMC supports, and the changes that set
-it.
+"""Boot override over Redfish (DMTF DSP0268, `ComputerSystem.Boot`): parses what a BMC supports, and builds the PATCH
+bodies that set the override.
 
 BMCs accept different changes. Some reset the firmware mode to BIOS if a change does not contain it, others refuse a
 change that does. So every change contains the mode, except if the BMC already has it.
@@ -31,7 +31,8 @@ _TARGETS_BY_DEVICE: Final = {
     Device.CD: ("Cd", "UsbCd"),
     Device.HTTP: ("UefiHttp",),
 }
-"""Possible names of a device. If a BMC supports several, it boots a virtual CD by the first."""
+"""The possible `BootSourceOverrideTarget` values for each device. If a BMC supports several, the first is the one that
+boots a virtual CD."""
 _DEVICE_BY_TARGET: Final = {target: device for device, targets in _TARGETS_BY_DEVICE.items() for target in targets}
 _REDFISH_MODE_NAMES: Final = {True: "UEFI", False: "Legacy"}
 _DISPLAY_MODE_NAMES: Final = {True: "UEFI", False: "BIOS"}
@@ -39,7 +40,7 @@ _DISPLAY_MODE_NAMES: Final = {True: "UEFI", False: "BIOS"}
 
 @dataclass(frozen=True)
 class BootOverride:
-    """A BMC's boot override.
+    """A BMC's current boot override, and the values that it accepts.
 
     Attributes:
         device: None if the BMC does not report it. uefi: the firmware mode, None if the BMC does not report it.
@@ -59,8 +60,8 @@ class BootOverride:
 
 
 def parse_override(system: Json, pending: Json) -> BootOverride:
-    """Return the override from the system's `Boot`, and from its settings resource if there is one, which has
-    priority."""
+    """Parse the boot override from the system's `Boot` object. Values in `pending`, the `Boot` object of its settings
+    resource, take precedence."""
     boot = {**system, **{name: value for name, value in pending.items() if value is not None}}
     target, enabled = text_at(boot, TARGET_PROPERTY), text_at(boot, ENABLED_PROPERTY)
     uefi = {"UEFI": True, "Legacy": False}.get(text_at(boot, MODE_PROPERTY))
@@ -114,7 +115,8 @@ def check_supported(wanted: BootDevice, current: BootOverride, where: str) -> No
 
 
 def _target_name(wanted: BootDevice, current: BootOverride) -> str:
-    """Return the BMC's name for the device, or "" if it does not support it."""
+    """Return the BMC's `BootSourceOverrideTarget` value for the wanted device, or "" if the BMC does not support the
+    device."""
     names = _TARGETS_BY_DEVICE.get(wanted.device, ())
     if current.prefers_usb_cd and wanted.device is Device.CD and "UsbCd" in current.allowed_targets:
         return "UsbCd"
@@ -122,7 +124,8 @@ def _target_name(wanted: BootDevice, current: BootOverride) -> str:
 
 
 def candidate_patches(wanted: BootDevice, current: BootOverride) -> list[BootPatch]:
-    """Return the changes that set an override, best first. If the BMC refuses one, the next is tried."""
+    """Return alternative PATCH bodies that set the `wanted` override, best first. If the BMC refuses one, the caller
+    tries the next."""
     uefi = current.uefi if wanted.uefi is None else wanted.uefi
     mode = {MODE_PROPERTY: _REDFISH_MODE_NAMES[uefi]} if uefi is not None and current.can_set_mode else {}
     if wanted.device is not Device.NONE:
@@ -145,8 +148,8 @@ def candidate_patches(wanted: BootDevice, current: BootOverride) -> list[BootPat
 
 
 def _patches_without_enabled(wanted: BootDevice, current: BootOverride, body: dict[str, str]) -> list[dict[str, str]]:
-    """Return the change without `Enabled`, if that need not change. Some BMCs refuse to set `Enabled` to the value that
-    it has (ironic, redfish/management.py, story 2007355)."""
+    """Return `body` without `BootSourceOverrideEnabled` as a fallback, or [] if that property or the firmware mode must
+    change. Some BMCs refuse to set it to its current value (ironic, redfish/management.py, story 2007355)."""
     now = current.device
     same = now is not None and now.device is not Device.NONE and now.persistent == wanted.persistent
     if not same or wanted.uefi not in (None, current.uefi):
@@ -159,7 +162,8 @@ def _unique_patches(bodies: list[dict[str, str]]) -> list[BootPatch]:
 
 
 def explain_refusal(wanted: BootDevice, current: BootOverride, error: RefusedError, where: str) -> BmcError:
-    """Return the error if the BMC refused every change; `error` is its answer to the first."""
+    """Return the error to raise after the BMC refused every candidate PATCH. This is `error`, the first refusal, or a
+    clearer message if the firmware mode cannot be changed."""
     if wanted.uefi is None or wanted.uefi == current.uefi or MODE_PROPERTY not in error.reason:
         return error
     now = f" is {_DISPLAY_MODE_NAMES[current.uefi]} and" if current.uefi is not None else ""

@@ -18,8 +18,8 @@ HANDSHAKE_TIMEOUT: Final = 10.0
 
 @dataclass(frozen=True)
 class PresentedCertificate:
-    """The certificate that a BMC presents. `trusted`: this host's CAs accept it, so it needs no pin. `subject` and
-    `expires` are "" if it is malformed."""
+    """The TLS certificate that a BMC presents. `trusted` is true if this host's CAs accept it, so that it needs no pin.
+    `subject` and `expires` are "" if it is malformed."""
 
     fingerprint: str
     subject: str

@@ -45,12 +45,13 @@ _IPMI_UNAVAILABLE_ERRORS: Final = frozenset(
 _TARGET_POWER_BY_ACTION: Final = {PowerAction.ON: Power.ON, PowerAction.OFF: Power.OFF}
 
 IDENTITY_CACHE_SECONDS = 0.5
-"""Seconds during which the answer to a request for the power also says which machine this is."""
+"""Seconds for which `identity` reuses the system resource that the last request, such as a power query, has read."""
 
 
 class RedfishController:
     """The `Controller` for Redfish. `ipmi` creates the controller for the serial console, which Redfish does not
-    provide. `on_progress` receives the node and each new step of its self-test. `tunnel`: see `RedfishHttp`."""
+    provide. `on_progress` is called with the node and each new boot progress (POST) state. `tunnel` reaches a BMC
+    behind a jump host."""
 
     def __init__(
         self,
@@ -95,7 +96,8 @@ class RedfishController:
         return (await self._run_exclusive("power status", self._read_system)).power
 
     async def order_power(self, action: PowerAction) -> str:
-        """Send a power command, as in `Controller`. If the BMC has no cycle or reset, use ForceOff, a wait, and On."""
+        """Send a power command. If the BMC supports no cycle or reset, send ForceOff, wait until the machine is off,
+        and send On."""
         try:
             return await self._run_exclusive(f"power {action}", lambda: self._post_reset_action(action))
         except BmcError as error:
@@ -170,7 +172,8 @@ class RedfishController:
         return replace(found, prefers_usb_cd=USB_CD.applies(self.target.quirks, system.manufacturer, system.model))
 
     async def _read_pending_settings(self, system: parse.ComputerSystem) -> RedfishResponse | None:
-        """Return the settings resource, if the BMC sets overrides there (DSP0266, "Settings resource")."""
+        """Return the system's settings resource if this BMC keeps its boot override there, else None (DSP0266,
+        "Settings resource")."""
         if not system.settings_path:
             return None
         try:
@@ -182,7 +185,8 @@ class RedfishController:
         return answer if "BootSourceOverrideTarget" in parse.object_at(answer.body, "Boot") else None
 
     async def set_boot_device(self, boot: BootDevice) -> None:
-        """Set the override. If no firmware mode is chosen, it stays as it is.
+        """Set the boot override, and insert or eject a virtual CD according to `boot.image`. If `boot` names no
+        firmware mode, the current mode is kept.
 
         Raises:
             BmcError: "unsupported": the BMC does not support that device or mode; "rejected": it refuses.
@@ -239,8 +243,8 @@ class RedfishController:
     # --- identify ----------------------------------------------------------------------------------------------
 
     async def identify(self, seconds: int) -> None:
-        """Switch the identify light. Redfish has no timer, so it is switched off from here after `seconds`, or when
-        the session closes."""
+        """Switch the identify light on for `seconds`. Redfish has no timer for this, so a background task switches the
+        light off afterwards, or `close` does if it comes first."""
         await self._cancel_light_timer()
         await self._run_exclusive("identify", lambda: self._switch_light(seconds != 0))
         self._must_switch_light_off = seconds > 0
@@ -367,7 +371,7 @@ class RedfishController:
     ) -> Console:
         """Open SOL over IPMI, on the port that Redfish reports and with the same user.
 
-        Errors there do not mean that the BMC is broken, because it answers over Redfish. If IPMI refuses the login, it
+        IPMI errors do not mean that the BMC is broken, because it answers over Redfish. If IPMI refuses the login, it
         is retried only with `takeover`, or rarely if it has worked, so that no account is locked.
 
         Raises:
@@ -409,8 +413,8 @@ class RedfishController:
     # --- the rest ----------------------------------------------------------------------------------------------
 
     async def close(self) -> None:
-        """Close the session, as in `Controller`. A running call gets a moment to finish; it and waiting calls then
-        fail with "bmc-unreachable"."""
+        """Close the Redfish session and the console's IPMI session. A running call gets `CLOSE_TIMEOUT` seconds to
+        finish; after that, it and all waiting calls fail with "bmc-unreachable"."""
         self._close_count += 1
         await self._cancel_light_timer()
         try:
@@ -435,7 +439,8 @@ class RedfishController:
             self._lock.release()
 
     def describe(self, action: PowerAction | BootDevice | str) -> str:
-        """Return the exact call. Before the BMC was first queried, the path is the one that the standard proposes."""
+        """Describe the exact Redfish request that `action` sends. Until the BMC has been queried, the standard's
+        default path is shown."""
         system = self._cached_system
         path = system.path if system else f"{SYSTEMS_PATH}/{self.target.system or '1'}"
         to = f"to {self._http.host}:{self._http.port}"
@@ -465,10 +470,11 @@ class RedfishController:
         return f"GET {path} ({action}) {to}"
 
     async def _run_exclusive(self, what: str, work: Callable[[], Awaitable[T]], *, slow: bool = False) -> T:
-        """Run one call at a time, each with a timeout. `close` ends all calls that started before it.
+        """Run `work` with a timeout, after all earlier calls have finished. It fails if `close` is called meanwhile.
+        `what` names the call in error messages.
 
         Args:
-            slow: it reads many resources, or the BMC reads from an image before it answers.
+            slow: doubles the timeout, for calls that read many resources or make the BMC read from an image.
         """
         closings, timeout = self._close_count, attempt_timeout(self.target) * (2 if slow else 1)
         async with self._lock:
@@ -518,7 +524,8 @@ class RedfishController:
         return found
 
     async def _read_system_with_managers(self) -> parse.ComputerSystem:
-        """Return the system as `_read_system` does, with its managers even if it links to none."""
+        """Return the system as `_read_system` does. If it links to no managers, look them up in the `Managers`
+        collection."""
         system = await self._read_system()
         return (
             system
@@ -528,7 +535,7 @@ class RedfishController:
 
 
 class _IpmiConsole:
-    """A console that also closes its IPMI session, because BMCs have few sessions."""
+    """Wraps an SOL console so that closing it also closes its IPMI session, because BMCs allow few sessions."""
 
     def __init__(self, console: Console, ipmi: Controller) -> None:
         self.notice = console.notice

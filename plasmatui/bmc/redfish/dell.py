@@ -31,7 +31,8 @@ _BOOT_ONCE_ATTRIBUTES: Final = {"ServerBoot.1#BootOnce": "Enabled", "ServerBoot.
 
 @dataclass(frozen=True)
 class Idrac:
-    """An iDRAC that needs Dell's own call. `import_action_path` is the URL of that call."""
+    """An iDRAC that boots the virtual CD only through Dell's ImportSystemConfiguration action, which is at
+    `import_action_path`."""
 
     name: str
     import_action_path: str
@@ -39,7 +40,7 @@ class Idrac:
 
     @property
     def boot_drive_id(self) -> str:
-        """The id of the only drive that it boots from, or "" for any."""
+        """The id of the only virtual drive that this iDRAC boots from, or "" if any drive works."""
         return "1" if self.is_idrac_10 else ""
 
 
@@ -48,7 +49,8 @@ def is_dell(system: parse.ComputerSystem) -> bool:
 
 
 async def find_idrac(http: RedfishHttp, system: parse.ComputerSystem) -> Idrac | None:
-    """Return the manager of a Dell server if it needs Dell's own call, and offers it."""
+    """Return the server's iDRAC if it needs and offers Dell's ImportSystemConfiguration action to boot the virtual CD,
+    else None."""
     if not is_dell(system):
         return None
     for path in system.manager_paths[: resources.MAX_CHASSIS_OR_MANAGERS]:

@@ -45,8 +45,8 @@ SESSIONS_PATH: Final = "/redfish/v1/SessionService/Sessions"
 CONNECT_TIMEOUT: Final = 5.0
 """Seconds for a connection with its handshake."""
 TCP_ACK_TIMEOUT: Final = 10.0
-"""Seconds within which a BMC's kernel acknowledges a request, however long the answer takes. This tells a dead BMC
-from a slow one."""
+"""Seconds within which the BMC must acknowledge a request at the TCP level, however long its answer takes. This
+distinguishes a dead BMC from a slow one."""
 KEEP_ALIVE_SECONDS: Final = 600.0
 _MAX_REQUESTS_WITH_REDIRECTS: Final = 6
 MAX_BODY_BYTES: Final = 4 * 1024 * 1024
@@ -198,8 +198,8 @@ class RedfishHttp:
         return answer
 
     async def log_in(self) -> bool:
-        """Open a session, or join that of another machine with this BMC. If the service has no sessions, or they
-        are broken, send HTTP Basic authentication with every request. Return whether the login is new.
+        """Open a session, or join the session of another machine that shares this BMC. If the service has no working
+        sessions, use HTTP Basic authentication instead. Return False if an existing session was joined.
 
         Raises:
             BmcError: as `call`.
@@ -259,7 +259,7 @@ class RedfishHttp:
         return True
 
     async def use_basic_auth(self) -> None:
-        """Send the password with each request, to a BMC that opens no session."""
+        """Switch to HTTP Basic authentication, for a BMC that refuses to open a session."""
         self._auth_headers = _basic_auth_header(
             self._target.username, await read_password(self._target, self.message_prefix)
         )
@@ -406,7 +406,8 @@ class RedfishHttp:
         return await presented_fingerprint(self._target.address, self.port, CONNECT_TIMEOUT, self._tunnel_socket_path)
 
     async def _read_body(self, response: httpx.Response, what: str, record: Record) -> bytes:
-        """Return the body. Whatever has arrived is recorded, even if it is incomplete."""
+        """Read and return the response body. The bytes received are also saved in the trace `record`, even if the body
+        is incomplete."""
         data = bytearray()
         record.is_cut = True
         try:
@@ -440,7 +441,7 @@ class RedfishHttp:
     # --- what went wrong ---------------------------------------------------------------------------------------
 
     def report_not_understood(self, path: str, problem: str) -> None:
-        """Report that a part of the resource which was just read is not understood."""
+        """Record in the trace that part of the resource at `path` could not be interpreted. Does not raise."""
         message = self._not_understood_error(f"{self.message_prefix}: GET {clean_line(path, 120)}: {problem}").message
         surprises.tolerated(self._target.node, f"GET {path}", message)
 
@@ -448,8 +449,8 @@ class RedfishHttp:
         return BmcError("rejected", f"{message}. Try `driver: ipmi`. {surprises.how_to_report(self._target.node)}")
 
     def _network_error(self, error: BaseException, what: str) -> BmcError | _DroppedError:
-        """Return the error for a request that failed in the network, from the exception or the system error behind
-        it."""
+        """Convert a network or TLS exception to a `BmcError`, or to `_DroppedError` if the connection closed during the
+        request."""
         for cause in causes(error):
             if reason := why_untrusted(cause):
                 return BmcError("certificate-untrusted", f"{self.message_prefix}: {reason}")
@@ -470,8 +471,8 @@ class RedfishHttp:
         return self._not_understood_error(f"{what}: the answer is not valid HTTP: {clean_line(str(error), 120)}")
 
     def _may_need_legacy_tls(self, error: BaseException) -> bool:
-        """Whether a handshake failed that may succeed with `tls: legacy`. Some old servers just close the
-        connection."""
+        """Whether `error` is a failed TLS handshake that might succeed with `tls: legacy`. Some old servers just close
+        the connection."""
         if self._target.tls == "legacy" or self.scheme != "https" or not isinstance(error, httpx.ConnectError):
             return False
         failed = causes(error)
@@ -489,7 +490,8 @@ class RedfishHttp:
         )
 
     def _redirect_path(self, answer: RedfishResponse, method: str, path: str) -> str:
-        """Return the new path. Changes are sent on only if nothing but the last slash differs, as on iLOs."""
+        """Return the path that a redirect points to. Raise `BmcError` if it leads to another host, or redirects a write
+        by more than a trailing slash (iLOs redirect for that slash)."""
         place = answer.header("location")
         try:
             url = httpx.URL(f"{self.scheme}://{self.host}:{self.port}/").join(place)
@@ -557,14 +559,15 @@ class RedfishHttp:
         return self._error_from_response(answer, "login")
 
     def _forget_session(self, *, expired: bool = True) -> bool:
-        """Forget the session. Return whether no other machine uses it."""
+        """Stop using the session, without logging out. Return True if it has not expired and no other machine uses it,
+        so that the caller should delete it on the BMC."""
         session, self._session, self._auth_headers = self._session, None, {}
         return session is not None and self._shared_sessions.leave(self._target, session, expired=expired)
 
 
 def _are_sessions_broken(answer: RedfishResponse, error: BmcError) -> bool:
-    """Whether a login has failed for a reason other than the password or a busy BMC. After 401 or 403, Basic
-    authentication would double the tries of a wrong password."""
+    """Whether a session login failed for a reason other than the password or a busy BMC, so that Basic authentication
+    is worth trying. After 401 or 403, that would only double the attempts with a wrong password."""
     return answer.status not in (401, 403) and isinstance(error, RefusedError) and not error.temporary
 
 
@@ -575,7 +578,7 @@ def _basic_auth_header(username: str, password: str) -> dict[str, str]:
 
 
 def _retry_after(answer: RedfishResponse) -> float:
-    """Return the seconds to wait, or 0.0 if the BMC gives none."""
+    """Return the seconds in the response's Retry-After header, or 0.0 if it has no usable one."""
     text = answer.header("retry-after")
     return float(text) if text.isdigit() and len(text) < 6 else 0.0
 

@@ -1,4 +1,5 @@
-"""Event data of IPMI in Redfish event logs: Gigabyte's BMCs write nothing else into the message (`0x07FFFF`)."""
+"""Decodes raw IPMI event data in Redfish event logs. Gigabyte's BMCs write nothing else into the message
+(`0x07FFFF`)."""
 
 from __future__ import annotations
 
@@ -53,7 +54,7 @@ _SENSOR_TYPES: Final = (
 )
 """Values of `SensorType` (DMTF DSP0268, LogEntry) in the order of IPMI's codes, which begin at 1."""
 _LAST_THRESHOLD_SENSOR_TYPE: Final = 4
-"""The last type whose events are thresholds."""
+"""The highest IPMI sensor type code whose events are threshold crossings."""
 
 
 def sensor_type_code(sensor_type: str) -> int | None:
@@ -62,8 +63,8 @@ def sensor_type_code(sensor_type: str) -> int | None:
 
 
 def describe_event_data(sensor_type: str, message: str, *, deasserted: bool) -> tuple[str, str]:
-    """Return the event in words and its severity, or "" for both if the message is not event data, or the event is
-    unknown."""
+    """Decode a `message` of raw IPMI event data into (description, severity). Return ("", "") if it is not event data,
+    or if the event is unknown."""
     if not re.fullmatch("0x[0-9A-Fa-f]{6}", message) or sensor_type not in _SENSOR_TYPES:
         return "", ""
     from pyghmi.ipmi.private import constants

@@ -21,14 +21,14 @@ MAX_ENTRIES_READ_SINGLY: Final = 100
 # Names of hardware event logs, best first. If a BMC has one of the first kind, the others are not better.
 _HARDWARE_LOG_NAMES: Final = ("sel", "iml", "eventlog", "event", "platform", "log")
 _AUDIT_LOG_NAMES: Final = ("audit", "security", "lifecycle", "lclog")
-"""Logs of actions by users, read only if the others contain nothing."""
+"""Names of audit logs, which are read only if the hardware logs contain nothing."""
 _DEBUG_LOG_NAMES: Final = ("dump", "journal", "debug", "diagnostic", "postcode", "hostlogger")
-"""Logs of programs, read only if there is no other log."""
+"""Names of the BMC's debug logs, which are read only if no other log can be read."""
 _WORST_RANK: Final = len(_HARDWARE_LOG_NAMES) + 2
 
 
 class LogRecord(NamedTuple):
-    """An entry with its resource, and a time to sort it by."""
+    """An event log entry with its raw Redfish resource, and a time to sort it by."""
 
     sort_time: float
     entry: SelEntry
@@ -76,8 +76,8 @@ async def read_newest_entries(http: RedfishHttp, system: parse.ComputerSystem) -
 
 
 async def _find_ranked_logs(http: RedfishHttp, system: parse.ComputerSystem) -> dict[str, int]:
-    """Return the paths to the entries of all logs of the system, its managers and chassis, with their rank: 0 is
-    best."""
+    """Find the logs of the system, its managers and its chassis. Return each log's `Entries` path with a rank, where 0
+    is the most likely hardware event log."""
     services = [system.log_services_path]
     for path in (*system.manager_paths[:MAX_CHASSIS_OR_MANAGERS], *system.chassis_paths[:MAX_CHASSIS_OR_MANAGERS]):
         services.append(parse.link_at(await read_optional(http, path), "LogServices"))
@@ -118,7 +118,7 @@ def _with_sort_times(items: list[Json]) -> list[LogRecord]:
 
 
 async def _read_entries(http: RedfishHttp, path: str) -> list[Json]:
-    """Return the newest entries of a log as resources."""
+    """Return the newest entries of a log as full resources, fetching those that the log lists only as links."""
     entries = await _read_newest_members(http, path)
     bare = [place for place in (parse.link_at(item) for item in entries if len(item) <= 1) if place]
     return [item for item in entries if len(item) > 1] + [

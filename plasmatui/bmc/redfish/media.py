@@ -25,15 +25,16 @@ _MAX_INSERT_ATTEMPTS: Final = 5
 _RETRY_DELAY_AFTER_EJECT: Final = 3.0
 """Seconds between the attempts after an eject. An iDRAC answers 500 until it has finished (ironic, story 2008504)."""
 _DUMMY_CREDENTIALS: Final = {"UserName": "none", "Password": "none"}
-"""NVIDIA's DGX wants both, whatever the image's server needs (sushy, note vmedia-blank-auth)."""
+"""Placeholder credentials for InsertMedia. NVIDIA's DGX requires them even if the image server needs none (sushy, note
+vmedia-blank-auth)."""
 _URL_UNSUPPORTED_RE: Final = re.compile(r"(?i)licen[cs]e|not ?supported|unsupported|NotInList|FormatError|NotWritable")
 
 
 async def insert(
     http: RedfishHttp, system: parse.ComputerSystem, url: str, node: str, foreign: set[str], only: str = ""
 ) -> None:
-    """Insert an image into the first drive that accepts it. Another medium is replaced only by a BMC that takes URLs.
-    Otherwise it stays, and serves in place of the image if it has the same file name.
+    """Insert the image at `url` into the first virtual CD drive that accepts it. A medium that is already inserted is
+    replaced only if the BMC accepts URLs. Otherwise it stays, and is used instead if it has the same file name.
 
     Args:
         foreign: gets the paths of the drives that hold a medium which was not inserted here, for `eject`.
@@ -87,7 +88,8 @@ async def insert(
 
 
 async def _require_url_support(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
-    """Offer the URL to a drive that holds another medium. Raise its refusal, unless that medium came by a URL, too."""
+    """Test whether an occupied drive accepts URLs, by trying to insert `url` before its medium is ejected. Raise the
+    BMC's refusal, unless the present medium also came from a URL and the drive may merely be occupied."""
     try:
         await _insert_into_drive(http, path, drive, url)
     except RefusedError as error:
@@ -102,8 +104,8 @@ async def _require_url_support(http: RedfishHttp, path: str, drive: Json, url: s
 
 
 async def eject(http: RedfishHttp, system: parse.ComputerSystem, url: str = "", foreign: Collection[str] = ()) -> None:
-    """Eject the images from all virtual CD drives. With `url`, leave those that the BMC shows to be other ones, or
-    a person's."""
+    """Eject the images from all virtual CD drives. With `url`, keep images that have another file name, are in a
+    `foreign` drive, or were attached in the BMC's web console."""
     for path, drive in await _read_cd_drives(http, system):
         ours = (
             path not in foreign
@@ -212,8 +214,8 @@ async def _call_drive_action(
 
 
 def _action_path(drive: Json, action: str) -> str:
-    """Return the path of a drive's action, or "". An iLO 4 has only its maker's actions, and refuses a change of
-    `Inserted` (community.general, issue 4595)."""
+    """Return the path of a drive's action, or "" if it has none. HP's OEM actions count too, because an iLO 4 has only
+    those and refuses a PATCH of `Inserted` (community.general, issue 4595)."""
     own = action.replace("#", "#HpiLO").removesuffix("Media") + "VirtualMedia"
     places = (("Actions", action), ("Oem", "Hp", "Actions", own))
     return next(filter(None, (parse.text_at(drive, *place, "target", max_chars=300) for place in places)), "")

@@ -1,5 +1,5 @@
-"""Converts Redfish resources to model values. Pure. Missing or malformed fields become "unknown" and never raise an
-error.
+"""Converts Redfish resources to model values, without I/O. Missing or malformed fields become "unknown" and never raise
+an error.
 
 Property names: DMTF DSP0268 (Redfish data model), schemas ComputerSystem, Chassis, Thermal, Power, Sensor, LogEntry.
 """
@@ -57,7 +57,7 @@ _MIN_PLAUSIBLE_TIMESTAMP: Final = datetime(2000, 1, 1, tzinfo=UTC).timestamp()
 
 
 def decode_json(data: bytes) -> object:
-    """Decode JSON. Some BMCs put bytes that are no UTF-8, or control characters, into names and event logs.
+    """Decode JSON leniently, because some BMCs put invalid UTF-8 or control characters into names and event logs.
 
     Raises:
         ValueError, RecursionError: it is no JSON.
@@ -69,20 +69,20 @@ def decode_json(data: bytes) -> object:
 
 
 def object_at(data: object, *names: str) -> Json:
-    """Return the object in this field, or an empty one."""
+    """Return the JSON object at the key path `names` in `data`, or {} if there is none."""
     for name in names:
         data = data.get(name) if isinstance(data, Mapping) else None
     return data if isinstance(data, Mapping) else {}
 
 
 def objects_at(data: object, name: str) -> list[Json]:
-    """Return the objects of an array, without its other elements."""
+    """Return the JSON objects in the array `data[name]`, skipping elements of other types."""
     value = data.get(name) if isinstance(data, Mapping) else None
     return [item for item in value if isinstance(item, Mapping)] if isinstance(value, list) else []
 
 
 def text_at(data: object, *names: str, max_chars: int = MAX_NAME_CHARS) -> str:
-    """Return a string or number in this field as clean text without surrounding spaces, or ""."""
+    """Return the string or number at the key path `names` as sanitized, stripped text, or "" if there is none."""
     value = object_at(data, *names[:-1]).get(names[-1])
     if isinstance(value, bool) or not isinstance(value, str | int | float):
         return ""
@@ -98,7 +98,7 @@ def strings_at(data: object, name: str) -> tuple[str, ...]:
 
 
 def number_at(data: object, *names: str) -> float | None:
-    """Return a number in this field, even if the BMC writes it as text."""
+    """Return the number at the key path `names`, even if the BMC writes it as a string, or None if there is none."""
     value = object_at(data, *names[:-1]).get(names[-1])
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return None
@@ -126,7 +126,7 @@ def local_path(path: object) -> str:
 
 
 def link_at(data: object, *names: str) -> str:
-    """Return the `@odata.id` in this field, or ""."""
+    """Return the `@odata.id` path of the object at the key path `names`, or "" if there is none."""
     return local_path(object_at(data, *names).get("@odata.id"))
 
 
@@ -149,7 +149,8 @@ def extended_info(body: object) -> tuple[tuple[str, ...], str]:
 
 
 def _message_text(info: Json) -> str:
-    """Return a message's text. If there is none (as on iLOs), return the last word of its id, and what it refers to."""
+    """Return the text of an ExtendedInfo message. If it has none, as on iLOs, build one from its `MessageId`, arguments
+    and related properties."""
     message = text_at(info, "Message", max_chars=MAX_TEXT_CHARS)
     if message:
         return message
@@ -260,13 +261,14 @@ def chassis_flags(chassis: Json) -> dict[ChassisFlag, bool]:
 
 
 def worst_health(body: Json) -> str:
-    """Return the health of a resource together with all that belongs to it, "" if it reports none."""
+    """Return the worse of a resource's `Health` and `HealthRollup`, or "" if it reports neither."""
     reported = (text_at(body, "Status", "Health"), text_at(body, "Status", "HealthRollup"))
     return next((health for word, health in reversed(_HEALTH_BY_STATUS.items()) if word in reported), "")
 
 
 def _boot_progress(body: Json) -> str:
-    """Return how far a running machine's boot is, in words. iLOs have their own property."""
+    """Return the system's boot progress state as readable text, or "" if it is off or reports none. iLOs use an OEM
+    property for it."""
     state = text_at(body, "BootProgress", "LastState")
     state = text_at(body, "BootProgress", "OemLastState") if state == "OEM" else state
     state = state or text_at(body, "Oem", "Hpe", "PostState") or text_at(body, "Oem", "Hp", "PostState")
@@ -334,7 +336,7 @@ def make_reading(item: Json, name: str, kind: str, value: float | None = None, u
 
 
 def redundancy_readings(body: Json, field: str, kind: str) -> Iterable[SensorReading]:
-    """Return the state of each group of power supplies or fans in this field."""
+    """Yield a reading for each redundancy group of power supplies or fans in `body[field]`."""
     for item in objects_at(body, field):
         if not is_absent(item) and text_at(item, "Status", "Health"):
             yield msgspec.structs.replace(make_reading(item, text_at(item, "Name"), kind), redundancy=True)
@@ -375,7 +377,7 @@ def power_readings(body: Json) -> Iterable[SensorReading]:
 
 
 def _bay_suffix(item: Json) -> str:
-    """Return the bay in the vendor's part of a resource, as a suffix for its name."""
+    """Return a name suffix such as " bay 2" from the resource's OEM `BayNumber`, or "" if it has none."""
     bays = (text_at(vendor, "BayNumber", max_chars=8) for vendor in object_at(item, "Oem").values())
     return next((f" bay {bay}" for bay in bays if bay), "")
 
@@ -424,8 +426,8 @@ def power_supply_reading(item: Json, metrics: Json) -> SensorReading | None:
 
 
 def timestamp(value: str) -> float | None:
-    """Return an ISO 8601 time in Unix seconds. None if it is invalid or before 2000, which means that the BMC's
-    clock was not set."""
+    """Parse an ISO 8601 time into Unix seconds. Return None if it is invalid, or before 2000, which means that the
+    BMC's clock was not set."""
     try:
         parsed = datetime.fromisoformat(value)
         seconds = (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()
@@ -435,7 +437,8 @@ def timestamp(value: str) -> float | None:
 
 
 def sel_entry(item: Json, position: int) -> SelEntry:
-    """Return the event in a LogEntry. `position` is its position in the log, used as the number if it has none."""
+    """Convert a Redfish LogEntry to a `SelEntry`. Its `position` in the log is used as the record number if it has no
+    numeric id."""
     own = text_at(item, "Id")
     what, which = text_at(item, "SensorType"), text_at(item, "SensorNumber", max_chars=12)
     event, severity = ipmi_events.describe_event_data(
@@ -452,8 +455,8 @@ def sel_entry(item: Json, position: int) -> SelEntry:
 
 
 def _event_message(item: Json) -> str:
-    """Return a log entry's message. AMI's firmware writes all fields of the IPMI record there, as `Event_Type : Drive
-    Presence, `: return what happened."""
+    """Return a log entry's message. AMI's firmware writes every field of the IPMI record there (`Event_Type : Drive
+    Presence, ...`); in that case return only the event type."""
     message = text_at(item, "Message", max_chars=4 * MAX_TEXT_CHARS)
     record = dict(re.findall(r"(\w+) : ([^,]*)", message)) if "Record_Type : " in message else {}
     if what := record.get("Event_Type", "").strip():
@@ -472,7 +475,7 @@ _IDENTITY_FIELDS: Final = (
     ("Asset tag", ("AssetTag",)),
 )
 HOST_INTERFACE_LABEL: Final = "Host interface"
-"""The field of a NIC that leads only to the BMC, usually over USB (DMTF DSP0270)."""
+"""Label of the inventory field that marks a NIC which connects only to the BMC, usually over USB (DMTF DSP0270)."""
 FRU_FIELDS_BY_KIND: Final = {
     "System": (
         *_IDENTITY_FIELDS,
@@ -511,7 +514,8 @@ FRU_FIELDS_BY_KIND: Final = {
 
 
 def fru_fields(kind: str, area: str, body: Json) -> Iterable[FruField]:
-    """Return the fields of a resource that have a value; none if the part is absent."""
+    """Yield the hardware inventory fields of the resource `body` that have a value. Yield nothing if the part is
+    absent."""
     if is_absent(body):
         return
     for name, place in FRU_FIELDS_BY_KIND[kind]:

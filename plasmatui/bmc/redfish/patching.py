@@ -13,8 +13,8 @@ _PRECONDITION_STATUSES: Final = (_PRECONDITION_FAILED, _PRECONDITION_REQUIRED)
 
 
 async def read_etag(http: RedfishHttp, path: str) -> str:
-    """Return the tag of a resource. "" if it cannot be read, which does not forbid a change: AMI's settings exist only
-    while something is pending."""
+    """Return the ETag of a resource, or "" if it cannot be read. A PATCH may work even then: AMI's settings resource
+    exists only while a change is pending."""
     try:
         return (await http.get(path)).if_match_etag
     except RefusedError as error:
@@ -30,12 +30,13 @@ async def patch(
     match: str | None = None,
     task_timeout: float | None = None,
 ) -> RedfishResponse:
-    """Make a change, and follow its task. If the resource has changed, or the BMC expects another tag, try others.
+    """Send a conditional PATCH and wait for its task. If the BMC rejects the ETag, retry with a fresh one and with its
+    variants.
 
     A weak tag never matches (RFC 9110, section 13.1.1), but some BMCs return one and accept it only without its prefix.
 
     Args:
-        match: the tag; None reads it. task_timeout: see `wait_for_task`.
+        match: the ETag for If-Match; with None it is read first. task_timeout: see `wait_for_task`.
     """
     tags = [await read_etag(http, path) if match is None else match]
     for tag in tags:

@@ -1,4 +1,5 @@
-"""Readings that need many Redfish resources: the system, sensors, hardware inventory."""
+"""Queries that span many Redfish resources: finding the system and its managers, the sensors, and the hardware
+inventory."""
 
 from __future__ import annotations
 
@@ -17,15 +18,15 @@ from plasmatui.model.bmc import SUMMARY, FruField, SensorReading
 from plasmatui.text import clean_line
 
 MAX_SYSTEMS: Final = 8
-"""Maximum number of systems to check for one with a power switch."""
+"""Maximum number of systems to search for one that has a reset action."""
 MAX_POWER_SUPPLIES: Final = 16
 MAX_EXTRA_CHASSIS: Final = 32
 _SYSTEM_NAME_PROPERTIES: Final = ("Id", "Name", "UUID", "SerialNumber")
-"""What the inventory may name a system by."""
+"""The properties that the inventory's `system` setting is matched against."""
 
 
 class SeveralSystemsError(BmcError):
-    """A BMC has several systems, and none is named. `system_ids` are theirs."""
+    """The BMC manages several systems, and the inventory does not say which one to use. `system_ids` lists them."""
 
     def __init__(self, message: str, ids: tuple[str, ...]) -> None:
         super().__init__("rejected", message)
@@ -33,8 +34,8 @@ class SeveralSystemsError(BmcError):
 
 
 async def find_system(http: RedfishHttp, wanted: str) -> str:
-    """Return the path of the system with this id, name, UUID or serial number; for "", of the only one that can be
-    powered. GPU boards appear as separate systems, but have no reset action.
+    """Return the path of the system whose id, name, UUID or serial number is `wanted`. If `wanted` is empty, pick the
+    only system with a reset action; GPU boards appear as separate systems, but have none.
 
     Raises:
         BmcError: "rejected": there is no such system, or there are several and none is named.
@@ -68,8 +69,9 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
 
 
 async def _read_answering_systems(http: RedfishHttp, paths: list[str]) -> dict[str, Json]:
-    """Return the systems by their paths. A GPU board refuses to answer while its host is off, so refusals are ignored
-    if a system is off. Beside systems that run, the one that refuses may be the machine that is meant."""
+    """Read the systems at `paths`, and return them by path. Refusals are ignored only if some system is off, because a
+    GPU board refuses while its host is off. Otherwise the refusing system may be the wanted machine, so the error is
+    raised."""
     bodies: dict[str, Json] = {}
     refusal = None
     for path in paths:
@@ -83,8 +85,8 @@ async def _read_answering_systems(http: RedfishHttp, paths: list[str]) -> dict[s
 
 
 async def find_managers(http: RedfishHttp, system: parse.ComputerSystem) -> tuple[str, ...]:
-    """Return the managers of a system that links to none: those that name it, or else the only BMC that names no
-    system. Others may manage a GPU board or the enclosure."""
+    """Return the manager paths for a system that links to none. These are the managers that link back to it, or else
+    the only BMC that links to no system. Other managers may belong to a GPU board or the enclosure."""
     managers = await read_members(http, parse.link_at(http.service_root, "Managers"), MAX_SYSTEMS)
     named, free = [], []
     for path, body in managers:
@@ -145,9 +147,9 @@ async def read_sensors(
     drives_timeout: float,
     on_chassis: Callable[[Json], None] = lambda _: None,
 ) -> tuple[SensorReading, ...]:
-    """Return the readings of the system's chassis, from Thermal and Power, or from the newer subsystems and Sensors.
-    Then read drives, until `drives_timeout` seconds have passed since the call. `on_chassis` gets
-    `read_first_chassis`."""
+    """Return the sensor readings of the system's chassis, from Thermal and Power or from the newer subsystems and
+    Sensors, followed by drive health. Reading drives stops `drives_timeout` seconds after the call. `on_chassis` is
+    called with the first chassis resource."""
     deadline = asyncio.get_running_loop().time() + drives_timeout
     found: list[SensorReading] = []
     paths = list(await _find_chassis_paths(http, system))
@@ -214,8 +216,9 @@ async def _read_member_sensors(
 
 
 async def _read_extra_chassis(http: RedfishHttp, system: parse.ComputerSystem) -> dict[str, Json]:
-    """Return the chassis that name this system, or no system if the service has only one. OpenBMC lists the sensors of
-    boards and power supplies there, but links the system only to one chassis."""
+    """Return the chassis that link to this system, by path. If the service has only one system, include chassis that
+    link to none. OpenBMC keeps the sensors of boards and power supplies in such chassis, but links the system to only
+    one."""
     if not system.chassis_paths:
         return {}
     systems = await list_members(http, parse.link_at(http.service_root, "Systems") or SYSTEMS_PATH, 2)
@@ -242,7 +245,7 @@ async def _find_chassis_paths(http: RedfishHttp, system: parse.ComputerSystem) -
 
 
 async def read_fru_inventory(http: RedfishHttp, system: parse.ComputerSystem) -> tuple[FruField, ...]:
-    """Return system, chassis and managers, and the system's processors, memory and network interfaces."""
+    """Return the hardware inventory: the system, its chassis, managers, processors, memory and network interfaces."""
     body = (await http.get(system.path)).body
     found = list(parse.fru_fields("System", "System", body))
     for path in await _find_chassis_paths(http, system):

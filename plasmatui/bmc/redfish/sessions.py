@@ -12,8 +12,8 @@ from typing import Final
 from plasmatui.bmc.controller import BmcError, BmcTarget
 
 SHARED_REFUSAL_SECONDS: Final = 30.0
-"""Seconds for which a refused login also counts for the other machines of a BMC. Their polls are closer together, and
-the first retry (`retries.RELOGIN_DELAYS`) comes later."""
+"""Seconds for which a refused login also blocks the other machines of the same BMC. It is longer than the gap between
+their polls, and shorter than the first retry delay (`retries.RELOGIN_DELAYS`)."""
 
 _SessionKey = tuple[object, ...]
 
@@ -35,7 +35,7 @@ class _RefusedLogin:
 
 
 class SharedSessions:
-    """The open sessions of all machines. Those with the same BMC, user and settings share one."""
+    """The open Redfish sessions. Machines with the same BMC, user and settings share one session."""
 
     def __init__(self) -> None:
         self._open_sessions: dict[_SessionKey, Session] = {}
@@ -47,20 +47,21 @@ class SharedSessions:
         return self._login_locks[_session_key(target)]
 
     def join(self, target: BmcTarget) -> Session | None:
-        """Return the open session of the target's BMC, if there is one. Call `leave` after use."""
+        """Return the open session of the target's BMC and increase its use count, or return None if there is none. Call
+        `leave` after use."""
         session = self._open_sessions.get(_session_key(target))
         if session is not None:
             session.use_count += 1
         return session
 
     def add(self, target: BmcTarget, session: Session) -> None:
-        """Share a new session."""
+        """Register a new session, so that other machines of the same BMC can join it."""
         self._open_sessions[_session_key(target)] = session
 
     @contextlib.asynccontextmanager
     async def exclusive_login(self, target: BmcTarget, password: str, where: str) -> AsyncIterator[None]:
-        """Let one machine at a time log in, so that two do not open two sessions. A wrong password is tried by one of
-        them only: eight blades would lock the account at once.
+        """Serialize the logins of machines that share a BMC, so that they open only one session. A wrong password is
+        tried by only one of them, because eight blades would lock the account at once.
 
         Raises:
             BmcError: "bmc-auth": the BMC has just refused this password to another machine.
@@ -83,7 +84,8 @@ class SharedSessions:
                 raise
 
     def leave(self, target: BmcTarget, session: Session, *, expired: bool) -> bool:
-        """End the use of a session. Return whether it was the last one, so that the session can be deleted."""
+        """Decrease the session's use count. Return True if this was its last user and it has not `expired`, so that the
+        caller should delete it on the BMC."""
         session.use_count -= 1
         last = session.use_count == 0 and not expired
         if (expired or last) and self._open_sessions.get(_session_key(target)) is session:

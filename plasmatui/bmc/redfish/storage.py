@@ -1,4 +1,4 @@
-"""Drives and volumes. A RAID controller hides a dead drive from Linux, so only the BMC shows it.
+"""Reads the health of drives and volumes. A RAID controller hides a dead drive from Linux, so only the BMC shows it.
 
 Schemas Storage, Drive, Volume and SimpleStorage of DMTF DSP0268, and HPE's SmartStorage.
 """
@@ -25,8 +25,8 @@ _UNHEALTHY_STATES: Final = ("warning", "critical")
 
 
 async def read_storage_health(http: RedfishHttp, system: parse.ComputerSystem, deadline: float) -> list[SensorReading]:
-    """Return the readings of drives and volumes that can be read until `deadline`, a time of the event loop. With many
-    drives, the other sensors must not be lost to a timeout."""
+    """Return the health readings of drives and volumes. Stop at `deadline`, an event loop time, so that many slow
+    drives cannot make the whole sensor query time out."""
     found: list[SensorReading] = []
     try:
         async with asyncio.timeout_at(deadline):
@@ -69,7 +69,8 @@ async def _read_standard_storage(http: RedfishHttp, system: parse.ComputerSystem
 
 
 async def _read_legacy_storage(http: RedfishHttp, system: parse.ComputerSystem) -> AsyncIterator[SensorReading]:
-    """Yield the drives of services that have no Storage for them: iLO 4, and early versions of iLO 5 and iDRAC."""
+    """Yield drive readings from SmartStorage or SimpleStorage, for BMCs that do not list their drives under Storage:
+    iLO 4, and early versions of iLO 5 and iDRAC."""
     smart = await read_optional(http, system.smart_storage_path)
     for _, body in await read_members(http, parse.link_at(smart, "Links", "ArrayControllers"), MAX_CONTROLLERS):
         for _, drive in await read_members(http, parse.link_at(body, "Links", "PhysicalDrives")):
@@ -84,7 +85,8 @@ async def _read_legacy_storage(http: RedfishHttp, system: parse.ComputerSystem) 
 
 
 def _drive_reading(body: Json, controller: str) -> SensorReading:
-    """Name a drive by its bay. Its `Name` is mostly its model, which all drives share."""
+    """Return a drive's health reading, named after its bay. The drive's `Name` is usually its model, which all drives
+    share."""
     label = parse.text_at(body, "PhysicalLocation", "PartLocation", "ServiceLabel")
     bay = label or parse.text_at(body, "Location") or parse.text_at(body, "Id") or parse.text_at(body, "Name")
     reading = parse.make_reading(body, f"Drive {bay.removeprefix('Drive ')} of {controller}", "drive")

@@ -23,8 +23,8 @@ _TASK_GONE_STATUSES: Final = (404, 405, 410)
 
 
 async def wait_for_task(http: RedfishHttp, answer: RedfishResponse, what: str, timeout: float | None = None) -> None:
-    """Wait until the accepted request is done, or is queued for later. Only the caller's timeout ends the wait for a
-    task that runs, unless `timeout` is given: it is left running after so many seconds.
+    """If `answer` is a 202 with a task, poll the task until it is done or stays queued. With `timeout`, return after
+    that many seconds and leave the task running; otherwise wait without a limit.
 
     Raises:
         BmcError: "rejected": the task failed, with the BMC's message. Never a temporary one: the request was accepted.

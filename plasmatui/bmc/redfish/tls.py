@@ -15,7 +15,7 @@ from plasmatui.base.tls import REASONS, FingerprintError, allow_old, fingerprint
 from plasmatui.bmc.controller import BmcError
 
 _INVALID_CERTIFICATE_CODES: Final = frozenset({9, 10, 62, 64})
-"""OpenSSL's verification errors that another CA file does not solve."""
+"""OpenSSL verification errors that a different CA file would not fix, such as expiry or a wrong host name."""
 
 
 class TlsContexts:
@@ -26,8 +26,8 @@ class TlsContexts:
         self._contexts: dict[tuple[bool | str, bool], tuple[int, ssl.SSLContext]] = {}
 
     async def get(self, verify: bool | str, where: str, *, old: bool = False) -> ssl.SSLContext:
-        """Return the context for `BmcTarget.verify_tls`. `old`: also allow old TLS versions. A changed CA file is
-        read again.
+        """Return the cached TLS context for `verify`, a `BmcTarget.verify_tls` value. With `old`, also allow old TLS
+        versions. A CA file is read again when it has changed.
 
         Raises:
             BmcError: "certificate-untrusted": the CA file cannot be used, or the pin is invalid; the message begins
@@ -56,11 +56,12 @@ class TlsContexts:
 async def presented_certificate(
     host: str, port: int, timeout: float, tunnel: str = "", context: ssl.SSLContext | None = None
 ) -> bytes:
-    """Return the certificate that a port presents, as DER, or b"" after `timeout` seconds. Sends no data.
+    """Return the DER certificate that the server presents, or b"" if the handshake fails or takes over `timeout`
+    seconds. No application data is sent.
 
     Args:
-        tunnel: a Unix socket that leads there.
-        context: must accept the certificate. Without one any will do, even with old TLS versions.
+        tunnel: the Unix socket of an SSH tunnel to the server.
+        context: verifies the certificate. Without it, any certificate and old TLS versions are accepted.
     """
     if context is None:
         context = unverified()
@@ -79,13 +80,14 @@ async def presented_certificate(
 
 
 async def presented_fingerprint(host: str, port: int, timeout: float, tunnel: str = "") -> str:
-    """Return the fingerprint of `presented_certificate`, or ""."""
+    """Return the SHA-256 fingerprint of the certificate that the server presents, or "" if the handshake fails."""
     certificate = await presented_certificate(host, port, timeout, tunnel)
     return fingerprint(certificate) if certificate else ""
 
 
 def why_untrusted(error: BaseException) -> str:
-    """Return why a handshake failed if the certificate is not trusted, otherwise ""."""
+    """If `error` means that the certificate is not trusted, return the reason and how to fix it. Otherwise return
+    ""."""
     if isinstance(error, FingerprintError):
         return (
             f"its certificate is not the pinned one: it shows {error.found}. If the BMC has a new certificate, "
