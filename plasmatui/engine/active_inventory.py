@@ -1,5 +1,5 @@
-"""The inventory that the engine uses. It is read again on request and before a plan, and applied node by node as
-operations end."""
+"""Holds the inventory that the engine uses, and reloads it on request and before each plan. Changes to a busy node are
+applied when its operation ends."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ class ActiveInventory:
     """Holds the inventory in use, reloads it, and applies the changes to the engine.
 
     Args:
-        path: returns the file, which is another one after a link to it has moved. Blocks.
+        path: returns the path of the inventory file, which changes when a symlink to it is redirected. Blocks.
         frozen_entries: keeps the entries of nodes that operations work on.
         apply: called with a changed inventory; makes all parts of the engine use it.
         retry_bmc_login: retries the login to a node's BMC.
 
     Attributes:
-        current: the inventory in use. latest: as it was read last, also for nodes that operations work on.
+        current: the inventory in use. latest: the inventory as last read, including changes to busy nodes.
         reload_lock: held while an inventory is read and applied.
     """
 
@@ -64,8 +64,9 @@ class ActiveInventory:
         """Read the inventory again. If it is invalid, keep the old one and raise `ProblemError` "inventory".
 
         Args:
-            changed: nodes that an operation has just changed itself. Changes of other busy nodes wait. Without any, a
-                user has asked, who may have corrected a password in its file: refused logins are tried again.
+            changed: nodes that an operation has just changed itself. Changes to other busy nodes are deferred. If
+                empty, a user asked for the reload and may have corrected a password file, so refused BMC logins are
+                retried.
         """
         async with self.reload_lock:
             states = self._store.states
@@ -75,7 +76,7 @@ class ActiveInventory:
                 self._retry_bmc_login(node)
 
     async def reload_if_changed(self) -> bool:
-        """Read the inventory again if the file has changed. Return whether it had. Raises the same error as
+        """Reload the inventory if its file has changed, and return whether it had changed. Raises the same error as
         `reload`."""
         if self._current_version() == self._loaded_version:
             return False
@@ -99,7 +100,8 @@ class ActiveInventory:
             return True
 
     def _current_version(self) -> tuple[object, ...]:
-        """Return what the inventory is made of: the file, and the NIC of the built-in servers."""
+        """Return a value that changes when the inventory file changes, or the address or gateway of the NIC of the
+        built-in boot servers."""
         nic = read_card(self.latest.pxe.interface) if self.latest.pxe.builtin else None
         return *_file_version(self._current_path()), nic and (nic.address, nic.gateway)
 
@@ -119,7 +121,7 @@ class ActiveInventory:
         self._store.publish_note("inventory reloaded")
 
     async def reload_and_report_errors(self) -> bool:
-        """Call `reload`. Errors go to the log and to the clients. Return whether it was read."""
+        """Call `reload`, and return whether it succeeded. Errors are logged and sent to the clients."""
         try:
             await self.reload()
         except ProblemError as error:
@@ -131,27 +133,28 @@ class ActiveInventory:
 
     @property
     def has_deferred_changes(self) -> bool:
-        """Return whether changes of a node still wait although its operation has ended."""
+        """Whether a node whose operation has ended still has inventory changes that were not applied."""
         return self._frozen_entries.has_stale_entries
 
     async def apply_deferred_changes(self) -> None:
-        """Apply the changes of nodes whose operations have ended."""
+        """Apply the deferred inventory changes of nodes whose operations have ended."""
         async with self.reload_lock:
             if self.has_deferred_changes:
                 await self._apply_latest()
 
     def has_new_addresses(self) -> bool:
-        """Whether the boot servers have seen a router give out an address since the last call."""
+        """Whether the boot servers have seen a router's DHCP server assign an address since the last call."""
         return self._router_addresses.have_changed(self.latest)
 
     async def apply_new_addresses(self) -> None:
-        """Use the addresses that a router has given out, even for nodes that operations work on."""
+        """Switch to the addresses that a router has assigned by DHCP, even for nodes with a running operation."""
         async with self.reload_lock:
             if with_router_addresses(self.current).nodes != self.current.nodes:
                 await self._apply_latest()
 
     def publish_notices(self) -> None:
-        """Publish the inventory's warnings, which nodes have no BMC, and which have another address."""
+        """Publish the inventory's warnings, the nodes that have no BMC, and the nodes that a router gave a different
+        address."""
         self._router_addresses.update_findings(self.current)
         changed = self.current.policy.shared != self._shared_policy_at_start
         text = (
@@ -178,7 +181,8 @@ class ActiveInventory:
 
 
 def _file_version(path: Path) -> tuple[int, ...]:
-    """Return what changes when the file is written or replaced, or a link to it is moved; () if it is missing."""
+    """Return the file's inode, size and timestamps, or () if it is missing. They change when the file is written or
+    replaced, or a symlink to it is redirected."""
     try:
         stat = path.stat()
     except OSError:

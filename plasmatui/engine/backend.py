@@ -13,7 +13,7 @@ from plasmatui.operations.runner.interfaces import BmcAccess
 
 
 class Backend(BmcAccess, BmcQueries, Protocol):
-    """All nodes' BMCs and consoles.
+    """The engine's interface to the BMCs and serial consoles of all nodes.
 
     Attributes:
         open_consoles: keeps consoles open.

@@ -1,4 +1,5 @@
-"""Audit lines for a user's command on a node, whether the engine runs it or the user's own ssh."""
+"""Writes the audit log entries for a user's command on a node, whether the engine or the user's own ssh client runs
+it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The standard input of a command on a set of nodes, on its way from the client to each node."""
+"""Distributes a client's standard input to a command that runs on several nodes."""
 
 from __future__ import annotations
 
@@ -13,11 +13,13 @@ from plasmatui.model.protocol import MAX_COMMAND_INPUT
 CHUNK_BYTES: Final = 64 * 1024
 
 KEEPALIVE_INTERVAL: Final = 0.5
-"""Seconds between the empty pieces of a node that waits for a slower one. The shortest timeout is a second."""
+"""Seconds between the empty keepalive chunks for a node that waits for a slower node. It is below the shortest command
+timeout, one second."""
 
 
 class SharedInput:
-    """Holds what the slowest node has not read yet, up to about `MAX_COMMAND_INPUT` bytes. Then the client waits.
+    """Buffers a command's standard input until every node has read it. The client must wait while the slowest node is
+    about `MAX_COMMAND_INPUT` bytes behind.
 
     Args:
         on_full: called when a node wants more, and has to wait until the others have read their part.
@@ -45,11 +47,12 @@ class SharedInput:
         self._check_demand()
 
     async def wait_for_demand(self) -> None:
-        """Wait until a node has read everything and there is room for more, or until no more is needed."""
+        """Wait until a node has read all its input and the buffer has room for more, or until no more input is
+        needed."""
         await self._more_wanted.wait()
 
     def remove_node(self, node: str) -> None:
-        """Drop what a node has not read, because its command has ended."""
+        """Drop a node's unread input, because its command has ended."""
         if node in self._unread_chunks:
             self._unread_chunks.pop(node).clear()
         self._unread_bytes.pop(node, None)
@@ -60,7 +63,8 @@ class SharedInput:
             self.remove_node(node)
 
     async def read(self, node: str) -> AsyncIterator[bytes]:
-        """Yield the node's input. An empty piece says that the input is only held up by a slower node."""
+        """Yield the node's input in chunks. An empty chunk is a keepalive, which means that a slower node holds up the
+        input."""
         unread = self._unread_chunks[node]
         while True:
             if unread:

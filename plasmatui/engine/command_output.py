@@ -16,7 +16,8 @@ PROGRESS_DELAY: Final = 0.5
 
 
 class CommandOutput:
-    """Keeps `max_bytes` bytes of standard output. `on_progress` gets the result so far."""
+    """Collects a command's output on one node, up to `max_bytes` of standard output. Calls `on_progress` with the
+    partial result while the command runs."""
 
     def __init__(self, node: str, max_bytes: int, on_progress: Callable[[wire.CommandResult], None] | None) -> None:
         self._node = node

@@ -31,7 +31,8 @@ if TYPE_CHECKING:
 
 
 def make_console_source(node: str, console: BmcConsole, ssh: Ssh) -> ConsoleSource:
-    """Return the console source of a node if it is not IPMI serial-over-LAN."""
+    """Create the source for a console that is reached by a command, SSH, telnet or plain TCP instead of IPMI
+    serial-over-LAN."""
     if console.kind == "command":
         from plasmatui.bmc.lines.program import ProgramConsoleSource
 
@@ -110,7 +111,7 @@ def _make_ipmi_controller(target: BmcTarget, on_running_flags: ChassisFlagsCallb
 
 
 class Devices:
-    """All BMCs and consoles of an inventory. See `backend.Backend`."""
+    """Implements `backend.Backend` with the real BMCs and serial consoles of an inventory."""
 
     def __init__(
         self, inventory: Inventory, emit: Callable[[Event], None], on_console: Callable[[str, bytes], None]
@@ -228,7 +229,7 @@ def _no_bmc_problem(node: str) -> wire.Problem:
 
 
 def _to_node_answer(node: str, what: str, answer: QueryResult) -> wire.NodeAnswer:
-    """Convert a BMC answer to the wire format, in the field of its kind."""
+    """Wrap a BMC's answer in a `wire.NodeAnswer`, in the field that belongs to the query `what`."""
     field = {"bootdev": "boot", "refresh": "power", "firmware": "bios", "background-sensors": "sensors"}
     return msgspec.structs.replace(wire.NodeAnswer(node), **{field.get(what, what.replace("-", "_")): answer})
 

@@ -1,4 +1,4 @@
-"""The engine: its parts, what they tell each other, and the order in which they start and stop."""
+"""Creates the engine's components, wires them together, and starts and stops them in order."""
 
 from __future__ import annotations
 
@@ -106,7 +106,8 @@ BMC_CLOSE_TIMEOUT = 10.0
 """Time limit in seconds for closing all BMC sessions."""
 
 FENCING_TIMEOUT = 90.0
-"""Seconds for telling a node to refuse older commands. This includes waiting for a running one."""
+"""Time limit in seconds for fencing a node, so that it refuses commands with an older token. This includes waiting for
+a running command."""
 
 
 class Engine:
@@ -500,7 +501,8 @@ class Engine:
         log.info("serving %s on %s", self._active_inventory.current.path, self._paths.socket)
 
     async def close(self) -> None:
-        """Shut down in order: leave operations in a safe state, end BMC sessions, write the journal, inform clients."""
+        """Shut down in order: leave operations in a safe state, close the BMC sessions, disconnect the clients and
+        close the journal."""
         log.info("stopping: %s", self.stop_reason)
         self._store.publish_note(f"engine stopping: {self.stop_reason}")
         await self._tasks.cancel_all()
@@ -530,13 +532,14 @@ class Engine:
     # --- for clients -------------------------------------------------------------------------------------------------
 
     def stop(self, reason: str) -> None:
-        """Begin the orderly shutdown."""
+        """Request an orderly shutdown by setting `stop_requested`. Only the first `reason` is kept."""
         if not self.stop_requested.is_set():
             self.stop_reason = reason
             self.stop_requested.set()
 
     async def reload(self, changed: frozenset[str] = frozenset()) -> None:
-        """Read the inventory again; see `ActiveInventory.reload`."""
+        """Reload the inventory (see `ActiveInventory.reload`), and move the folders of `changed` nodes that an
+        operation has retired."""
         await self._active_inventory.reload(changed)
         if changed:  # an operation may have retired them
             await self.node_files.move_due_folders(only=changed)
@@ -546,14 +549,16 @@ class Engine:
         return await self._active_inventory.reload_if_changed()
 
     def reload_soon(self) -> None:
-        """Call `reload` after a signal."""
+        """Reload the inventory in a background task, then carry out pending folder moves and save the host keys. Called
+        from a signal handler."""
         self._tasks.spawn(self._reload_after_signal(), "reload")
 
     def mask_new_secrets(self) -> None:
         mask_unnamed(self._active_inventory.latest)
 
     def on_clients_changed(self) -> None:
-        """Update clients and idle time after a client connected, left, or opened another view."""
+        """Publish the list of clients and reset the idle timer, after a client connected, left, or opened another
+        view."""
         self._idle_timer.reset()
         self._store.set_clients(self._server.clients)
 
@@ -598,7 +603,7 @@ class Engine:
         self._hardware_monitor.apply_inventory()
 
     def _has_alert_channel(self) -> bool:
-        """Whether a finding reaches somebody without a client."""
+        """Whether findings are reported even without a connected client: by metrics, syslog or the hook `notify`."""
         inventory = self._active_inventory.current
         return bool(inventory.policy.metrics or inventory.policy.syslog or "notify" in inventory.hooks)
 
@@ -646,12 +651,14 @@ class Engine:
             self._coordinator.facts.tell(f"system/{node}", fact)
 
     async def _fence_node(self, node: str, token: int) -> None:
-        """Make a node refuse commands with a lower token. Raises `CommandError` if it does not answer."""
+        """Make a node refuse commands whose fencing token is lower than `token`. Raises `CommandError` if the node does
+        not answer."""
         with with_fencing_token(node, token):
             await self._connections.hosts.system(node).run(("true",), timeout=FENCING_TIMEOUT, check=True)
 
     def _on_other_engines_changed(self) -> None:
-        """Process changes of other engines: started, stopped, took or released nodes, or became unreachable."""
+        """Update the notice about the shared store, and wake waiting operations. Called when another engine starts,
+        stops, becomes unreachable, or reserves or releases a node."""
         problem = self._coordinator.problem
         text = (
             f"{problem}. Until the store answers, no voter will be disrupted and no disk will be wiped"
@@ -662,7 +669,8 @@ class Engine:
         self._runner.wake()
 
     def _other_engine_warning(self) -> str:
-        """Return why there seems to be another engine that does not coordinate with this one."""
+        """Return a warning if another engine seems to manage the same nodes without a shared store, else an empty
+        string."""
         if self._active_inventory.current.policy.shared is not None:
             return ""
         return detect_other_engine(self._store.states.values(), self._previous_engine.leftover_consoles)
@@ -681,7 +689,8 @@ class Engine:
         self._store.audit(user, "", "connect", "refused: no role in policy.access", origin=Origin(uid))
 
     def _on_hardware_event(self, event: Event) -> None:
-        """Apply an event from the hardware. Console states combine the keeper's part with our readers and writer."""
+        """Pass an event from a BMC or a console to the store or the monitor that handles it. Console states go through
+        `ConsoleHub`, which adds the readers and the writer."""
         if isinstance(event.payload, ConsoleChanged):
             self._consoles.on_state(event.node, event.payload.state)
             self._previous_engine.on_console_state(event.node, event.payload.state)

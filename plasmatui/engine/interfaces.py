@@ -12,7 +12,7 @@ from plasmatui.text import clean_text
 
 
 class ProblemError(Exception):
-    """Rejects a request; the client gets `problem` as the answer."""
+    """Raised to reject a client's request. The client receives `problem` as the reply."""
 
     def __init__(self, id: str, message: str) -> None:  # noqa: A002 - the field's name on the wire
         super().__init__(message)
@@ -54,7 +54,7 @@ class OpenConsoles(Protocol):
 
 @dataclass(frozen=True)
 class ClientId:
-    """Identity of a client, as others see it."""
+    """Identifies a connected client to other clients and in the audit log."""
 
     number: int
     user: str

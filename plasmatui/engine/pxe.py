@@ -1,4 +1,5 @@
-"""PXE services, published images and drift for clients. Checked only on request."""
+"""Answers clients' requests about the PXE services, the published boot images, and drift of the deployed boot server
+files. Nothing is checked until a client asks."""
 
 from __future__ import annotations
 
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from plasmatui.pxe.render.rendering import Prepared
 
 SERVICES_MAX_AGE, IMAGES_MAX_AGE, DRIFT_MAX_AGE = 15.0, 5.0, 5.0
-"""Seconds that an answer is reused, because the servers log each query."""
+"""Seconds for which each answer is cached, because the boot servers log every query."""
 CHECK_TIMEOUT: Final = 30.0
 PROGRESS_INTERVAL: Final = 0.5
 """Seconds between two progress messages while reading an image."""
@@ -45,7 +46,8 @@ _LAZY_MODULES = (
 
 
 class PxeRequests:
-    """Answers the requests of `model.pxe`."""
+    """Answers the requests in `model.pxe`: checks the PXE services and file drift, and lists, verifies, activates and
+    rolls back boot images."""
 
     def __init__(
         self, store: Store, boots: BootTracker, checks: ChecklistRequests, inventory: Callable[[], Inventory]
@@ -189,7 +191,7 @@ class PxeRequests:
 
 
 def boot_servers_notice(inventory: Inventory) -> str:
-    """Return the worst fault of the built-in servers with its remedy, "" for none."""
+    """Return the worst fault of the built-in boot servers with its remedy, or "" if there is none."""
     if not inventory.pxe.builtin:
         return ""
     from plasmatui.pxe.builtin.status import read_status

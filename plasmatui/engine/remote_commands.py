@@ -23,13 +23,14 @@ if TYPE_CHECKING:  # asyncssh takes a fifth of a second
     from plasmatui.remote.hosts import Hosts
 
 MAX_PARALLEL_NODES: Final = 64
-"""The default fanout of clush."""
+"""Most nodes on which a command runs at once. This is the default fanout of clush."""
 
 MAX_OUTPUT_BYTES: Final = 64 * 1024
-"""Bytes of each node's standard output that are kept. As many of its standard error are kept."""
+"""Bytes that are kept of each node's standard output, and as many of its standard error."""
 
 LOGIN_SHELL_WRAPPER: Final = 'test "${SHELL%/bash}" = "$SHELL" || exec "$SHELL" -c "$1"; exec sh -c "$1"'
-"""Runs a line as ssh would, if the login shell is bash. Scripts have lines of sh, which fish and zsh would misread."""
+"""Shell code that runs a command line with the login shell if that is bash, as ssh would, and otherwise with sh.
+Scripts pass sh syntax, which fish and zsh would misread."""
 
 
 class _FanoutLimiter(asyncio.Semaphore):
@@ -46,7 +47,7 @@ class _FanoutLimiter(asyncio.Semaphore):
 
 
 class RemoteCommands:
-    """Answers `RunCommand` and `CommandInput`."""
+    """Runs a user's command on nodes over SSH, for the requests `RunCommand` and `CommandInput`."""
 
     def __init__(self, store: Store, notes_and_locks: NotesAndLocks, hosts: Callable[[], Hosts]) -> None:
         self._store = store

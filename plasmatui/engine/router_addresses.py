@@ -1,4 +1,4 @@
-"""Follows the addresses that a router gives to nodes, as `plasmatui serve` observes them."""
+"""Tracks the IP addresses that a router's DHCP server assigns to nodes, as `plasmatui serve` observes them."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from plasmatui.model.node import Finding
 from plasmatui.pxe.builtin.observed import Sighting, read_sightings, with_sightings, without_sightings
 
 POLL_INTERVAL: Final = 2.0
-"""Seconds between two readings of what `serve` has observed."""
+"""Seconds between two reads of the addresses that `plasmatui serve` has observed."""
 
 _FINDING_ID: Final = "address-changed"
 
 
 def with_router_addresses(inventory: Inventory) -> Inventory:
-    """Return the inventory with the addresses that were observed last."""
+    """Return `inventory` with the node addresses that a router was last seen to assign by DHCP."""
     return with_sightings(without_sightings(inventory), _observed_addresses(inventory))
 
 
@@ -29,7 +29,8 @@ def _observed_addresses(inventory: Inventory) -> dict[str, Sighting]:
 
 
 class RouterAddresses:
-    """Notices new observations, and gives each node that has moved a finding."""
+    """Polls the addresses that a router assigns to nodes, and raises a finding for each node whose address differs from
+    the inventory."""
 
     def __init__(self, store: Store) -> None:
         self._findings = RaisedFindings(store, "boot servers")
@@ -38,7 +39,8 @@ class RouterAddresses:
         self._next_poll_at = 0.0
 
     def have_changed(self, inventory: Inventory) -> bool:
-        """Whether `serve` has observed something since the last call."""
+        """Whether the addresses that `plasmatui serve` has observed have changed since the last call. They are read at
+        most every `POLL_INTERVAL` seconds."""
         if time.monotonic() < self._next_poll_at:
             return False
         self._next_poll_at = time.monotonic() + POLL_INTERVAL
@@ -46,7 +48,7 @@ class RouterAddresses:
         return self._last_sightings != before
 
     def update_findings(self, inventory: Inventory) -> None:
-        """Raise and clear the findings. Each move is reported once."""
+        """Raise or clear the finding `address-changed` of each node. Each change of address is reported once."""
         self._findings.forget_removed_nodes()
         for name in sorted((self._reported_nodes | inventory.moved.keys()) & inventory.nodes.keys()):
             self._findings.update(

@@ -25,7 +25,8 @@ if TYPE_CHECKING:  # asyncssh takes a fifth of a second
 
 
 class ShellRequests:
-    """Answers `AskShell`. `fingerprints` returns the host keys that a node printed on its console in this boot."""
+    """Answers `AskShell` with the ssh command line for a node, and audits the shell. `fingerprints` returns the host
+    keys that a node printed on its console in this boot."""
 
     def __init__(
         self,
@@ -81,8 +82,8 @@ class ShellRequests:
     def _ssh_argv(
         self, target: SshTarget, guest: bool, known: tuple[str, ...], *, site: str = "", accept: bool = False
     ) -> tuple[str, ...]:
-        """Return the command line. `guest`: another Unix user, who can read neither our key nor our host keys, and
-        logs in with a key of their own."""
+        """Return the ssh command line for `target`, with its `known` host keys. With `guest`, it is for another Unix
+        user, who cannot read the engine's SSH key or host key file, and logs in with their own key."""
         from plasmatui.remote.ssh_command import build_ssh_argv
         from plasmatui.remote.target import target_of
 
@@ -105,8 +106,8 @@ class ShellRequests:
         )
 
     async def _installer_ssh_argv(self, node: str, guest: bool) -> tuple[str, ...]:
-        """Connect first and pass ssh(1) the host key with the right fingerprint, because ssh does not accept
-        fingerprints."""
+        """Return the ssh command line for a node's installer. If its console showed fingerprints, connect first and
+        store the matching host key, because ssh(1) does not accept fingerprints."""
         from plasmatui.remote.console_fingerprints import Fingerprint
         from plasmatui.remote.host_key_policy import PinnedKeys
         from plasmatui.remote.target import Role

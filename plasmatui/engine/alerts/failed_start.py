@@ -1,4 +1,5 @@
-"""Alert the hook `notify` that the engine cannot start. The inventory may be the cause, so a file keeps the hook."""
+"""Sends an alert to the hook `notify` when the engine cannot start. The hook is saved in a state file, because an
+invalid inventory may be the cause."""
 
 from __future__ import annotations
 
@@ -22,7 +23,8 @@ log = logging.getLogger(__name__)
 
 
 class _StoredHook(msgspec.Struct, frozen=True):
-    """The hook `notify` as the file stores it. `told`: it was alerted that the engine does not run."""
+    """The hook `notify` as saved in the state file. `told` is True once the alert about a failed start has been
+    sent."""
 
     cluster: str
     command: tuple[str, ...]
@@ -34,14 +36,14 @@ prepare_decoding(_StoredHook)
 
 
 class FailedStartHook:
-    """The hook of the last inventory with which an engine ran."""
+    """Remembers the hook `notify` of the last inventory that an engine ran with, and runs it when a start fails."""
 
     def __init__(self, paths: EnginePaths) -> None:
         self._path = paths.state / "notify.json"
 
     def save_hook(self, inventory: Inventory) -> bool:
-        """Store the hook of a running engine. Return whether a failed start has raised an alert, so that its end needs
-        one too."""
+        """Save the inventory's hook `notify` after a successful start. Return True if an alert about a failed start was
+        sent before, so that the caller reports it as resolved."""
         before = self._read()
         command = inventory.hooks.get("notify")
         hook = None if command is None else _StoredHook(inventory.cluster, tuple(command.command), command.limit)
@@ -50,7 +52,8 @@ class FailedStartHook:
         return before is not None and before.told
 
     async def notify_failed_start(self, reason: str) -> None:
-        """Send one message, however often systemd tries again. If the hook fails, the next start repeats it."""
+        """Alert that the engine cannot start, only once however often systemd retries. If the hook fails, the next
+        failed start tries again."""
         hook = await asyncio.to_thread(self._read)
         if hook is None or hook.told:
             return

@@ -28,12 +28,14 @@ from plasmatui.text import clean_line
 
 UNSENT_KEY: Final = "unsent-message"
 HOOK_SINCE_KEY: Final = "notify-since"
-"""Journal keys: the messages that the hook has not accepted yet, and the Unix seconds since which there is a hook."""
+"""Journal keys: of the messages that the hook has not accepted yet, and of the Unix time at which a hook was
+configured."""
 
 POLL_INTERVAL: Final = 5.0
 RETRY_DELAYS: Final = (30.0, 60.0, 300.0)
 SHUTDOWN_GRACE: Final = 3.0
-"""Seconds that an engine which stops gives a running hook. After that, the next engine sends the message again."""
+"""Seconds that a stopping engine waits for a running hook. If the hook takes longer, the next engine sends the message
+again."""
 MAX_UNSENT_BYTES: Final = 64 * 1024
 
 
@@ -55,7 +57,8 @@ class Notifier:
         self._scheduler = AlertScheduler(store, memory, machines)
 
     async def apply_inventory(self) -> None:
-        """Use the hook of the inventory with which the engine now runs."""
+        """Save the current inventory's hook `notify`. If an alert about a failed start was sent, queue a message that
+        it is resolved."""
         inventory = self._inventory()
         has_hook = "notify" in inventory.hooks
         if has_hook != bool(self._memory.get(HOOK_SINCE_KEY)):
@@ -77,7 +80,7 @@ class Notifier:
                 self._queue_message((*problems, *ended_fault_lines(alerts.endings, alerts.restarts)))
 
     async def deliver_forever(self) -> None:
-        """Run the hook until cancelled."""
+        """Send the queued messages to the hook until cancelled. Retry with growing delays if the hook fails."""
         failures = 0
         while True:
             await asyncio.sleep(RETRY_DELAYS[min(failures, len(RETRY_DELAYS)) - 1] if failures else POLL_INTERVAL)
@@ -94,7 +97,8 @@ class Notifier:
             )
 
     async def _send_unsent(self) -> str:
-        """Pass the queued messages to the hook. Return why it has failed, or ""."""
+        """Pass the queued messages to the hook, and dequeue them unless it fails. Return the reason if it fails, else
+        an empty string."""
         hook, text, why = self._inventory().hooks.get("notify"), self._memory.get(UNSENT_KEY), ""
         if text and hook:
             why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text)

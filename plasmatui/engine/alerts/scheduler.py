@@ -1,4 +1,4 @@
-"""Compare what is wrong now with what the messages so far have said, and decide when the difference is sent."""
+"""Compares the current faults with the alerts already sent, and decides when to send new and resolved alerts."""
 
 from __future__ import annotations
 
@@ -38,22 +38,24 @@ from plasmatui.report.alert_message import AlertSubject, FaultEnding
 from plasmatui.report.problems import ProblemSource, list_problems
 
 NOTIFIED_KEY_PREFIX: Final = "notified:"
-"""Journal key prefix, before a node's name."""
+"""Prefix of the journal key that stores a node's sent alerts. The node's name follows."""
 
 BATCH_QUIET_PERIOD: Final = 25.0
 MAX_BATCH_DELAY: Final = 90.0
-"""A message waits until nothing was added for `BATCH_QUIET_PERIOD` seconds, which is longer than a poll of all BMCs
-takes."""
+"""Alerts are batched until none was added for `BATCH_QUIET_PERIOD` seconds, which is longer than a poll of all BMCs,
+but for at most `MAX_BATCH_DELAY` seconds."""
 OUTAGE_GRACE_PERIOD: Final = 120.0
-"""Seconds for which an unreachable node may only be restarting, which the nodes of one outage get to come back
-together, and which a new engine gets to find the known faults again."""
+"""Seconds to wait before an alert in three cases: an unreachable node may only be restarting, the other nodes of an
+outage may still come back, or a new engine has yet to detect the known faults again."""
 RESOLVE_DELAYS_BY_RELAPSES: Final = (0.0, 3600.0, 6 * 3600.0)
 RELAPSE_WINDOW: Final = 86400.0
-"""Seconds for which a fault must be gone to count as ended, by how often it has come back within `RELAPSE_WINDOW`."""
+"""`RESOLVE_DELAYS_BY_RELAPSES` holds the seconds for which a fault must be gone to count as resolved, indexed by how
+often it has recurred within `RELAPSE_WINDOW` seconds."""
 MIN_STORAGE_FAULT_SECONDS: Final = 120.0
 MIN_REPAIR_SECONDS: Final = 45.0
-"""Seconds that a fault of storage, and the end of one, must last after a change. The change probe also shows the
-transient states of somebody's work, such as a remount. Failed units have a grace period of their own."""
+"""Seconds that a storage fault, and its repair, must persist to be reported after a recent change on the node. The
+change probe also sees transient states of an administrator's work, such as a remount. Failed units have their own grace
+period."""
 
 _STORAGE_FINDINGS: Final = (STORAGE_MISSING, DISK_FULL, FILE_SYSTEM_FAILED, MIRROR_DEGRADED)
 _UNREACHABLE_FINDINGS: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
@@ -67,11 +69,12 @@ _SYMPTOMS_BY_CAUSE: Final = {
     IN_INSTALLER: _SERVICE_FINDINGS,
     "quorum-lost": ("service-unhealthy",),
 }
-"""The lesser faults that follow from a worse one. They raise an alert only if they outlast it."""
+"""The findings that are only symptoms of a more serious one. They raise an alert only if they outlast their cause."""
 
 
 class _LastAlert(msgspec.Struct, frozen=True):
-    """The last message about a fault. `at`: its Unix seconds. `level`: see `Part`; None in records of version 0.7.0."""
+    """The last alert that was sent about a fault. `at` is its Unix time. `level` is the fault's `Part.level`, or None
+    in records of version 0.7.0."""
 
     at: float
     ended: bool = False
@@ -86,7 +89,7 @@ _LAST_ALERTS_DECODER: Final = msgspec.msgpack.Decoder(dict[tuple[str, str, int],
 class DueAlerts:
     """The content of one message: faults that are new or worse, and those that have ended.
 
-    `restarts`: the unclean restart that came with an outage, by that outage.
+    `restarts` maps an outage to the unclean restart that came with it.
     """
 
     faults: dict[AlertSubject, Fault]
@@ -113,8 +116,8 @@ class AlertScheduler:
         self._ready_since: dict[AlertSubject, float] = {}
 
     def pop_due_alerts(self, hook_since: float) -> DueAlerts | None:
-        """Return the alerts that are due, and count them as sent. Operations that failed before `hook_since` raise
-        none."""
+        """Return the alerts that are due, or None, and record them as sent. Operations that failed before the Unix time
+        `hook_since` raise no alert."""
         stored = self._load_last_alerts()
         faults = dict((*self._node_faults(), *self._operation_faults(hook_since)))
         notified = _upgrade_old_records(stored, faults)
@@ -219,7 +222,8 @@ class AlertScheduler:
         return NETWORK_ATTEMPT if is_of_boot and state.may_go_on_to_disk else 0.0
 
     def _may_elect_leader(self, node: str) -> bool:
-        """Whether another voter is gone, so that this one's service may only lack a leader for a moment."""
+        """Whether `node` is a voter and another voter is unhealthy, so that its service may only be waiting for a
+        leader election."""
         members = (member for group in self._store.raft_group_states for member in group.members)
         is_other_gone = any(member.voter and not member.healthy and member.node != node for member in members)
         return self._store.nodes[node].voter and is_other_gone
@@ -233,8 +237,8 @@ class AlertScheduler:
         return any(subject.id in _SYMPTOMS_BY_CAUSE.get(each.id, ()) for each in state.findings)
 
     def _is_status_reliable(self, subject: AlertSubject) -> bool:
-        """Whether the presence or absence of this fault can be trusted now. An operation causes and hides findings of
-        what it disrupts, and a BMC that was not asked yet has none."""
+        """Whether the presence or absence of this fault can be trusted now. It cannot while an operation disrupts the
+        node or its BMC, which causes and hides findings, or before the BMC's first poll."""
         state = self._store.states.get(subject.node)
         if state is None or subject.operation:
             return True
@@ -289,7 +293,7 @@ class AlertScheduler:
         )
 
     def _ending_of(self, subject: AlertSubject) -> FaultEnding | None:
-        """Return why a fault is no longer reported. None: nothing has shown yet that it is over."""
+        """Return why a fault is no longer reported, or None if there is no evidence yet that it is over."""
         state = self._store.states.get(subject.node)
         if subject.operation or subject.id == RESTARTED:
             return FaultEnding.NEEDS_NO_MESSAGE
@@ -333,9 +337,10 @@ class AlertScheduler:
 def _restarts_in_outages(
     faults: Mapping[AlertSubject, Fault], open_alerts: Mapping[AlertSubject, _LastAlert]
 ) -> dict[AlertSubject, Fault]:
-    """Return the restarts that the end of an outage will report, so that a power cut sends no further message.
+    """Return the unclean restarts to report in the message that resolves their outage, so that a power cut causes no
+    extra message.
 
-    The end of an outage that keeps returning is only sent after hours, which is too late.
+    Recurring outages are excluded, because they are reported as resolved only after hours, which is too late.
     """
     outages = {
         each.node: each for each, last in open_alerts.items() if each.id in _MACHINE_DOWN_FINDINGS and not last.relapses
@@ -349,7 +354,7 @@ def _restarts_in_outages(
 
 
 def _listed_since(since: Mapping[AlertSubject, float], subjects: list[AlertSubject]) -> dict[AlertSubject, float]:
-    """Return since when each of these subjects has been listed without a break."""
+    """Map each of `subjects` to the monotonic time at which it appeared: its value in `since`, or now if it is new."""
     now = time.monotonic()
     return {subject: since.get(subject, now) for subject in subjects}
 

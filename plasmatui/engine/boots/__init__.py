@@ -1,4 +1,4 @@
-"""Track running boots: lines and signals from logs and consoles, in order, per node."""
+"""Tracks each node's boot, from the signals in the boot servers' logs and on the serial consoles."""
 
 
 def __getattr__(name: str) -> object:

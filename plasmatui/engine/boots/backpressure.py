@@ -7,10 +7,10 @@ import contextlib
 
 
 class Backpressure:
-    """Bound on signals that wait for the journal.
+    """Pauses the log sources while too many signals wait to be written to the journal.
 
     Attributes:
-        has_room: set while below the bound; sources wait for it before they read on.
+        has_room: set while fewer than `max_waiting` signals wait. Sources wait for it before they read more.
     """
 
     def __init__(self, max_waiting: int) -> None:
@@ -20,18 +20,18 @@ class Backpressure:
         self._full = asyncio.Event()
 
     def set_waiting_count(self, waiting: int) -> None:
-        """Set the number of signals that wait now."""
+        """Report how many signals wait for the journal. Pause the sources if that reaches the limit."""
         if waiting >= self._max_waiting:
             self.has_room.clear()
             self._full.set()
 
     def reset(self) -> None:
-        """Reset after the journal took all waiting signals."""
+        """Resume the sources, after all waiting signals were passed to the journal."""
         self._full.clear()
         self.has_room.set()
 
     async def wait_until_full(self, timeout: float) -> None:
-        """Wait until the bound is reached, at most `timeout` seconds."""
+        """Wait until the number of waiting signals reaches the limit, for at most `timeout` seconds."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout):
                 await self._full.wait()

@@ -46,7 +46,7 @@ MIN_EVALUATION_INTERVAL = 0.1
 """Shortest time in seconds between two evaluations of the nodes with new signals. It grows when evaluation is slow."""
 
 TIME_SLICE = 0.004
-"""Seconds of work after which the event loop gets a turn."""
+"""Seconds of work after which the tracker yields to the event loop."""
 
 CPU_SHARE_DIVISOR = 8
 """Evaluation takes at most 1/`CPU_SHARE_DIVISOR` of the time, so that the engine can still read a flood of log lines.
@@ -125,20 +125,21 @@ class BootTracker:
         return None if state is None else state.facts.identity("ssh")
 
     def use_site_findings(self, own: tuple[Entry, ...]) -> None:
-        """Use a site's own findings from now on."""
+        """Match output against the site's custom finding rules in `own` from now on, in addition to the shipped
+        rules."""
         self._site_rules = Rulebook(own) if own else None
 
     # --- life -----------------------------------------------------------------------------------------------------
 
     async def start(self, recalled: Recalled) -> None:
-        """Restore state from the journal."""
+        """Restore the state from the journal, and start evaluating signals in the background."""
         self.stage_durations.restore(recalled.durations, recalled.boots.values())
         await self._replay_stored_signals(recalled)
         self._signal_ordering.start()
         self._task = asyncio.create_task(self._evaluate_forever(), name="boot watch")
 
     async def replace_nodes(self, nodes: Iterable[Node]) -> None:
-        """Replace the list of nodes. The boots of those that stay do not change."""
+        """Replace the list of nodes. Nodes that remain keep their boots."""
         nodes = tuple(nodes)
         names = {node.name for node in nodes}
         await self._signal_ordering.drain()
@@ -166,7 +167,8 @@ class BootTracker:
         self._wake.set()
 
     async def close(self, positions: dict[str, bytes]) -> None:
-        """Store the current state for the next engine process."""
+        """Stop tracking, and write the current state and the log `positions` to the journal for the next engine
+        process."""
         if self._task is not None:
             self._task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
@@ -196,7 +198,8 @@ class BootTracker:
     # --- in -------------------------------------------------------------------------------------------------------
 
     def feed(self, signal: Signal, received_at: float) -> str:
-        """Queue a signal received at Unix seconds `received_at`. Return its node as far as known now, "" if unknown."""
+        """Queue a signal that was received at the Unix time `received_at`. Return the node that it probably belongs to,
+        or "" if unknown."""
         self._signal_ordering.push(signal, received_at)
         if signal.kind is SignalKind.HOST_KEY and not self.host_key_fingerprints(signal.node):
             # Store it now: unlike a log, a console cannot be read again after a crash.
@@ -206,7 +209,7 @@ class BootTracker:
         return self.line_owners.node_of(signal)
 
     def _on_event_log_record(self, boot: BootTimeline, signal: Signal) -> None:
-        """Add a record of the BMC's event log, unless its boot was ended while the log was read."""
+        """Queue a signal from the BMC's event log, unless `boot` ended while the log was being read."""
         state = self._store.states.get(boot.node)
         if (
             state is not None
@@ -216,7 +219,8 @@ class BootTracker:
             self.feed(signal, time.time())
 
     def _process_signal(self, signal: Signal, received_at: float, is_saved: bool) -> None:
-        """Process a signal in its final order."""
+        """Add a signal to its node's boot once `SignalOrdering` has released it. Queue it for the journal unless
+        `is_saved`."""
         node, new = self._correlate_signal(signal, received_at)
         self.on_signal(node, signal, received_at)
         self._dhcp_offers.hear(signal, received_at)
@@ -239,7 +243,7 @@ class BootTracker:
         return (node if known else ""), bool(changed)
 
     def on_event(self, before: NodeState, event: Event) -> None:
-        """Add an action by us or by the BMC to the boot of its node."""
+        """Update a node's boot from a store event, such as a power change, a boot override or an SSH login."""
         node, payload, timestamp = event.node, event.payload, event.wall
         shown = self._current_boot_number(node)
         match payload:
@@ -332,8 +336,8 @@ class BootTracker:
         self.feed(signal, time.time())
 
     def record_power_cycle(self, node: str, text: str) -> None:
-        """Record that a power cycle ended the node's boot: polls may miss the "off", and logs alone would continue the
-        boot before."""
+        """Record that a power cycle ended the node's boot. Polls may miss the "off" state, and the logs alone would be
+        read as part of the previous boot."""
         self._power_events.record_power_off(node, self._current_boot_number(node))
         self.on_power_off(node)
         if node in self._published_boots:
@@ -343,12 +347,12 @@ class BootTracker:
         self._mark_dirty(node)
 
     def new_boot_id(self, node: str, last_read: float | None = None) -> None:
-        """Record that a boot id which differs from the last one was read over SSH. It begins a new boot, unless one
-        has begun since the last id was read.
+        """Record that a changed kernel boot id was read over SSH. This begins a new boot, unless a boot has already
+        begun since the previous id was read.
 
         Args:
-            last_read: Unix seconds at which the last id was last read. Without it, a boot counts as begun since then
-                if this was not yet called for it and it has not ended.
+            last_read: the Unix time at which the previous id was last read. If None, the current boot counts as new
+                if it has not ended and this method was not yet called for it.
         """
         now = time.time()
         evidence = Evidence("ssh", 0, "the system answers with a new boot id")
@@ -370,8 +374,8 @@ class BootTracker:
         )
 
     def netboot_bytes(self, node: str) -> int:
-        """Return the bytes that a network boot of the node's profile transfers: the largest known value, 0 if
-        unknown."""
+        """Return the size in bytes of the kernel and initrd that nodes with this node's profile download: the largest
+        size seen, or 0 if unknown."""
         profile = self.stage_durations.profile_by_node.get(node, "")
         alike = (
             boot
@@ -441,8 +445,8 @@ class BootTracker:
             )
 
     def _publish_boot(self, node: str, *, quietly: bool = False) -> None:
-        """Publish the node's boot if it changed. `quietly`: without events, since the previous engine process has
-        already sent them."""
+        """Rebuild the node's boot timeline, and publish it if it changed. With `quietly`, emit no events, because the
+        previous engine process has already sent them."""
         now = time.time()
         boot = self._correlator.timeline(node, now)
         base = self._boot_number_offset.setdefault(node, 0)
@@ -474,7 +478,7 @@ class BootTracker:
         self._findings.update(boot)  # after the stage, so that the last event of a stopped boot is the reason
 
     def _current_stage_of(self, boot: BootTimeline) -> StageState | None:
-        """Return the stage that failed or runs, else the last finished one."""
+        """Return the boot's last failed stage, or else its latest stage. Return None if there is no stage to show."""
         # Old logs may end with the installer from which a node got the system that the engine has found it with.
         if not boot.stages or (boot.outcome == "installer-up" and (boot.begin or 0.0) < self.adopted_at(boot.node)):
             return None
@@ -503,7 +507,8 @@ class BootTracker:
         )
 
     def _schedule_recheck(self, node: str, boot: BootTimeline, former: BootTimeline | None, now: float) -> None:
-        """Re-evaluate a running boot without new signals, at growing intervals."""
+        """Schedule the next evaluation of a running boot even if no signal arrives. The interval grows while the boot
+        makes no progress."""
         awaits_finding = boot.dead_end and not boot.findings  # a prompt gets one only after it has stood a while
         if boot.outcome != "running" and not awaits_finding:
             self._recheck_schedule.pop(node, None)
@@ -530,8 +535,8 @@ def _has_passed_network_error(boot: BootTimeline) -> bool:
 
 
 def _has_continued_to_disk(state: NodeState, system: SystemFacts) -> bool:
-    """Whether a login ends a boot whose last sign is a network attempt. Without a console, and without an earlier boot
-    id to compare with, nothing else does."""
+    """Whether this SSH login shows that the node booted from disk after its last observed step, a network boot attempt.
+    Without a console or an earlier boot id, nothing else would end that boot."""
     last = state.facts.system
     has_new_boot_id = last is not None and last.boot_id != system.boot_id
     if has_new_boot_id or system.kind is SystemKind.INSTALLER or state.stage is None:
@@ -540,14 +545,16 @@ def _has_continued_to_disk(state: NodeState, system: SystemFacts) -> bool:
 
 
 def _has_left_installer(state: NodeState, system: SystemFacts) -> bool:
-    """Whether a login shows that a node has booted its disk again, unseen. An operation reports its boots itself."""
+    """Whether this SSH login shows that a node in the rescue installer has booted from disk unobserved. False during an
+    operation, which reports its boots itself."""
     last = state.facts.system
     has_booted = system.kind is not SystemKind.INSTALLER and (last is None or last.boot_id != system.boot_id)
     return has_booted and state.in_rescue and not state.expected.is_changing
 
 
 def _is_still_running(state: NodeState, system: SystemFacts) -> bool:
-    """Whether a login shows that a boot has not stopped, whatever its console has printed."""
+    """Whether this SSH login shows that the system is running, although its console output made the boot count as
+    stopped."""
     last = state.facts.system
     has_new_boot_id = last is not None and last.boot_id != system.boot_id
     if has_new_boot_id or system.kind is SystemKind.INSTALLER or state.power.value is Power.OFF:
@@ -556,7 +563,8 @@ def _is_still_running(state: NodeState, system: SystemFacts) -> bool:
 
 
 def _has_booted_unseen(state: NodeState) -> bool:
-    """Whether a new health ends the node's boot, because no console will. It must not come from the node's absence."""
+    """Whether a health report proves that the node's running boot has completed, because no console output will show
+    it. False if the report may only reflect that the node is unreachable."""
     if state.stage is None or state.stage.outcome != "running" or state.operation:
         return False
     unseen = state.lifecycle is Lifecycle.ACTIVE and state.console.status is not ConsoleStatus.OPEN

@@ -1,4 +1,4 @@
-"""Boot watch: connects log sources and consoles with the boots they describe. Contains no logic of its own."""
+"""Connects the log sources and the consoles to the boot tracker. Contains no logic of its own."""
 
 from __future__ import annotations
 
@@ -18,11 +18,12 @@ from plasmatui.watch.console.own_findings import read_own_findings
 from plasmatui.watch.lines.store import LineStore
 
 JOURNAL_WRITE_INTERVAL = 0.5
-"""Seconds between two writes of signals and positions to the journal. After a crash, this much is read again."""
+"""Seconds between two writes of signals and log positions to the journal. After a crash, the lines of the last interval
+are read again."""
 
 
 class BootWatchHub:
-    """Boot watch for all nodes of an inventory.
+    """Owns the log feeds, the console feeds and the boot tracker for all nodes of an inventory.
 
     Attributes:
         inventory: the current inventory.
@@ -57,7 +58,8 @@ class BootWatchHub:
         self._task = asyncio.create_task(self._write_periodically(), name="boot watch journal")
 
     def restore_console_lines(self, recordings: Recordings) -> None:
-        """Restore console lines. Call it after the recordings were found and before new bytes are recorded."""
+        """Start restoring earlier console lines from `recordings`. Call this after the recordings are loaded and before
+        new output is recorded."""
         self._console_feeds.start_restoring_lines(self.inventory.with_console, recordings)
 
     async def apply_inventory(self, inventory: Inventory) -> None:

@@ -24,13 +24,12 @@ CONSOLE_SOURCE_PREFIX = "console "
 """Prefix of a source name that is a node's console."""
 
 MAX_RESTORED_BYTES = 4 << 20
-"""Bytes restored at engine start: for all consoles together, and for one."""
+"""Most bytes of console output that are restored at engine start, for all consoles together."""
 MAX_RESTORED_BYTES_PER_NODE = 64 << 10
 
 BATCH_DELAY = 0.1
-"""Seconds for which the bytes of busy consoles are collected: many lines at once cost a fraction. It is less than the
-time for which signals are held (`signal_ordering.MIN_HOLD_SECONDS`), so that they still take their place among those of
-logs."""
+"""Seconds for which the output of a busy console is batched, because parsing many lines at once is much cheaper. It is
+less than `signal_ordering.MIN_HOLD_SECONDS`, so that console signals are still sorted correctly among log signals."""
 
 QUIET_CONSOLE_SECONDS = 5.0
 """Seconds without output after which a console's last line is taken as the last that it will print."""
@@ -59,14 +58,14 @@ class _LineCollector:
         self.lines += single_lines(lines)
 
     def on_glance(self, raw: bytes, line: int) -> None:
-        """Ignore it: the line is about to be overwritten."""
+        """Ignore a line that is about to be overwritten."""
 
     def on_pause(self, raw: bytes, line: int) -> None:
-        """Ignore it: the line is not finished."""
+        """Ignore a line that is not finished yet."""
 
 
 class ConsoleFeeds:
-    """Processes console bytes as they arrive."""
+    """Parses the console output of all nodes into lines and boot signals as it arrives."""
 
     def __init__(self, lines: LineStore, boots: BootTracker, on_lines: Callable[[], None]) -> None:
         self._lines = lines
@@ -85,7 +84,8 @@ class ConsoleFeeds:
         self._restore_task: asyncio.Task[None] | None = None
 
     def start_restoring_lines(self, nodes: Iterable[str], recordings: Recordings) -> None:
-        """Restore the recorded console lines of these nodes from before this engine started."""
+        """Start a background task that restores the console lines that were recorded for `nodes` before this engine
+        started."""
         self._lines_held_for_restore = {node: [] for node in nodes}
         self._restore_task = asyncio.create_task(self._restore_lines(recordings), name="console lines of before")
 
@@ -102,7 +102,8 @@ class ConsoleFeeds:
                 await self._restore_task
 
     def on_data(self, node: str, data: bytes) -> None:
-        """Process bytes that a machine just sent: at once after a pause, else together with those that follow."""
+        """Parse new console output: at once if the console was quiet, else in a batch after at most `BATCH_DELAY`
+        seconds."""
         if (waiting := self._batched_pieces.get(node)) is not None:
             waiting.append((time.time(), data))
         else:
@@ -147,7 +148,7 @@ class ConsoleFeeds:
                 self._store_lines(node, raws, now)
 
     def on_power_off(self, node: str) -> None:
-        """Read what a machine prints next as the start of a boot."""
+        """Parse the node's batched output, and treat its next output as the start of a new boot."""
         self._parse_pieces(node, self._batched_pieces.pop(node, []))
         if (reader := self._readers.get(node)) is not None:
             reader.lost_power()

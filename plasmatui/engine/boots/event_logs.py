@@ -1,4 +1,4 @@
-"""The BMC's event log as evidence for a boot that has stopped or makes no progress."""
+"""Reads the BMC's system event log (SEL) to explain a boot that has stopped or makes no progress."""
 
 from __future__ import annotations
 
@@ -26,15 +26,15 @@ MAX_PARALLEL_READS = 4
 _POSSIBLE_HARDWARE_FINDINGS = frozenset(
     {"stalled", "cause-unknown", "kernel-panic", "kernel-crash", "firmware-crash", "hardware-fault", "boot-loop"}
 )
-"""Findings that broken hardware may be behind."""
+"""Findings that broken hardware may have caused."""
 _WEIGHT_BY_SEVERITY = {"critical": FATAL, "warning": ERROR}
 
 EventLogReader = Callable[[str], Awaitable[Sequence[SelEntry]]]
 
 
 class EventLogs:
-    """Reads a node's event log at most twice in a boot: when it makes no progress, and when it has a finding that
-    broken hardware may be behind.
+    """Reads a node's BMC event log at most twice per boot: when the boot stalls, and when it has a finding that broken
+    hardware may have caused.
 
     Attributes:
         read_sel: returns the event log of a node; None: there are no BMCs.
@@ -49,7 +49,8 @@ class EventLogs:
         self._read_slots = asyncio.Semaphore(MAX_PARALLEL_READS)
 
     def read_if_useful(self, boot: BootTimeline, stalled_seconds: float) -> None:
-        """Read the log if it may explain this boot, which has made no progress for `stalled_seconds` seconds."""
+        """Start reading the BMC's event log in the background if it may explain `boot`, which has made no progress for
+        `stalled_seconds`."""
         found = any(finding.id in _POSSIBLE_HARDWARE_FINDINGS for finding in boot.findings)
         if self.read_sel is None or boot.begin is None or not (found or stalled_seconds > STALL_SECONDS):
             return
@@ -61,6 +62,7 @@ class EventLogs:
             task.add_done_callback(self._tasks.discard)
 
     def reset_signal_count(self, node: str) -> None:
+        """Forget for which of the node's boots the event log was read."""
         self._reads_done.pop(node, None)
 
     async def close(self) -> None:
@@ -79,7 +81,8 @@ class EventLogs:
             self._on_signal(boot, signal)
 
     def _signals_from_records(self, boot: BootTimeline, records: Sequence[SelEntry]) -> Iterator[Signal]:
-        """Yield the warnings and faults of this boot, the earliest of them if there are many."""
+        """Yield a signal for each warning or critical record logged during `boot`: at most `MAX_RECORDS`, the critical
+        and the earliest first."""
         begin, now = (boot.begin or 0.0) - MAX_CLOCK_SKEW, time.time()
         own = [
             r

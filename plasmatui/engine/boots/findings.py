@@ -22,12 +22,12 @@ class BootFindings:
         self._raised_by_node: dict[str, dict[str, Finding]] = {}
 
     def restore(self, boot: BootTimeline) -> None:
-        """Take over what a previous engine process raised."""
+        """Mark the boot's findings as already raised by a previous engine process, without emitting events."""
         self._raised_by_node[boot.node] = {finding.id: finding for finding in boot.findings}
 
     def update(self, boot: BootTimeline) -> None:
-        """Raise what is new, and clear what is gone. If a user switched the machine off, its failed last boot is no
-        problem any more; it stays in the timeline."""
+        """Raise the boot's new findings, and clear the findings that it no longer has. If a user switched the machine
+        off, clear them all; they stay in the timeline."""
         node = boot.node
         former = self._raised_by_node.get(node, {})
         current = {} if self._is_switched_off(node) else {finding.id: finding for finding in boot.findings}
@@ -45,6 +45,7 @@ class BootFindings:
             self.update(boot)
 
     def reset_signal_count(self, node: str) -> None:
+        """Forget which findings were raised for the node."""
         self._raised_by_node.pop(node, None)
 
     def _is_switched_off(self, node: str) -> bool:

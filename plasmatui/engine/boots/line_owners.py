@@ -14,7 +14,7 @@ _TIMESTAMP_TOLERANCE = 1.0  # web servers log whole seconds
 
 
 class LineOwners:
-    """The MACs of all nodes, and the current lease of each address. The identity module has older leases."""
+    """Maps MAC addresses and currently leased IP addresses to nodes. Older leases are looked up in `Identity`."""
 
     def __init__(self, nodes: Iterable[NodeIdentity], identity: Identity) -> None:
         nodes = tuple(nodes)

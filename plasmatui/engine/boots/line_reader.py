@@ -1,4 +1,4 @@
-"""Read a console's signals and lines in one go."""
+"""Extracts both the boot signals and the text lines from console output in a single pass."""
 
 from __future__ import annotations
 
@@ -26,11 +26,13 @@ class LineReader(ConsoleReader):
 
     @property
     def is_timing_downloads(self) -> bool:
-        """Whether the output comes from iPXE. One of its lines has both the beginning and the end of a download."""
+        """Whether iPXE is printing, so that exact arrival times matter: one of its lines holds both the start and the
+        end of a download."""
         return self._phase == Phase.IPXE
 
     def feed_pieces(self, pieces: Sequence[TimedChunk]) -> Sequence[Signal]:
-        """Read pieces in one go. Each signal has the time of the piece that ended its line, or else of the last."""
+        """Parse several chunks at once, and return their signals. Each signal gets the time of the chunk that ended its
+        line, or else of the last chunk."""
         first = self._screen.line
         signals = self.feed(b"".join([data for _, data in pieces]), pieces[-1][0])
         if not signals or len(pieces) == 1:

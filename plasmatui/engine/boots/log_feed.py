@@ -35,14 +35,14 @@ INITIAL_LOOKBACK_SECONDS = 900.0
 """Seconds to read back in a log that was never read before, so that running boots are seen."""
 
 CATCH_UP_SECONDS = 10.0
-"""Seconds after the start of a source in which old lines count as received when they were written."""
+"""Seconds after a source starts during which old lines are dated by their own timestamp instead of their arrival."""
 
 MAX_NORMAL_READ_DELAY = 5.0
 """Normal delay in seconds between writing and reading a line. A larger difference means that a clock is wrong."""
 
 MAX_CLOCK_SKEW = 60.0
-"""Difference in seconds between a line's own time and its arrival from which on clocks or time zones must differ.
-The line is then sorted by arrival."""
+"""Most seconds by which a line's timestamp may differ from its arrival. Beyond that, clocks or time zones must differ,
+and the line is sorted by arrival."""
 
 MAX_RESTORED_BYTES = 512 * 1024
 """Bytes of a log that are read again when the engine starts."""
@@ -50,7 +50,7 @@ MAX_RESTORED_BYTES = 512 * 1024
 RESTORE_BATCH_LINES = 128
 
 MAX_UNRECOGNIZED_LINES = 200
-"""Number of lines without any meaning after which the configured log format is probably wrong."""
+"""Number of unrecognized lines, without a recognized one, after which the configured log format is probably wrong."""
 
 _STATUS_NAMES = {SourceStatus.RUNNING: "running", SourceStatus.FAILED: "failed"}
 
@@ -131,7 +131,8 @@ class LogFeed:
         )
 
     def _format_problem(self) -> str:
-        """Describe the problem of a log whose lines arrive but mean nothing to the parser of its format."""
+        """Return an error message if many lines have arrived and the configured format's parser has recognized none,
+        else an empty string."""
         if self._unrecognized_lines < MAX_UNRECOGNIZED_LINES:
             return ""
         return (
@@ -140,13 +141,14 @@ class LogFeed:
         )
 
     def _count_unrecognized_line(self, text: str) -> None:
-        """Count a line without meaning, unless another daemon wrote it: a source may be a whole syslog."""
+        """Count a line that the parser did not recognize, unless another daemon wrote it. A source may be a whole
+        syslog."""
         program = self._prefix_reader.split(text)[1]
         if not program or (isinstance(self._parser, LineParser) and self._parser.owns(program)):
             self._unrecognized_lines += 1
 
     def checkpoint_position(self) -> bytes:
-        """Return the read position, for the journal."""
+        """Return the encoded read position for the journal, and reset `has_position_changed`."""
         self.has_position_changed = False
         return _encode_position(self.source.position)
 
@@ -216,7 +218,8 @@ class LogFeed:
     def _store_lines(
         self, lines: Sequence[LogLine], arrived: float, timestamps: list[float | None], nodes: list[str]
     ) -> None:
-        """Store lines, without those of our own checks. The store takes runs of consecutive lines."""
+        """Add `lines` to the line store, except those caused by plasmatui's own checks. The store only accepts runs of
+        consecutive lines."""
         probes = [
             index for index, line in enumerate(lines) if not nodes[index] and self._own_requests.matches(line.raw)
         ]
@@ -225,7 +228,8 @@ class LogFeed:
                 self._lines.append(self.name, lines[run], arrived, timestamps[run], nodes[run])
 
     def _process_line(self, line: LogLine, arrived: float) -> tuple[float | None, str]:
-        """Return a line's own time and its node, and pass its signals to the boots."""
+        """Parse a line and feed its signals to the boot tracker. Return the time to sort it by (None: its arrival) and
+        its node."""
         text = decode(line.raw)
         wall, owner = line.wall, ""
         aside = self._last_aside_signal
@@ -252,8 +256,8 @@ class LogFeed:
         return self._sort_time(wall, arrived), owner or self._boots.line_owners.node_by_mac_in(text)
 
     def _sort_time(self, timestamp: float | None, arrived: float) -> float | None:
-        """Return the time to sort a line by: its own time, or None (arrival) if that is implausible or only has
-        whole seconds."""
+        """Return the time to sort a line by: its `timestamp`, or None to sort by arrival if the timestamp is
+        implausible or less precise than the arrival."""
         if timestamp is None or (timestamp.is_integer() and 0 <= arrived - timestamp < 1):
             return None
         early = arrived - self._started_at > CATCH_UP_SECONDS and arrived - timestamp > MAX_CLOCK_SKEW
@@ -272,16 +276,17 @@ class LogFeed:
             return ()
 
     def _repeats_previous_signal(self, signal: Signal) -> bool:
-        """Return whether the previous line said the same about a running system, which may fetch thousands of files
-        at once."""
+        """Remember `signal`, and return whether it only repeats the previous request of a running system: same address,
+        same time. Such a system may fetch thousands of files at once."""
         before, self._last_aside_signal = self._last_aside_signal, signal if is_aside(signal) else None
         if before is None or self._last_aside_signal is None:
             return False
         return before.ip == signal.ip and before.wall == signal.wall
 
     def _received_at(self, signal: Signal, arrived: float) -> float:
-        """Return the time at which a signal counts as received: when its line was written if that was a moment ago
-        or the source is catching up, else its arrival, since clocks may differ. Many logs only have whole seconds."""
+        """Return the time at which a signal counts as received. That is its line's timestamp if the line is fresh or
+        the source is catching up, else `arrived`, since clocks may differ. A whole-second timestamp counts as the end
+        of that second."""
         wall = signal.wall
         window = math.inf if arrived - self._started_at < CATCH_UP_SECONDS else MAX_NORMAL_READ_DELAY
         received_at = arrived

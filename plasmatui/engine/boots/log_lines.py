@@ -1,4 +1,5 @@
-"""Convert stored lines for clients, and client filters for the store."""
+"""Converts stored log lines to the format that clients receive, and a client's log filter to the line store's
+filter."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from plasmatui.engine.boots.log_feed import LogFeed
 
 SEARCH_TIMEOUT: Final = 20.0
-"""Time limit of a search in seconds. The answer then says how far it came."""
+"""Time limit of a search in seconds. After a timeout, a note in the result says how far the search got."""
 MAX_RESULT_LINES: Final = 10_000
 _LINES_PER_DEADLINE_CHECK: Final = 1000
 
@@ -33,7 +33,8 @@ SearchResult = tuple[list[tuple[float, str]], str]
 async def search_old_lines(
     feeds: tuple[LogFeed, ...], lines: LineStore, wanted: LogFilter, limit: int
 ) -> tuple[tuple[LogLine, ...], tuple[str, ...]]:
-    """Return the last `limit` lines that match `wanted` and are older than those in `lines`, and notes.
+    """Search the log files for the last `limit` lines that match `wanted` and are older than those in `lines`. Return
+    them, with notes on anything that was not searched.
 
     Raises:
         ProblemError: "refused", a pattern is invalid.

@@ -9,8 +9,8 @@ from plasmatui.inventory.inventory import LogSource
 
 
 class OwnRequests:
-    """Matches the log lines of our own requests. Access logs name our user agent. TFTP servers and nginx's error log
-    name only the client: a machine never boots with an address of this host."""
+    """Matches the log lines caused by plasmatui's own requests: by user agent in access logs, and by client address in
+    TFTP logs and nginx's error log. A machine never boots with an address of this host."""
 
     def __init__(self, entry: LogSource) -> None:
         own = "|".join(re.escape(each) for each in ("127.0.0.1", *(str(card.address.ip) for card in cards())))

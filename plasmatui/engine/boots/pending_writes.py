@@ -1,4 +1,4 @@
-"""What the journal does not have yet: signals, boots and durations."""
+"""Buffers the signals, boots and stage durations that are not written to the journal yet."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class PendingWrites:
     """Buffers signals, boots and durations until they are written to the journal.
 
     Attributes:
-        backpressure: whether more signals may come.
+        backpressure: pauses the log sources while too many signals are buffered.
     """
 
     def __init__(self, journal: BootJournal) -> None:
@@ -31,7 +31,8 @@ class PendingWrites:
         self._signal_counts: dict[str, int] = {}  # signals stored of each node's running boot
 
     def add_signal(self, node: str, received_at: float, signal: Signal) -> None:
-        """Add a signal, unless its boot has too many already. Suspicious lines leave room for the others."""
+        """Buffer a signal, unless its boot has reached `MAX_SIGNALS_PER_BOOT`. Signals of kind `SUSPECT` are dropped at
+        half that limit, to leave room for the others."""
         if self._signal_counts.get(node, 0) < (
             MAX_SIGNALS_PER_BOOT // 2 if signal.kind is SignalKind.SUSPECT else MAX_SIGNALS_PER_BOOT
         ):
@@ -50,7 +51,7 @@ class PendingWrites:
         self._durations += found
 
     def reset_signal_count(self, node: str) -> None:
-        """Count the node's signals anew, for its next boot."""
+        """Reset the count of the node's stored signals, for its next boot."""
         self._signal_counts.pop(node, None)
 
     def boots_of(self, node: str) -> dict[int, BootTimeline]:
@@ -58,7 +59,8 @@ class PendingWrites:
         return {number: boot for (name, number), boot in self._boots.items() if name == node}
 
     def write(self, positions: dict[str, bytes] | None, boot_number_of: Callable[[str], int]) -> None:
-        """Pass everything to the journal, together with the log positions that it was read at.
+        """Write the buffered records to the journal and clear the buffer. `positions` are the log positions up to which
+        they were read.
 
         Args:
             boot_number_of: returns the number of a node's current boot.

@@ -1,4 +1,4 @@
-"""Power-on commands of our operations, as the beginning of a boot."""
+"""Starts a node's boot timeline when an operation sends it a power-on command."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ class PowerCommands:
         self._last_operation_by_node: dict[str, int] = {}  # the last operation checked for powering on a node
 
     def on_row(self, record: OperationRecord, row: NodeRecord) -> None:
-        """Mark a node as powering on once one of our operations sends it the command. One that is refused before that
-        begins no boot."""
+        """Mark a node as powering on once a power operation has sent it the command, and record if that then fails. An
+        operation that is refused before sending begins no boot."""
         order = record.order
         if not isinstance(order, PowerOrder) or order.action in (PowerAction.OFF, PowerAction.SOFT):
             return  # other operations switch power too; the BMC reports it

@@ -26,7 +26,7 @@ PRE_BOOT_STAGES = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
 
 @dataclass
 class _PreBootEvents:
-    """Events before a boot.
+    """The boot override and the power-on that precede a boot's first signal.
 
     `previous_boot_number` is the number of the boot shown when they began. `was_commanded`: we commanded the boot, so
     it has no earlier signals. `is_still_running`: the machine still runs, and its current boot stays visible.
@@ -46,7 +46,7 @@ class _PreBootEvents:
 
 
 class PowerEvents:
-    """Joins the events before a boot with the boot that follows."""
+    """Attaches boot overrides and power-on events to the boot that follows them."""
 
     def __init__(self) -> None:
         self._unattached_events: dict[str, _PreBootEvents] = {}
@@ -56,8 +56,8 @@ class PowerEvents:
     def record_boot_override(
         self, node: str, timestamp: float, evidence: Evidence, shown: int, *, failed: bool
     ) -> None:
-        """Record that a boot device was set and read back. `failed`: the BMC reports another device. `shown`: number
-        of the last boot."""
+        """Record that a boot device was set and read back. `failed` means that the BMC reported another device. `shown`
+        is the number of the node's latest boot."""
         prelude = _PreBootEvents(self._last_boot_with_signals(node, shown))
         end = None if failed else timestamp
         prelude.override_span = StageSpan(
@@ -68,8 +68,8 @@ class PowerEvents:
     def record_power_on(
         self, node: str, timestamp: float, evidence: Evidence, shown: int, *, on: bool, runs: bool = False
     ) -> None:
-        """Record that the machine is being powered on, or (`on`) has power. `runs`: it is on and will be powered off
-        first."""
+        """Record that a power-on was commanded, or, with `on`, that the machine now has power. `runs` means that it is
+        still on and will be powered off first."""
         joined = self._attached_events.get(node)
         prelude, shown = self._unattached_events.get(node), self._last_boot_with_signals(node, shown)
         if prelude is not None and prelude.is_switched_off_again:
@@ -95,7 +95,7 @@ class PowerEvents:
             prelude.power_on_span = StageSpan(Stage.POWERING_ON, timestamp, timestamp, "done", (evidence,))
 
     def record_post_progress(self, node: str, evidence: Evidence, shown: int) -> None:
-        """Add a step of the self-test to the power-on of the boot that is shown. It shows where a machine without a
+        """Add a POST progress report to the power-on stage of boot number `shown`. It shows where a machine without a
         console hangs."""
         number, joined = self._attached_events.get(node, (0, None))
         prelude = self._unattached_events.get(node) or (joined if number == shown else None)
@@ -114,8 +114,8 @@ class PowerEvents:
             waiting.is_switched_off_again = waiting.power_on_span is not None and not _is_running(waiting.power_on_span)
 
     def _last_boot_with_signals(self, node: str, shown: int) -> int:
-        """Return the number of the last boot that is more than a power-on. The next boot takes over the number of one
-        that sent no signal."""
+        """Return the number of the node's last boot that has sent a signal. A boot that was only a power-on passes its
+        number on to the next boot."""
         waiting = self._unattached_events.get(node)
         return (
             min(shown, waiting.previous_boot_number)
@@ -137,7 +137,8 @@ class PowerEvents:
         prelude.is_still_running = False
 
     def restore(self, boot: BootTimeline) -> bool:
-        """Restore what a previous engine process stored of a node's last boot. Return whether that is all there was."""
+        """Restore the boot override and power-on of a boot that a previous engine process stored. Return whether the
+        boot consists of only these stages."""
         found = {span.stage: span for span in boot.stages if span.stage in PRE_BOOT_STAGES}
         if not found:
             return False
@@ -152,18 +153,19 @@ class PowerEvents:
         return alone
 
     def reset_signal_count(self, node: str) -> None:
+        """Forget all events of the node."""
         self._unattached_events.pop(node, None)
         self._attached_events.pop(node, None)
         self._last_ended_boot.pop(node, None)
 
     def merge_into_ended_boot(self, node: str, boot: BootTimeline) -> BootTimeline:
-        """Return a finished boot together with the events before it."""
+        """Return a finished `boot` with its boot override and power-on stages prepended."""
         number, prelude = self._attached_events.get(node, (0, None))
         return _prepend_events(boot, prelude) if prelude is not None and number == boot.number else boot
 
     def merge_into_current_boot(self, node: str, boot: BootTimeline | None) -> BootTimeline | None:
-        """Return a boot together with the events before it, or a boot with only these events if there is no signal
-        yet."""
+        """Return `boot` with its boot override and power-on stages prepended. If the new boot has sent no signal yet,
+        return a boot with only these stages."""
         waiting = self._unattached_events.get(node)
         if waiting is not None:
             if boot is not None and _belongs_to_boot(waiting, boot, self._last_ended_boot.get(node, 0)):

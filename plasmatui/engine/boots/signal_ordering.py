@@ -23,7 +23,7 @@ MAX_HELD_SIGNALS = 20_000
 """Most signals held at once. Above this the oldest are released early."""
 
 TIME_SLICE = 0.004
-"""Seconds of work after which the event loop gets a turn."""
+"""Seconds of work after which releasing yields to the event loop."""
 
 _RANK_BY_SERVER = {"dhcp": 0, "tftp": 1, "http": 2}
 """Order of server lines within the same second: the server that is used first in a boot comes first."""
@@ -33,7 +33,8 @@ HeldSignal = tuple[float, int, int, Signal]
 
 
 class SignalOrdering:
-    """Passes signals to `on_release` in order. Between `start` and `close` it does so by itself."""
+    """Holds signals briefly, and passes them to `on_release` in time order. A background task does this between `start`
+    and `close`."""
 
     def __init__(self, on_release: Callable[[Signal, float, bool], None]) -> None:
         self._on_release = on_release
@@ -66,8 +67,8 @@ class SignalOrdering:
         self._wake.set()
 
     def take_unsaved(self) -> Iterator[tuple[float, Signal]]:
-        """Return held signals that were not returned before. When they are released, the callback gets a flag for
-        this."""
+        """Yield the held signals that are not saved yet, with their arrival times, and mark them as saved. `on_release`
+        later gets that mark as its last argument."""
         new = sorted(held for held in self._heap if held[2] > self._last_saved_number)
         self._last_saved_number = self._last_pushed_number
         for heard, _, _, signal in new:
@@ -78,7 +79,8 @@ class SignalOrdering:
         await self._release_up_to(math.inf)
 
     async def _release_up_to(self, cutoff: float) -> None:
-        """Release signals received up to a time, in slices."""
+        """Release the signals received up to the Unix time `cutoff`, and yield to the event loop every `TIME_SLICE`
+        seconds."""
         begun = time.perf_counter()
         while self._heap and self._heap[0][0] <= cutoff:
             self._release_oldest()

@@ -11,7 +11,7 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Stage
 
 MIN_SAMPLES = 3
-"""Fewest durations needed for a typical time."""
+"""Number of samples needed before a stage has a typical duration."""
 
 SUCCESSFUL_OUTCOMES = ("installer-up", "healthy")
 
@@ -24,7 +24,8 @@ _COMMON_STAGES = frozenset((Stage.OVERRIDE_SET, Stage.POWERING_ON, Stage.FIRMWAR
 
 
 class StageDurations:
-    """Collects durations. `profile_by_node` holds the profile of each node."""
+    """Collects how long boot stages take, to estimate typical durations per profile. `profile_by_node` holds the
+    profile of each node."""
 
     def __init__(self) -> None:
         self.profile_by_node: dict[str, str] = {}
@@ -42,8 +43,8 @@ class StageDurations:
             self._record_whole_boot(boot)
 
     def typical_boot_seconds(self, boot: BootTimeline) -> float | None:
-        """Return the typical seconds of a whole boot on such machines, separately for disk and network boots. None if
-        unknown or if there is no boot."""
+        """Return the median seconds of a whole boot of the same kind (disk or network) on nodes with the same profile.
+        Return None without samples, or while the kind is unclear."""
         profile = self.profile_by_node.get(boot.node, "")
         stages = {span.stage for span in boot.stages}
         known = [outcome for outcome in SUCCESSFUL_OUTCOMES if (profile, outcome) in self._whole_boot_samples]
@@ -88,7 +89,8 @@ class StageDurations:
         return usual
 
     def record_boot(self, boot: BootTimeline) -> list[Duration]:
-        """Add the durations of a successful boot. Each stage of a boot counts once."""
+        """Record the stage durations of a successful boot, and return the new ones. Each stage of a boot counts
+        once."""
         if boot.outcome not in SUCCESSFUL_OUTCOMES:
             return []
         self._record_whole_boot(boot)

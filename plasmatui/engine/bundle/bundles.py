@@ -92,7 +92,8 @@ class BundleStepOutput(msgspec.Struct, frozen=True):
 
 
 class BundleContent(msgspec.Struct, frozen=True):
-    """Contents of a bundle. `left_out`: what is missing, in words. `programs`: their versions."""
+    """The contents of a bundle. `left_out` describes the omitted parts. `programs` maps external programs to their
+    versions."""
 
     nodes: tuple[Node, ...]
     logs: tuple[BundleLog, ...]

@@ -30,7 +30,7 @@ _GET_DEVICE_ID_REQUEST: Final = traced.ipmi("", 0x06, 0x01, b"").request
 _OWN_NIX_CALL_RE: Final = re.compile(
     r"(?:\S*/)?nix --extra-experimental-features 'nix-command flakes' (?:build|copy|eval) "
 )
-"""How stored traces begin our own calls of nix. None of them runs a program of the user."""
+"""Matches the start of plasmatui's own nix commands in a stored trace. None of them runs a program of the user."""
 
 BmcQuery = Callable[[str, str], Awaitable[wire.NodeAnswer]]
 
@@ -58,7 +58,8 @@ def with_stored_diagnostics(
     known_since: float,
     recent: Iterable[Exchange] = (),
 ) -> BundleContent:
-    """Add versions, stack traces, the stored exchanges, and the `recent` ones of a running engine. Blocks."""
+    """Return `content` with program versions, stack traces and traced exchanges added: the stored ones, and the
+    `recent` ones of a running engine. Blocks."""
     nodes = {"", *(node.name for node in content.nodes)}
     found = [each for each in files.read(paths.state / files.TRACE_FILE) if each.node in nodes]
     steps = (
@@ -108,7 +109,8 @@ async def _describe_bmc(node: str, keeper: RecentExchanges, query: BmcQuery) -> 
 
 
 def _parse_ipmi_device_id(records: list[Record]) -> dict[str, str]:
-    """Decode the last answer to Get Device ID (IPMI 2.0, table 20-2). It is there even if the FRU is too slow."""
+    """Return firmware version, manufacturer and product from the last Get Device ID response in `records` (IPMI 2.0,
+    table 20-2). That response exists even if reading the FRU timed out."""
     for record in reversed(records):
         if record.request == _GET_DEVICE_ID_REQUEST and len(data := record.output) >= 11:
             return {

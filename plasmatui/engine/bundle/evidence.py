@@ -42,7 +42,7 @@ LEAD_TIME_SECONDS = 60.0
 """Seconds before an operation that its bundle also covers."""
 
 MAX_LOG_LINES = 200_000
-"""Most lines of one log. Here and below, the newest are kept."""
+"""Most lines of one log in a bundle. This limit and the following ones keep the newest entries."""
 MAX_CONSOLE_BYTES = 8 * 1024 * 1024
 MAX_EVENTS = 5000
 MAX_BOOTS = 20
@@ -118,8 +118,9 @@ class EvidenceCollector:
 async def collect_operations(
     journal: Journal, nodes: tuple[str, ...], since: float, known_since: float
 ) -> tuple[OperationRecord, ...]:
-    """Return the operations that involve the nodes, without their parts for other nodes. See `RecentExchanges` for
-    `known_since`."""
+    """Return the operations on `nodes` since the Unix time `since`, without other nodes' records and without the output
+    of the user's commands. Operations that began before `known_since` also lose their command arguments (see
+    `RecentExchanges`)."""
     found = []
     for record in await journal.operations(MAX_OPERATIONS, nodes=frozenset(nodes)):
         register_private_arguments(record)  # later errors and events may name an older operation
@@ -132,7 +133,7 @@ async def collect_operations(
 
 
 def describe_withheld_parts(operations: tuple[OperationRecord, ...], known_since: float) -> tuple[str, ...]:
-    """Name the gaps in these operations and their logs, for `left_out`."""
+    """Describe which output and command arguments of `operations` are withheld, for the bundle's `left_out` list."""
     gaps = []
     with_own = [each.number for each in operations if any(user_command_steps(each, row) for row in each.nodes)]
     if with_own:
@@ -167,8 +168,8 @@ async def collect_step_outputs(
 async def _collect_log(
     feed: LogFeed, nodes: Iterable[str], since: float, hub: BootWatchHub, left_out: list[str]
 ) -> BundleLog:
-    """Return the lines that belong to these nodes or to no node. Lines of other nodes are private to them. Add to
-    `left_out` what is missing."""
+    """Return the feed's lines that belong to `nodes` or to no node; other nodes' lines stay private. Append a note to
+    `left_out` if older lines are missing."""
     wanted = LineFilter(sources=frozenset((feed.name,)), nodes=frozenset((*nodes, "")), since=since, until=math.inf)
     lines: list[bytes] = []  # the newest first
     older, before = 0, hub.lines.next_seq
@@ -186,7 +187,8 @@ async def _collect_log(
 
 
 def _original_line(line: StoredLine, *, journal: bool) -> bytes:
-    """Return a line as it was written. The systemd journal stores the time separately, so it is put in front."""
+    """Return a log line's original bytes. With `journal`, prepend a timestamp and a host name, because the systemd
+    journal stores the time separately."""
     if not journal:
         return line.raw
     stamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(line.wall)) + f".{int(line.wall % 1 * 1e6):06d}+00:00"  # noqa: TID251 - the format of bundles

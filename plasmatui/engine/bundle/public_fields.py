@@ -50,18 +50,18 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
     system.InputChange: "name",
     system.Pin: "revision",
 }
-"""Texts of our own, names and paths. Where they quote a command of the user, `private.withhold` finds it. An
-operation's `passphrase` only names a variable or a file."""
+"""The text fields that a bundle may include, by struct: plasmatui's own messages, names and paths. `private.withhold`
+removes any user command that they quote. An operation's `passphrase` only names a variable or a file."""
 
 _WITHHELD_FIELDS: Final[Mapping[type, str]] = {
     operation.RebootOrder: "run",
     operation.StepRecord: "value",  # whatever a step has found on the node
 }
-"""Fields whose keys were released, and whose values must not leave the site."""
+"""Fields whose values must not leave the site. Their keys stay in the JSON, because released versions have them."""
 
 
 def public_json(value: object) -> object:
-    """Return a record as the types of JSON, with only what may leave the site."""
+    """Convert a record to JSON-compatible values, and omit or mask every field that must not leave the site."""
     if isinstance(value, msgspec.Struct):
         return _struct_to_public_json(value)
     if isinstance(value, Mapping):

@@ -15,7 +15,7 @@ from plasmatui.inventory.masked import unnamed_secrets
 from plasmatui.inventory.secrets import SecretError, secrets_in
 
 MIN_WRAPPED_SECRET_BYTES = 8
-"""Shortest secret in bytes that is also found when a terminal's right margin split it."""
+"""Minimum length in bytes of a secret that is also found when a terminal has wrapped it across lines."""
 
 _SECRET_NAME_PATTERN = (
     rb"(?:password|passwd|passphrase|passcode|secret|token|api[_-]?key|access[_-]?key|private[_-]?key|credentials?"
@@ -45,7 +45,8 @@ _PREFILTER_SUBSTRINGS = tuple(
     b"pass pwd secret token key cred signature psk bearer auth cookie :// sig= code= session= sid= jwt= pw= ?p= &p= ;p="
     b" ghp_ gho_ ghu_ ghs_ ghr_ glpat- xox akia asia eyj $1$ $5$ $6$ $7$ $y$ $gy$ $2a$ $2b$ $2x$ $2y$ $argon2".split()
 )
-"""Every line that a pattern matches contains one of these in lower case. This quick check skips most lines."""
+"""Lower-case substrings for a quick check that skips most lines. Every line that matches `_SECRET_PATTERNS` contains
+one of them."""
 
 _PRIVATE_KEY_BEGIN_RE = re.compile(rb"(-----BEGIN [A-Z ]*PRIVATE KEY-----)(.*)")
 _PRIVATE_KEY_MARKER = b"PRIVATE KEY-----"
@@ -89,8 +90,8 @@ class Redactor:
         return self.redact_bytes(text.encode("utf-8", "surrogateescape")).decode("utf-8", "replace")
 
     def redact_nested(self, value: object) -> object:
-        """Remove secrets from all strings of a value before it is written as JSON or YAML. Afterwards they would be
-        escaped."""
+        """Return `value` with the secrets masked in all nested strings. Call this before encoding as JSON or YAML,
+        because escaping would hide a secret from the search."""
         value = msgspec.to_builtins(value)
         if isinstance(value, str):
             return self.redact_text(value)
@@ -102,7 +103,7 @@ class Redactor:
 
 
 def _secret_values(inventory: Inventory | None) -> Iterator[str]:
-    """Return all secrets of the site that can be read here. Unreadable ones were never used."""
+    """Yield the values of the inventory's secrets. Skip unreadable secrets, which cannot have been used either."""
     if inventory is not None:
         yield from unnamed_secrets(inventory)
     for secret in set(secrets_in(inventory)):
@@ -137,7 +138,8 @@ def _line_wrapped_pattern(value: bytes) -> re.Pattern[bytes]:
 
 
 def _short_secret_pattern(value: bytes) -> re.Pattern[bytes]:
-    """Return a pattern for a secret. Digits must not continue, or a short number would match parts of times."""
+    """Return a pattern that matches the secret `value`. A numeric secret only matches a whole number, or it would match
+    parts of timestamps."""
     found = re.escape(value)
     return re.compile(rb"(?<!\d)" + found + rb"(?!\d)" if value.isdigit() else found)
 

@@ -20,11 +20,11 @@ _FRAME_RE: Final = re.compile(r'[ |]+File ".*", line \d+, in \S+')
 _ERROR_TYPE_RE: Final = re.compile(r"(?: +\| )?([\w.]+)(?::|$)")
 _FATAL_ERROR_RE: Final = re.compile(r"^Fatal Python error: .*", re.MULTILINE)
 _FAULTHANDLER_LINE_RE: Final = re.compile(r'(Current t|T)hread 0x.*|  File ".*", line \S+ in \S+')
-"""faulthandler writes these, and no values."""
+"""Matches the thread headers and stack frames that faulthandler writes. They contain no variable values."""
 
 
 def collect_stack_traces(engine_log: Path, since: float) -> str:
-    """Return the crash files, and the errors that the engine has only logged."""
+    """Return the text of the crash files and the stack traces in `engine_log`, both since the Unix time `since`."""
     return "\n".join((*_read_crash_files(since), *_stacks_from_log(engine_log, since)))
 
 
@@ -57,7 +57,8 @@ def _parse_timestamp(stamp: str) -> float:
 
 
 def _fatal_stack_of(entry: str) -> str:
-    """Return the signal and the stacks that a dying engine has appended to an entry, or ""."""
+    """Return the fatal error and the thread stacks that faulthandler appended to a log entry when the engine crashed,
+    or ""."""
     if (fatal := _FATAL_ERROR_RE.search(entry)) is None:
         return ""
     return "\n".join((fatal[0], *filter(_FAULTHANDLER_LINE_RE.fullmatch, entry[fatal.end() :].splitlines())))

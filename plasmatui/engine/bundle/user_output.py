@@ -1,4 +1,4 @@
-"""Keeps the steps that run the user's own commands, and what they print, out of a bundle."""
+"""Removes the output and errors of the user's own commands and hooks from a bundle."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ERROR_WITHHELD_TEXT: Final = "your own command or hook did not succeed, and a bu
 OUTPUT_WITHHELD_TEXT: Final = "... the output of your own command or hook is withheld here"
 
 _TIMESTAMP_TOLERANCE: Final = 0.001
-"""A log has its times in milliseconds."""
+"""Seconds of tolerance, because step logs round their timestamps to milliseconds."""
 
 
 def user_command_steps(record: OperationRecord, row: NodeRecord) -> list[StepRecord]:
@@ -33,7 +33,8 @@ def user_command_steps(record: OperationRecord, row: NodeRecord) -> list[StepRec
 
 
 def register_private_arguments(record: OperationRecord) -> None:
-    """Have the private parts of an operation's command line withheld, wherever that line is quoted."""
+    """Register the operation's `--run` command and BIOS settings as private, so that they are withheld wherever its
+    command line is quoted."""
     if isinstance(record.order, RebootOrder) and record.order.run:
         private.quote("--run ", shell_word(record.order.run))
     if isinstance(record.order, SetBiosOrder):
@@ -51,7 +52,8 @@ def without_user_output(record: OperationRecord, row: NodeRecord) -> NodeRecord:
 
 
 def without_command_arguments(row: NodeRecord) -> NodeRecord:
-    """Shorten all commands of a record for which it is no longer known which of them were the user's."""
+    """Return `row` with the arguments removed from every step's command. Used when it is no longer known which commands
+    were the user's."""
     return replace(
         row, steps=tuple(replace(step, command=private.without_arguments(step.command)) for step in row.steps)
     )
@@ -73,7 +75,8 @@ def without_user_errors(events: Iterable[EventLine], operations: Iterable[Operat
 
 
 def without_user_log_lines(log: str, record: OperationRecord, row: NodeRecord) -> str:
-    """Return a node's log with one remark in place of each run of lines that the user's commands may have printed."""
+    """Return a node's step log with a placeholder instead of each run of lines that the user's commands may have
+    printed."""
     own = user_command_steps(record, row)
     ours = [step for step in row.steps if step not in own]
     lines: list[str] = []

@@ -23,7 +23,7 @@ from plasmatui.model.words import ConsoleStatus
 from plasmatui.text import clean_line, last_lines
 
 IDLE_CLOSE_DELAY = 600.0
-"""With policy "watched": seconds that a console stays open after its last use."""
+"""Seconds that a console stays open after its last use, under the recording policy "watched"."""
 
 COALESCE_WINDOW = 0.015
 """Bytes that arrive within this many seconds of each other are sent to readers together."""
@@ -32,10 +32,10 @@ AUDIT_INTERVAL = 60.0
 """Seconds between two audit entries while a client keeps writing."""
 
 KEYSTROKE_INTERVAL = 1.0
-"""Seconds between two updates of a typist's time, since each one goes to all clients."""
+"""Minimum seconds between two updates of `Typist.typed_at`, because each update is sent to all clients."""
 
 LAST_LINE_SEARCH_BYTES = 1024
-"""Bytes in which a console's last line is looked for."""
+"""Bytes at the end of a recording that are searched for the console's last line."""
 
 MAX_HISTORY_BYTES = 4 * 1024 * 1024
 """Most bytes of a recording in one answer."""
@@ -60,7 +60,7 @@ class _NodeConsole:
 
 
 class ConsoleHub:
-    """All consoles of an engine.
+    """Shares each node's serial console among clients, with many readers and one writer, and records it.
 
     Args:
         directory: where recordings are kept, one directory per node.
@@ -96,7 +96,8 @@ class ConsoleHub:
     # --- life -----------------------------------------------------------------------------------------------------
 
     async def start(self, nodes: Iterable[str], keeper: OpenConsoles) -> None:
-        """Find the recordings of `nodes` (those with a console) and request their consoles."""
+        """Load the earlier recordings of `nodes`, the nodes that have a console, and ask `keeper` to open the consoles
+        that are needed."""
         self.open_consoles = keeper
         await self.replace_nodes(nodes)
 
@@ -113,7 +114,8 @@ class ConsoleHub:
         self.update_wanted()
 
     async def close(self) -> None:
-        """Write bytes in memory to disk. The keeper closes the consoles themselves."""
+        """Stop the timers and flush the recordings to disk. The console connections are closed separately, by
+        `OpenConsoles`."""
         for handle in (self._idle_close_timer, self._refresh_timer):
             if handle is not None:
                 handle.cancel()
@@ -147,8 +149,8 @@ class ConsoleHub:
         return self.records_always and bool(self._consoles)
 
     def update_wanted_soon(self) -> None:
-        """Schedule one `update_wanted` for many changes. It looks at every node, so a large rack collects them for
-        longer."""
+        """Schedule a single `update_wanted` call for a burst of changes. The delay grows with the number of consoles,
+        because that call visits every node."""
         if self._refresh_timer is None:
             delay = len(self._consoles) // 100 * 0.01
             self._refresh_timer = asyncio.get_running_loop().call_later(delay, self.update_wanted)
@@ -182,7 +184,7 @@ class ConsoleHub:
     # --- from the BMCs --------------------------------------------------------------------------------------------
 
     def on_data(self, node: str, data: bytes) -> None:
-        """Process bytes from a machine."""
+        """Record a node's new console output, and pass it to the `tap` callback and to the console's readers."""
         line = self._consoles.get(node)
         if line is None or not data:
             return
@@ -221,7 +223,7 @@ class ConsoleHub:
         return clean_line(lines[-1].strip(), 200) if lines else ""
 
     def on_state(self, node: str, state: ConsoleState) -> None:
-        """Update the console's state as reported by the keeper."""
+        """Store and publish a console's connection state, as `OpenConsoles` reported it."""
         line = self._consoles.get(node)
         if line is not None:
             line.connection_state = state
@@ -230,7 +232,8 @@ class ConsoleHub:
     # --- for the clients ------------------------------------------------------------------------------------------
 
     async def add_reader(self, node: str, client: int, sink: ConsoleSink, history: int) -> wire.ConsoleOpened:
-        """Start reading: return the past up to now. Later bytes go to `sink`."""
+        """Subscribe `client` to a node's console, and return about the last `history` bytes of its recording. Later
+        output goes to `sink`."""
         line = self._console_of(node)
         recording = self._recorder.recording(node)
         wanted = min(history, MAX_HISTORY_BYTES)
@@ -247,19 +250,20 @@ class ConsoleHub:
         return wire.ConsoleOpened(self.state(node), offset, data)
 
     async def read_history(self, node: str, offset: int, length: int) -> tuple[int, bytes]:
-        """Return at most `length` bytes of the recording from `offset` on. They may begin later than requested."""
+        """Return a start offset and at most `length` bytes of the recording from there. The start is later than
+        `offset` if those bytes are gone."""
         self._console_of(node)
         return await self._recorder.read(node, offset, max(0, min(length, MAX_HISTORY_BYTES)))
 
     async def read_since(
         self, node: str, timestamp: float, max_bytes: int
     ) -> tuple[bytes, tuple[tuple[float, int], ...]]:
-        """Return at most the last `max_bytes` bytes recorded since a time, and their (Unix seconds, number of
-        bytes)."""
+        """Return at most the last `max_bytes` bytes recorded since `timestamp`, and their arrival times as pairs of
+        (Unix seconds, number of bytes)."""
         return await self._recorder.read_since(node, timestamp, max_bytes) if node in self._consoles else (b"", ())
 
     async def bytes_since(self, node: str, timestamp: float, max_bytes: int) -> bytes:
-        """Return what `read_since` does, without the times. A node without a console has printed nothing."""
+        """Return at most the last `max_bytes` bytes recorded since `timestamp`, or b"" if the node has no console."""
         return (await self.read_since(node, timestamp, max_bytes))[0] if node in self._consoles else b""
 
     async def read_until(self, node: str, timestamp: float, max_bytes: int) -> tuple[int, bytes]:
@@ -267,7 +271,7 @@ class ConsoleHub:
         return await self._recorder.read_until(node, timestamp, max_bytes) if node in self._consoles else (0, b"")
 
     def remove_reader(self, node: str, client: int) -> None:
-        """Stop reading for a client, and end its right to write."""
+        """Unsubscribe `client` from a node's console, and revoke its write access."""
         line = self._consoles.get(node)
         if line is None:
             return
@@ -284,7 +288,8 @@ class ConsoleHub:
                 self.remove_reader(node, client)
 
     def start_typing(self, node: str, client: ClientId, *, steal: bool) -> ConsoleState:
-        """Give `client` the right to write. Take it from another client only with the steal option."""
+        """Give `client` write access to the console. If another client has it, raise `ProblemError` unless `steal` is
+        set."""
         line = self._console_of(node)
         holder = line.writer
         if holder is not None and holder.client == client.number:
@@ -342,7 +347,7 @@ class ConsoleHub:
         return self.state(node)
 
     def state(self, node: str) -> ConsoleState:
-        """Return the console's state for clients: the keeper's state plus readers and writer."""
+        """Return the console's state for clients: its connection state, readers, writer and recorded range."""
         line = self._console_of(node)
         recording = self._recorder.recording(node)
         problem = self._recorder.why_not_recorded(node)

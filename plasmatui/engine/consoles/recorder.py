@@ -1,4 +1,4 @@
-"""Record all consoles: write in a worker thread, continue after disk failures, read back the past."""
+"""Records all consoles to disk in a worker thread, retries after disk errors, and reads the recordings back."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class _NodeRecording:
 
 
 class ConsoleRecorder:
-    """The recordings of an engine, by node.
+    """Keeps the console recording of each node, and flushes new output to disk in the background.
 
     Args:
         directory: one directory per node in it.
@@ -103,7 +103,8 @@ class ConsoleRecorder:
         return self._recordings[node].problem
 
     async def read(self, node: str, offset: int, length: int) -> tuple[int, bytes]:
-        """Return at most `length` bytes from `offset` on. They may begin later than requested."""
+        """Return a start offset and at most `length` recorded bytes from there. The start is later than `offset` if
+        those bytes are gone."""
         tape = self._recordings[node]
         recording = tape.recording
         offset = max(0, min(offset, recording.end_offset))
@@ -121,8 +122,8 @@ class ConsoleRecorder:
     async def read_since(
         self, node: str, timestamp: float, max_bytes: int
     ) -> tuple[bytes, tuple[tuple[float, int], ...]]:
-        """Return at most the last `max_bytes` bytes recorded since a time, and their (Unix seconds, number of
-        bytes)."""
+        """Return at most the last `max_bytes` bytes recorded since `timestamp`, and their arrival times as pairs of
+        (Unix seconds, number of bytes)."""
         await self.flush()
         tape = self._recordings[node]
         try:
@@ -140,8 +141,8 @@ class ConsoleRecorder:
             return 0, b""
 
     async def flush(self, *, last: bool = False) -> None:
-        """Write everything that is not on disk yet, in one worker thread call. `last`: also try disks that failed
-        recently."""
+        """Write all unwritten output to disk, in one worker thread call. With `last`, also retry the recordings whose
+        last write failed recently."""
         # Shielded, because it would be unknown how much was written.
         await asyncio.shield(self._flush_under_lock(last))
 
@@ -174,7 +175,8 @@ class ConsoleRecorder:
             self._report_problems()
 
     def _apply_write_result(self, name: str, tape: _NodeRecording, chunk: Chunk, result: OffsetRange | OSError) -> bool:
-        """Process the result of a write. Return whether the recording's problem changed."""
+        """Mark `chunk` as written, or schedule a retry if `result` is an error. Return whether the recording's error
+        message changed."""
         before = tape.problem
         if isinstance(result, OSError):
             tape.problem = f"not recorded: {result.strerror or result}; retrying every {RETRY_DELAY:g} s"

@@ -20,7 +20,7 @@ from pathlib import Path
 
 SEGMENT_BYTES = 8 * 1024 * 1024
 KEPT_SEGMENTS = 4
-"""Full segments to keep, measured in bytes."""
+"""Size limit of a recording, as a multiple of `SEGMENT_BYTES`."""
 
 MAX_SEGMENT_FILES = 256
 """Most segment files, however short. Each start of the engine begins a new one."""
@@ -32,7 +32,7 @@ MAX_UNWRITTEN_BYTES = 1024 * 1024
 """Most bytes kept in memory while the disk fails. Older ones are then missing from the recording."""
 
 TIMESTAMP_RESOLUTION = 0.1
-"""Seconds: chunks closer than this share a timing line."""
+"""Chunks that arrive within this many seconds share one line of the timing file."""
 
 _TIMING_TAIL_BYTES = 1024  # bytes that are read first of a timing file's end
 
@@ -81,7 +81,8 @@ class SegmentFiles:
         self._current_segment_offset = -1  # offset of the segment that is appended to; -1: the next write begins one
 
     def load(self) -> OffsetRange:
-        """Find earlier recordings. New bytes go into a new segment, so that its times are complete."""
+        """Scan the directory for earlier segments, and return their offset range. New bytes go into a new segment, so
+        that its timing file is complete."""
         self._segments = []
         self._current_segment_offset = -1
         found: list[tuple[int, int]] = []
@@ -123,7 +124,8 @@ class SegmentFiles:
         return self._stored_range()
 
     def read(self, offset: int, length: int) -> tuple[int, bytes]:
-        """Return at most `length` bytes from `offset` on, without a gap. They may begin later than requested."""
+        """Return a start offset and at most `length` contiguous bytes from there. The start is later than `offset` if
+        those bytes are missing."""
         place = max(0, bisect_right(self._segments, (offset, 1 << 62)) - 1)
         found = bytearray()
         begin = offset
@@ -144,8 +146,9 @@ class SegmentFiles:
         return begin, bytes(found)
 
     def read_since(self, timestamp: float, max_bytes: int) -> tuple[bytes, tuple[tuple[float, int], ...]]:
-        """Return at most the last `max_bytes` bytes that arrived since a time, with their (Unix seconds, number of
-        bytes). `timestamp` 0 costs the same however long the recording is; see `_read_last_stamps`."""
+        """Return at most the last `max_bytes` bytes that arrived since `timestamp`, and their arrival times as pairs of
+        (Unix seconds, number of bytes). With `timestamp` 0, only the end of each timing file is read (see
+        `_read_last_stamps`)."""
         data = bytearray()
         stamps: list[tuple[float, int]] = []
         for offset, size in reversed(self._segments):
@@ -180,7 +183,7 @@ class SegmentFiles:
         return begin, data[: max(0, end - begin)]
 
     def _add_segment(self, offset: int, length: int) -> None:
-        """Add the newest segment. The one before it ends where this one begins, at the latest."""
+        """Append a segment to the in-memory list, and shorten the previous segment if the two overlap."""
         if self._segments:
             start, size = self._segments[-1]
             self._segments[-1] = (start, min(size, offset - start))
@@ -222,8 +225,8 @@ class SegmentFiles:
 
 
 def _read_last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, int]]:
-    """Read a timing file like `_read_stamps`, for at least the last `wanted` bytes. Of a long file, only the end is
-    read. If a crash kept the last write out of it, the times are then early by the bytes of that write."""
+    """Return the arrival times of at least the last `wanted` bytes of a segment, and read only the end of a long timing
+    file. If a crash lost the timing of the last write, the times are early by the bytes of that write."""
     window, length = _TIMING_TAIL_BYTES, path.stat().st_size
     with path.open("rb") as file:
         while window < length:
@@ -236,7 +239,8 @@ def _read_last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, i
 
 
 def _read_stamps(path: Path, size: int) -> list[tuple[float, int]]:
-    """Read a timing file for `size` bytes. Bytes that it lacks get its last time."""
+    """Return the arrival times in the timing file of a segment of `size` bytes. Bytes that the file does not cover get
+    its last time."""
     stamps = _parse_stamps(path.read_text(errors="replace").splitlines(), size)
     if stamps and (left := size - sum(count for _, count in stamps)) > 0:
         stamps[-1] = stamps[-1][0], stamps[-1][1] + left
@@ -261,7 +265,8 @@ def _parse_stamps(lines: list[str], size: int) -> list[tuple[float, int]]:
 
 
 class Recording:
-    """State of one recording in the event loop: received bytes, unwritten bytes, bytes in memory."""
+    """The in-memory part of one console's recording: its offsets, its most recent bytes, and the bytes that are not on
+    disk yet."""
 
     def __init__(self, extent: OffsetRange) -> None:
         self.end_offset = extent.end

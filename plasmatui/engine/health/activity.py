@@ -1,4 +1,4 @@
-"""Keeps each node's CPU, memory, temperature and watts in memory, for the screens that ask."""
+"""Keeps each node's CPU usage, memory usage, temperature and power draw in memory, for clients that request them."""
 
 from __future__ import annotations
 
@@ -15,13 +15,15 @@ from plasmatui.model.activity import Activities, Activity, Gauge
 from plasmatui.model.bmc import SensorReading
 
 MAX_CPU_SAMPLES: Final = 40
-"""Samples of the CPU that are kept. The change probe of a small site takes five minutes for them."""
+"""Number of CPU samples kept per node. On a small site, they cover about five minutes."""
 
 MIN_CPU_INTERVAL: Final = 4.0
-"""Seconds. A shorter interval, as between a full reading and the next probe, would show only our own work."""
+"""Minimum seconds between two CPU samples. A shorter interval, as between a full reading and the next probe, would only
+measure plasmatui's own load."""
 
 MAX_HISTORY_GAP: Final = 60.0
-"""Seconds between two samples beyond which a sparkline would hide a pause."""
+"""Longest gap in seconds between two CPU samples. A longer gap restarts the history, because a sparkline would hide
+it."""
 
 
 @dataclass(frozen=True)
@@ -42,7 +44,7 @@ class ActivityReadings:
         return Activities({node: self._by_node[node] for node in nodes if node in self._by_node})
 
     def record_cpu_and_memory(self, node: str, output: str) -> None:
-        """Record what the change probe or a full reading has printed about CPU and memory."""
+        """Parse and record a node's CPU and memory usage from the `output` of the change probe or of a full reading."""
         activity = self._by_node.get(node, Activity())
         if (memory := parse_memory(output)) is not None:
             activity = replace(activity, memory=_gauge(memory.percent_used))
@@ -68,7 +70,8 @@ class ActivityReadings:
         self._by_node[node] = replace(activity, temperature=temperature, watts=watts)
 
     def forget_cpu_and_memory(self, node: str) -> None:
-        """Drop the CPU and memory of a node whose system is no longer read. Its next boot counts from zero."""
+        """Drop the CPU and memory readings of a node that is no longer monitored. Its CPU counters restart from zero at
+        the next boot."""
         if self._cpu_samples.pop(node, None) is not None:
             self._by_node[node] = replace(self._by_node[node], cpu=None, memory=None, cpu_history=())
 

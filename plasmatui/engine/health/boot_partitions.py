@@ -1,4 +1,5 @@
-"""A dead disk of the system's mirror is one fault, although it takes its boot partition along. Pure functions."""
+"""Merges the loss of a boot partition into the system mirror's fault, so that one dead disk is reported once. Pure
+functions."""
 
 from __future__ import annotations
 
@@ -18,7 +19,8 @@ from plasmatui.storage.presence import StoragePresence
 from plasmatui.text import clean_line
 
 _BOOT_PATH_RE: Final = re.compile(r"/(?:boot|efi)")
-"""Our layouts have /boot and /boot-1. Others have names such as /boot-fallback or /boot/efi2."""
+"""Matches the mount point of a boot partition. plasmatui's layouts use /boot and /boot-1, others names such as
+/boot-fallback or /boot/efi2."""
 
 _LOST_PARTITION_FINDINGS: Final = (STORAGE_MISSING, STORAGE_NOT_MOUNTED, FILE_SYSTEM_FAILED)
 
@@ -26,7 +28,8 @@ _LOST_PARTITION_FINDINGS: Final = (STORAGE_MISSING, STORAGE_NOT_MOUNTED, FILE_SY
 def boot_partitions_of_failed_disks(
     readings: Sequence[Reading], known: NodeParts, present: StoragePresence, names: DiskNames
 ) -> list[FstabEntry]:
-    """Return the boot partitions that the system's mirror has lost with a disk, if the node still has another one."""
+    """Return the boot partitions that were lost with a failed disk of the system mirror. Return none unless the node
+    still has a working boot partition."""
     unreadable = {reading.source for reading in readings if reading.problem}
     faults = [fault for reading in readings for fault in reading.faults]
     open_faults = [fault for fault in known.faults if fault.part.source in unreadable]
@@ -46,7 +49,8 @@ def boot_partitions_of_failed_disks(
 
 
 def merge_into_mirror_fault(readings: Sequence[Reading], partitions: Sequence[FstabEntry]) -> tuple[Reading, ...]:
-    """Return the readings with these partitions as evidence of the mirror's fault, and without faults of their own."""
+    """Return `readings` with the lost `partitions` added as evidence to the system mirror's fault, and their separate
+    faults removed."""
     if not partitions:
         return tuple(readings)
     paths = {entry.path for entry in partitions}

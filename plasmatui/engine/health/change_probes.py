@@ -1,4 +1,5 @@
-"""Keep a change probe running on each connected node, and decide which changes are worth a reading."""
+"""Runs a change probe on each connected node: a light script that reports changes of units and storage. Decides which
+changes trigger a full reading."""
 
 from __future__ import annotations
 
@@ -26,11 +27,12 @@ if TYPE_CHECKING:
 MAX_SMALL_SITE_NODES: Final = 50
 SMALL_SITE_INTERVAL: Final = 8.0
 LARGE_SITE_INTERVAL: Final = 20.0
-"""Seconds between two rounds of the probe: with up to `MAX_SMALL_SITE_NODES` nodes, and with more. At 5 s, it would
-cost a small node as much CPU as node_exporter."""
+"""Seconds between two rounds of the probe: `SMALL_SITE_INTERVAL` with up to `MAX_SMALL_SITE_NODES` nodes,
+`LARGE_SITE_INTERVAL` with more. At 5 s, the probe would cost a small node as much CPU as node_exporter."""
 
 RETRY_DELAY: Final = 10.0
-"""Seconds until a probe that has ended early is started once more. After that, it waits for the next reading."""
+"""Seconds until a probe that ended early is restarted. If it ends again, only the node's next full reading restarts
+it."""
 
 RECENT_CHANGE_SECONDS: Final = 300.0
 """Seconds after a change in which somebody may still be working on the node."""
@@ -55,8 +57,9 @@ class _TokenBucket:
 
 @dataclass
 class _NodeProbe:
-    """The probe of one node. `changed_subjects`: the subjects that wait for a reading. Each has a budget of its own, so
-    that a flapping unit does not use up the node's. `changed_at`: monotonic seconds."""
+    """The state of one node's change probe. `changed_subjects` names the things, such as units, whose change awaits a
+    reading. Each has its own rate limit, so that a flapping unit does not use up the node's. `changed_at` is in
+    monotonic seconds."""
 
     snapshot: ProbeSnapshot = field(default_factory=ProbeSnapshot)
     task: asyncio.Task[None] | None = None
@@ -67,8 +70,8 @@ class _NodeProbe:
 
 
 class ChangeProbes:
-    """The change probes of all nodes. A node's snapshot outlasts its probe, so a change between two probes is not
-    lost."""
+    """Runs the change probes of all nodes. A node's last snapshot is kept when its probe stops, so that the next probe
+    detects changes made in between."""
 
     def __init__(self, inventory: Callable[[], Inventory]) -> None:
         self.on_activity: Callable[[str, str], None] = lambda _, __: None  # a node, and its CPU and memory as text
@@ -76,7 +79,8 @@ class ChangeProbes:
         self._nodes: dict[str, _NodeProbe] = {}
 
     def start(self, host: Host, paths: tuple[str, ...]) -> None:
-        """Start a probe on the open connection. `paths`: see `probe_script`."""
+        """Start a probe over the open connection to `host`, and stop the node's previous probe. `paths` are the mount
+        points whose free space is polled (see `probe_script`)."""
         self.stop(host.node)
         node = self._nodes.setdefault(host.node, _NodeProbe())
         node.task = asyncio.create_task(
@@ -84,6 +88,7 @@ class ChangeProbes:
         )
 
     def stop(self, name: str) -> None:
+        """Stop the probe of the node `name`, and keep its snapshot."""
         node = self._nodes.get(name)
         if node is not None and node.task is not None:
             node.task.cancel()
@@ -100,7 +105,8 @@ class ChangeProbes:
         return name in self._nodes and time.monotonic() - self._nodes[name].changed_at < RECENT_CHANGE_SECONDS
 
     def pop_due_change(self, name: str) -> bool:
-        """Return whether a change calls for a reading now. One that is over its budget stays for later."""
+        """Return whether the node has changes that call for a full reading now, and clear them if so. Changes that
+        exceed the rate limit stay pending."""
         node = self._nodes.get(name)
         if node is None or not node.changed_subjects:
             return False

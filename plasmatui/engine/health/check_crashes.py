@@ -1,4 +1,5 @@
-"""The error boundary of all periodic checks. One that keeps crashing leaves its nodes unmonitored, which is a fault."""
+"""Catches exceptions in periodic checks. A check that keeps crashing is reported as a fault, because its nodes are not
+monitored."""
 
 from __future__ import annotations
 
@@ -10,7 +11,8 @@ from plasmatui.model.parts import Reading
 
 
 class CrashGuard:
-    """Treats a check as a source that can be unreadable. `on_result`: gets a node, and the result of the check."""
+    """Logs the exceptions of one periodic check, and reports the check as an unreadable source. `on_result` is called
+    with each affected node and a `Reading` of the outcome."""
 
     def __init__(self, name: str, on_result: Callable[[str, Reading], None]) -> None:
         self._check_name = name
@@ -18,7 +20,8 @@ class CrashGuard:
 
     @contextlib.contextmanager
     def catch_crashes(self, nodes: Iterable[str]) -> Iterator[None]:
-        """Run a check of these nodes. Its exception is reported, and not raised."""
+        """Wrap a check of `nodes`, and record its success or its exception for each of them. The exception is not
+        re-raised."""
         try:
             yield
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
@@ -47,7 +50,7 @@ class CrashGuard:
 
 @contextlib.contextmanager
 def log_and_ignore_crash(name: str) -> Iterator[None]:
-    """Only log the crash of a reading that no alert depends on, so that the rest of its check continues."""
+    """Log and suppress an exception in a reading that no alert depends on, so that the rest of the check continues."""
     try:
         yield
     except Exception as error:  # noqa: BLE001 - see above

@@ -30,7 +30,8 @@ _LAZY_MODULES = (
 )
 
 FIRST_POWER_TIMEOUT = 10.0
-"""Seconds to wait for BMCs that were never asked: the command may just have started the engine."""
+"""Seconds to wait for the power state from BMCs that were not polled yet, as when the command has just started the
+engine."""
 
 
 def import_check_modules() -> None:

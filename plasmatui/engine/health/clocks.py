@@ -1,4 +1,4 @@
-"""Compares a node's clock with this host's, from the time that it has printed during a reading."""
+"""Measures a node's clock skew against the management host, from the output of `date` during a reading."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ _UNIX_SECONDS_RE: Final = re.compile(r"\d{1,11}\n")
 
 @dataclass(frozen=True)
 class ClockOffset:
-    """The range of seconds by which a node's clock is ahead. A slow answer makes it wide, and not large."""
+    """Lower and upper bound of the seconds by which a node's clock is ahead. A slow answer widens the range instead of
+    inflating the offset."""
 
     min_seconds: float
     max_seconds: float
@@ -32,21 +33,23 @@ class ClockOffset:
 
 
 def parse_offset(output: str, asked_at: float, answered_at: float) -> ClockOffset | None:
-    """Read the output of `DATE_ARGV`, which ran between two times in Unix seconds, and has whole seconds."""
+    """Compute the clock offset from the output of `DATE_ARGV`, which ran between the Unix times `asked_at` and
+    `answered_at`. Return None if the output or the times are invalid."""
     if not _UNIX_SECONDS_RE.fullmatch(output) or answered_at < asked_at:
         return None
     return ClockOffset(int(output) - answered_at, int(output) + 1 - asked_at)
 
 
 class NodeClocks:
-    """Raises `clock-skew` for the nodes whose services have not shown it."""
+    """Raises and clears the finding `clock-skew` from SSH readings, unless the node's services already report the
+    skew."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
         self._findings = RaisedFindings(store, "ssh")
 
     def update_skew_finding(self, node: str, offset: ClockOffset | None, now: float) -> None:
-        """Raise or clear the warning. An answer that was too slow to tell changes nothing."""
+        """Raise or clear the node's `clock-skew` warning. Change nothing if `offset` is too imprecise to decide."""
         services = self._store.services.get(node)
         if offset is None or (services is not None and abs(services.skew or 0.0) > MAX_CLOCK_SKEW):
             return

@@ -24,7 +24,7 @@ if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
 
 
 class NodeConnections:
-    """Connections that operations use besides the BMCs."""
+    """Owns the SSH connections to the nodes, their host keys, and the API clients of the cluster services."""
 
     def __init__(
         self, inventory: Inventory, paths: EnginePaths, runs_installer: Callable[[str], bool] = lambda _: False
@@ -69,7 +69,8 @@ class NodeConnections:
         return await self._routes.find_route(endpoint)
 
     async def import_site_host_keys(self) -> frozenset[str]:
-        """Give the engine the host keys in the site's folder. Return the systems that have one."""
+        """Import the SSH host keys from the site's folder into the engine's known_hosts file. Return the names of the
+        nodes that have a key."""
         try:
             await self.host_keys.sync_files(to_site=False)
             return self.host_keys.names_with_keys()
@@ -77,7 +78,7 @@ class NodeConnections:
             return frozenset()
 
     async def query(self, node: str, what: str) -> wire.NodeAnswer:
-        """Query an installed system; see `requests.SYSTEM_QUERIES`."""
+        """Read a node's NixOS generations over SSH. `what` must be "generations" (see `requests.SYSTEM_QUERIES`)."""
         from plasmatui.operations.update.generations import read_generations
 
         assert what == "generations"

@@ -1,4 +1,4 @@
-"""Decide from the present and earlier answers of a node's disks which of them have a fault. Pure functions."""
+"""Decides from current and earlier SMART reports which of a node's disks have a fault. Pure functions."""
 
 from __future__ import annotations
 
@@ -16,28 +16,29 @@ from plasmatui.storage.smart import MAX_DISKS, SmartAnswer, SmartReport
 from plasmatui.text import clean_line
 
 SMART_SOURCE: Final = "smart"
-"""The name of this source."""
+"""The `Reading.source` of SMART readings."""
 
 GROWTH_WARNING_SECONDS: Final = 7 * 86400.0
-"""Seconds after its last growth for which a counter is a warning."""
+"""Seconds for which a damaged-sector counter causes a warning after it last grew."""
 
 FAILING_SECTOR_GROWTH: Final = 32
 FAILING_GROWTH_COUNT: Final = 3
-"""A disk keeps losing sectors if a counter has grown by that much, or that often. One damaged physical sector may count
-as eight logical ones, and many disks live for years with one."""
+"""A disk counts as failing once a damaged-sector counter has grown by `FAILING_SECTOR_GROWTH`, or
+`FAILING_GROWTH_COUNT` times. One damaged physical sector may count as eight logical ones, and many disks live for years
+with one."""
 
 _FINDING_BY_CONDITION: Final = {DiskCondition.FAILING: DISK_FAILING, DiskCondition.WARNING: DISK_WARNING}
 
 
 def stable_name_of(disk: DiskHealth) -> str:
-    """Return a disk's serial number, or else its device. A disk keeps its serial number when it gets another name at a
-    boot."""
+    """Return a disk's serial number, or its device name if it has none. Unlike the device name, the serial number does
+    not change at a boot."""
     return disk.serial or disk.device
 
 
 def worst_report_by_disk(reports: Sequence[SmartReport]) -> dict[str, SmartReport]:
-    """Return the reports that have a status, by their disks' names. A disk with two paths answers twice, and some
-    enclosures give all their disks one serial number. So the worst answer counts."""
+    """Return the worst SMART report of each disk by its stable name, and skip reports without a status. A disk with two
+    paths reports twice, and some enclosures give all their disks one serial number."""
     answers: dict[str, SmartReport] = {}
     for report in sorted(reports, key=lambda each: tuple(DiskCondition).index(each.health.condition)):
         if report.answer is SmartAnswer.STATUS:
@@ -48,7 +49,8 @@ def worst_report_by_disk(reports: Sequence[SmartReport]) -> dict[str, SmartRepor
 def update_known_disks(
     known: Mapping[str, KnownDisk], answers: Mapping[str, SmartReport], now: float
 ) -> dict[str, KnownDisk]:
-    """Return what is remembered of the disks after a reading. One that sleeps keeps its counters."""
+    """Return the `known` disks updated with the SMART reports in `answers`. A disk without a report, such as a sleeping
+    one, keeps its counters."""
     disks = {name: disk for name, disk in known.items() if name not in answers}
     for name, report in answers.items():
         before = known.get(name) or KnownDisk(first_seen=now)
@@ -78,7 +80,8 @@ def _keeps_growing(counter: SectorCounter) -> bool:
 
 
 def with_counter_growth(disk: DiskHealth, known: KnownDisk) -> DiskHealth:
-    """Return a disk's health with each counter that has grown. That is a warning, or a failure if it keeps growing."""
+    """Return `disk` with a reason added for each damaged-sector counter that has grown. Growth makes its condition at
+    least a warning, and continued growth a failure."""
     grown = {what: counter for what, counter in known.counters.items() if counter.last > counter.base}
     if not grown:
         return disk
@@ -101,7 +104,8 @@ def build_smart_reading(
     *,
     has_sleeping_disks: bool,
 ) -> Reading:
-    """Return the faults of the disks that have answered, and decide on the earlier faults of those that have not."""
+    """Return a `Reading` with the faults of `disks`. An earlier fault of a disk that did not answer is kept, marked as
+    unknown, or ended if the disk was replaced."""
     faults = []
     for disk in filter(has_fault, disks):
         faults += _faults_of_disk(disk, contents(disk), known.disks[stable_name_of(disk)])
@@ -131,15 +135,16 @@ def _disk_name_of(fault: PartFault) -> str:
 
 
 def _failure_part_name(disk: str) -> str:
-    """Return the part name for the failure of a worn-out disk. It has a name of its own, so that a silence for the wear
-    does not cover it."""
+    """Return the part name for the failure of a worn-out disk. It differs from the disk's name, so that silencing the
+    wear does not silence the failure."""
     return f"{disk} failure"
 
 
 def _replaced_disks(
     absent: Sequence[PartFault], answered: Collection[str], known: Mapping[str, KnownDisk]
 ) -> Iterator[str]:
-    """Yield the names of the disks for which a new one has come since their fault began."""
+    """Yield the names of the absent faulty disks that count as replaced, because a new disk has appeared since their
+    fault began."""
     arrivals = sorted(known[name].first_seen for name in answered)
     latest_first = sorted(absent, key=lambda each: each.part.since, reverse=True)
     faulty_since = {_disk_name_of(fault): fault.part.since for fault in latest_first}
@@ -173,7 +178,7 @@ def _make_fault(finding: str, part: Part, detail: str) -> PartFault:
 
 
 def _vanished_disk_fault(part: Part, disk: str) -> PartFault:
-    """Return the fault of a failing disk that has vanished. It has not got better. Its name in Linux may now be another
-    disk's."""
+    """Return the fault for a failing disk that no longer answers. The label is dropped, because Linux may have given
+    that device name to another disk."""
     text = f"the failing disk {disk} no longer answers, and no other disk has taken its place"
     return PartFault(DISK_FAILING, replace(part, label="", detail=""), text)

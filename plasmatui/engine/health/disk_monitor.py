@@ -1,4 +1,4 @@
-"""Read the SMART data of the nodes' disks. That runs beside their other readings, so a disk that hangs delays none."""
+"""Reads the SMART data of the nodes' disks, in a separate task so that a hanging disk delays no other reading."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ READ_INTERVAL: Final = 3500.0
 """Seconds between two readings: every sixth login. smartd reads every 30 minutes."""
 
 RETRY_DELAY: Final = 300.0
-"""Least seconds until a reading that had a problem is repeated."""
+"""Minimum seconds before a SMART reading that had a problem is repeated."""
 
 MAX_UNREADABLE_SECONDS: Final = 600.0
 
@@ -42,7 +42,7 @@ WAIT_TIMEOUT: Final = QUERY_TIMEOUT + 5
 
 @dataclass
 class _NodeDiskState:
-    """What this engine knows of one node. Times are monotonic seconds.
+    """The state of one node's SMART monitoring. Times are monotonic seconds.
 
     Attributes:
         configuration_hash: changes with a boot, and when a disk comes or goes.
@@ -86,11 +86,11 @@ class DiskMonitor:
         return task is not None and not task.done()
 
     def request_reading(self, node: str) -> None:
-        """Let the next login read the disks, as when a person asks."""
+        """Make the next login read the node's SMART data even if no reading is due, as when a user requests a check."""
         self._state_of(node).next_reading_at = float("-inf")
 
     async def wait_for_reading(self, node: str) -> None:
-        """Wait a short while for the reading that runs."""
+        """Wait up to `WAIT_TIMEOUT` seconds for the node's running SMART reading, if there is one."""
         task = self._state_of(node).task
         if task is not None:
             await asyncio.wait([task], timeout=WAIT_TIMEOUT)
@@ -103,7 +103,8 @@ class DiskMonitor:
     def on_login(
         self, host: Host, probe: Completed | None, configuration_hash: int, release: Callable[[], None]
     ) -> None:
-        """Begin a reading if one is due.
+        """Start a SMART reading in the background if one is due. If `probe` shows that smartctl is unusable, record
+        that and end the node's SMART faults.
 
         Args:
             probe: the result of `smart.PROBE_ARGV`. configuration_hash: see `_NodeDiskState`.

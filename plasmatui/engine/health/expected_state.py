@@ -1,4 +1,5 @@
-"""What is expected of a node now. Monitoring compares each reading with this, and nothing else excuses a node."""
+"""Derives the state that each node is expected to be in, such as serving, drained or off. Monitoring compares its
+readings with this state, and accepts no other excuse for a node."""
 
 from __future__ import annotations
 
@@ -31,12 +32,12 @@ from plasmatui.operations.update.generation_marks import load_known_generations
 LOGGED_IN_KEY_PREFIX: Final = "logged-in:"
 SWITCHED_OFF_KEY_PREFIX: Final = "off:"
 RESCUE_KEY_PREFIX: Final = "rescue:"
-"""Journal key prefixes, before a node's name: its installed system has accepted a login; a person has switched it
-off; a person has booted its installer. They are stored because each may outlast an engine."""
+"""Journal key prefixes, each followed by a node's name. They record that its installed system has accepted a login,
+that a user has switched it off, and that a user has booted its installer. Each fact may outlast an engine."""
 
 STAGED_KEY_PREFIX: Final = "staged:"
-"""Journal key prefix, before a node's name: the id of the boot during which a person has chosen the system of the next
-one."""
+"""Journal key prefix, followed by a node's name. The value is the id of the boot during which a user staged a system
+for the next boot."""
 
 REBOOT_COMMAND_KEY_PREFIX: Final = "command:"
 """Journal key prefix, before the name of a node that has run a command of `reboot --run`. The value is
@@ -63,7 +64,8 @@ def _effects_of_begun_steps(row: NodeRecord) -> set[Effect]:
 
 
 class Expectations:
-    """Derives `Expected` from a node's lifecycle, its operation, and what people have asked for."""
+    """Derives each node's `Expected` state from its lifecycle, its running operation, and users' requests such as a
+    power-off."""
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
@@ -96,7 +98,8 @@ class Expectations:
         return traits_of(self._store.operations.header(state.operation).order).disrupts_bmc
 
     def update(self, state: NodeState) -> None:
-        """Forget what a person has asked for, once the node has left that state. Publish what is expected now."""
+        """Clear a user's power-off or rescue request once the node has left that state, and publish the node's expected
+        state."""
         if not self.expected_of(state).is_changing:
             if state.power.value is Power.ON:
                 self._clear_request(SWITCHED_OFF_KEY_PREFIX, state.name)
@@ -114,7 +117,8 @@ class Expectations:
             self._store.apply_event(state.name, "health", ExpectedChanged(*now))
 
     def note_reboot_command_ended(self, node: str) -> None:
-        """Note a reading in which a node's systemd runs no command of `reboot --run`."""
+        """Record that a reading found the node's `reboot --run` command no longer running. Do nothing while the node
+        has an operation."""
         if (
             self._memory.get(REBOOT_COMMAND_KEY_PREFIX + node) == _COMMAND_MAY_BE_RUNNING
             and not self._store.states[node].operation
@@ -133,7 +137,7 @@ class Expectations:
         return diagnose(evidence_of(state, self._store.raft_group_states, time.time())) in (None, Cause.UNIT)
 
     def has_staged_system(self, node: str) -> bool:
-        """Whether a person has chosen the system of the node's next boot, and it has not booted since."""
+        """Whether a user has staged a system for the node's next boot, and the node has not booted since."""
         staged = self._memory.get(STAGED_KEY_PREFIX + node)
         return bool(staged) and staged == _encoded_boot_id(self._store.states[node])
 
@@ -145,8 +149,8 @@ class Expectations:
         return None if row is None or row.state.ended else row
 
     def _is_held(self, state: NodeState, row: NodeRecord) -> bool:
-        """Whether the node's operation is held. An operation that a new engine holds has not taken up its nodes
-        again."""
+        """Whether the node's operation is on hold. A `WAITING` row counts too if the operation is held, because a new
+        engine holds an operation before it resumes its nodes."""
         if row.state is OperationState.WAITING:
             return bool(self._store.operations.header(state.operation).held)
         return row.state is OperationState.HELD
@@ -160,8 +164,8 @@ class Expectations:
         return not is_blank and bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
 
     def _is_in_rescue(self, state: NodeState) -> bool:
-        """Whether the node runs an installer because a person has booted it. Versions up to 0.8.0 stored no rescue. An
-        installer that runs since then counts as one."""
+        """Whether an installed node runs an installer because a user booted it. Versions up to 0.8.0 did not store
+        this, so an installer without a record counts as a rescue."""
         is_meant = self._memory.get(RESCUE_KEY_PREFIX + state.name) != _NOT_REQUESTED
         return is_meant and state.holds_system and _is_in_installer(state)
 
@@ -193,7 +197,8 @@ class Expectations:
 
 
 def _was_refused(row: NodeRecord) -> bool:
-    """Whether a power operation has ended without its command. One that missed only the result may take effect."""
+    """Whether a power operation ended unsuccessfully without delivering its command. False if only the result is
+    unknown, because that command may still take effect."""
     was_sent = any(step.effect.changes and step.result is not StepResult.FAILED for step in row.steps)
     return row.state.ended and row.state is not OperationState.DONE and not was_sent
 

@@ -15,14 +15,14 @@ from plasmatui.remote.unit_endings import MIN_RESTARTS_FOR_LOOP, STABLE_RUN_SECO
 from plasmatui.remote.units import UnitsSnapshot, is_ignored
 
 UNITS_SOURCE: Final = "units"
-"""The name of this source."""
+"""The `Reading.source` of readings of systemd units."""
 
 GRACE_PERIOD: Final = 120.0
 """Seconds in which a unit may recover without an alert."""
 
 TIMER_GRACE_PERIOD: Final = 720.0
-"""Seconds in which a timer's job may recover, since its next run may succeed: `GRACE_PERIOD` and one periodic reading.
-A crash loop gets less."""
+"""Seconds in which a timer's job may recover without an alert, since its next run may succeed: `GRACE_PERIOD` plus one
+periodic reading. A crash loop is reported sooner."""
 
 RECHECK_DELAY: Final = 60.0
 """Seconds until a unit that was restarted is read again."""
@@ -35,7 +35,7 @@ _NEWLY_UNSTABLE_TEXT: Final = "used to run steadily, and now keeps restarting"
 
 @dataclass
 class _RestartSeries:
-    """The series of a unit's restarts that is going on. Times are monotonic seconds.
+    """Counts a systemd unit's current series of consecutive restarts. Times are monotonic seconds.
 
     Attributes:
         restart_count: the restarts of this series, 0 if there is none. A run that ends well ends a series.
@@ -49,8 +49,8 @@ class _RestartSeries:
     last_seen_at: float = 0.0
 
     def add_reading(self, runs: int, endings: RunOutcomes | None, now: float) -> None:
-        """Update the series with one reading of the unit. `endings`: of its `runs` since the last reading. None if it
-        was not restarted."""
+        """Update the series with one reading of the unit. `runs` counts its restarts since the last reading. `endings`
+        says how those runs ended, and is None if there were none."""
         if endings is None:
             if now - self.last_seen_at >= STABLE_RUN_SECONDS:
                 self.restart_count = self.crash_count = 0
@@ -73,8 +73,8 @@ class _RestartSeries:
 
 
 class UnitHistory:
-    """What this engine has seen of one node's units. `recheck_delay`: seconds until a reading can decide more, or
-    None."""
+    """Tracks the failures and restarts of one node's systemd units across readings. `recheck_delay` is the seconds
+    until another reading would settle an open case, or None."""
 
     def __init__(self) -> None:
         self.recheck_delay: float | None = None
@@ -102,10 +102,11 @@ class UnitHistory:
         ignored: Collection[str],
         explained: Collection[str],
     ) -> Reading:
-        """Return the faults of a reading.
+        """Add the snapshot `units` to the history, and return a `Reading` with the units that have failed or keep
+        restarting. Also sets `recheck_delay`.
 
         Args:
-            endings: of the runs before the `new_restarts`.
+            endings: how each unit's runs ended before the restarts that `new_restarts` counts.
             ignored: the patterns of `policy.ignore_units`. explained: the units that another finding already covers.
         """
         open_faults = {each.part.name: each.finding for each in known.faults if each.part.source == UNITS_SOURCE}
@@ -150,7 +151,8 @@ class UnitHistory:
     def _newly_unstable_units(
         self, units: UnitsSnapshot, steady: Mapping[str, int], *, warned: Collection[str]
     ) -> set[str]:
-        """Return the units that were steady and now restart quickly. Only a steady run ends that warning."""
+        """Record the restart rates in `units`, and return the units that used to run steadily and now restart quickly.
+        A unit in `warned` stays in the result until it runs steadily again."""
         self._restart_rate.observe(units, steady)
         if self._restart_rate.recently_restarted:
             self._recheck_within(RECHECK_DELAY)
@@ -184,7 +186,8 @@ class UnitHistory:
             self._restart_series[name] = restarts
 
     def _has_outlasted_grace(self, name: str, grace: float, now: float) -> bool:
-        """Whether a unit's trouble has outlasted the grace. If not, ask for a reading at which it may have."""
+        """Whether a unit is in a crash loop or has been failed for `grace` seconds. While the grace period runs,
+        shorten `recheck_delay` so that the unit is read again."""
         if name in self._restart_series and self._restart_series[name].is_crash_loop:
             return True
         if name not in self._failed_since and self._restart_series[name].crash_count < MIN_RESTARTS_FOR_LOOP:
@@ -210,8 +213,8 @@ def _grace_period_of(name: str, units: UnitsSnapshot) -> float:
 
 
 def _is_running_job(name: str, units: UnitsSnapshot) -> bool:
-    """Whether a timer's job is in a run that may still fail. After `TIMER_GRACE_PERIOD`, it counts as a working
-    daemon."""
+    """Whether a unit is a timer's job whose current run may still fail. After `TIMER_GRACE_PERIOD` seconds of running,
+    it counts as a working daemon."""
     unit = units.loaded.get(name)
     if unit is None or not unit.has_timer or unit.sub_state != "running":
         return False
@@ -220,7 +223,8 @@ def _is_running_job(name: str, units: UnitsSnapshot) -> bool:
 
 
 def _is_recovery_unproven(name: str, units: UnitsSnapshot) -> bool:
-    """A timer's next attempt, a boot and a shutdown do not show yet that a unit has recovered."""
+    """Whether it is too early to call a unit recovered: it is only starting, or the system is shutting down, or is
+    booting and has not started it yet."""
     unit = units.loaded.get(name)
     is_starting = unit is not None and unit.active_state == "activating" and not unit.waits_to_restart
     return (

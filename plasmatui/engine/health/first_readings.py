@@ -1,4 +1,5 @@
-"""Tell clients which systems a new engine has yet to read, and read those of a small site at once on request."""
+"""Tracks which nodes a new engine has not read over SSH yet, and publishes that list. On a small site, a client can
+have them read at once."""
 
 from __future__ import annotations
 
@@ -11,11 +12,13 @@ from plasmatui.engine.state.store import Store
 from plasmatui.model.words import Power
 
 STARTUP_GRACE_PERIOD: Final = 15.0
-"""Seconds after the engine's start in which a BMC or a service may still show that a node runs a system."""
+"""Seconds after the engine's start for which a skipped node still counts as unread, because its BMC or a service may
+yet show that it runs a system."""
 
 
 class FirstReadings:
-    """The nodes that have not been read yet, so that a lack of findings does not mean that they are healthy."""
+    """Tracks the nodes that this engine has not read yet, so that clients do not mistake their lack of findings for
+    health."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -33,20 +36,21 @@ class FirstReadings:
             self._urgent_nodes.update(nodes)
 
     def pop_urgent(self, node: str) -> bool:
-        """Return whether to read a node now. It is true only once, so that a login which hangs is not repeated."""
+        """Return whether the node's first reading is urgent and should start now. Return True only once per node, so
+        that a hanging login is not repeated."""
         is_urgent = node in self._unread_nodes and node in self._urgent_nodes and node not in self._already_expedited
         if is_urgent:
             self._already_expedited.add(node)
         return is_urgent
 
     def mark_read(self, node: str) -> None:
-        """Note a reading, or a login that has failed."""
+        """Remove a node from the published list of unread nodes, after a reading or a failed login."""
         if node in self._unread_nodes:
             del self._unread_nodes[node]
             self.publish()
 
     def mark_skipped(self, node: str) -> None:
-        """Note that a node has no system to read, as far as is known."""
+        """Mark a node that monitoring skips as read, if it is off or `STARTUP_GRACE_PERIOD` has passed."""
         is_off = self._store.states[node].power.value is Power.OFF
         if is_off or time.monotonic() - self._started_at >= STARTUP_GRACE_PERIOD:
             self.mark_read(node)

@@ -25,10 +25,10 @@ SPIN_UP_SECONDS: Final = 60.0
 """Seconds after the start of a boot in which fans and voltages may still be below their thresholds."""
 
 SECOND_SAMPLE_DELAY: Final = 15.0
-"""Seconds until a doubtful fault is read again."""
+"""Seconds until the sensors are read again to confirm a doubtful fault."""
 
 MAX_UNREADABLE_SECONDS: Final = 600.0
-"""Seconds for which sensors may be unreadable, as while a BMC restarts."""
+"""Seconds for which sensors may be unreadable before that is a fault. A restarting BMC needs this time."""
 
 FIRST_READING_DELAY: Final = 4.0
 FIRST_READING_DELAY_PER_NODE: Final = 0.056
@@ -80,7 +80,8 @@ class HardwareMonitor:
         return self._store.states[node].bmc.finding or self._reading_problems.get(node, "")
 
     async def check_node(self, node: str) -> None:
-        """Read a node's power and sensors now."""
+        """Read a node's sensors now and update its findings. Do nothing if the machine is not on or an operation
+        disrupts it."""
         if not self._is_disrupted(node) and await self._is_powered_on(node):
             await self._read_and_report(node, "sensors")
 

@@ -1,4 +1,4 @@
-"""Silence the known fault of a part, or undo that, by an edit of the node's `ignore_sensors`."""
+"""Silences or unsilences a known fault of a hardware part, by editing the node's `ignore_sensors` in the inventory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Collect the signs of life of nodes that accept no login, and find those that became unreachable together.
+"""Collects signs of life, such as console output, from nodes whose SSH login fails, and groups the nodes that became
+unreachable together into outages.
 
 All waits here use the monotonic clock, because they decide whether a machine may be restarted.
 """
@@ -27,41 +28,46 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import Power
 
 LAST_SCREEN_KEY_PREFIX: Final = "last-screen:"
-"""Journal key prefix, before a node's name. It is stored because a shutdown outlasts an engine."""
+"""Journal key prefix for a node's `LastScreen`, followed by the node's name. It is stored because a shutdown may
+outlast an engine."""
 
 MAX_CONSOLE_PAUSE: Final = 300.0
-"""Seconds without output after which a console no longer shows life. makedumpfile and e2fsck print their progress far
-more often, and an idle person is not waited for."""
+"""Seconds without output after which a console no longer counts as a sign of life. makedumpfile and e2fsck print their
+progress far more often, and an idle user is not waited for."""
 
 TRAILING_OUTPUT_SECONDS: Final = 30.0
-"""Seconds after a boot has stopped in which its console may still print about that."""
+"""Seconds after a boot has stopped during which console output counts as part of that failure, not as a sign of
+life."""
 
 SAME_OUTAGE_WINDOW: Final = 90.0
-"""Seconds by which the nodes of one outage may seem to differ in when they became unreachable: a login waits for its
-turn and for its timeout."""
+"""Nodes that became unreachable within this many seconds of each other belong to one outage. Detection times vary,
+because each login waits in a queue and then for its timeout."""
 
 NETWORK_CONVERGENCE_SECONDS: Final = 120.0
 """Seconds after the first node of an outage is back for which the others still belong to it. Spanning tree blocks a
 port for up to 50 s (IEEE 802.1D), and then the node must be asked again."""
 
 MAX_FAILED_LOGIN_AGE: Final = 900.0
-"""Seconds after which a failed login must have been repeated. Monitoring tries even a drained node more often."""
+"""Seconds after which a failed login no longer counts towards an outage. Monitoring retries even a drained node more
+often."""
 
 REREAD_TIMEOUT: Final = 45.0
-"""Seconds within which a node's system and services have been read again."""
+"""Most seconds for which a node counts as awaiting a new reading, after a service has failed or the node has come
+back."""
 
 MIN_LOCKUP_SECONDS: Final = 40.0
 MAX_LOCKUP_REPORT_GAP: Final = 120.0
-"""Seconds for which reports of a lock-up must have gone on, and the longest pause between them. A stuck CPU is
-reported again after twice `watchdog_thresh`, 20 s by default. A paused virtual machine reports all its CPUs once."""
+"""A node counts as locked up once its console has reported soft lockups for `MIN_LOCKUP_SECONDS`, with at most
+`MAX_LOCKUP_REPORT_GAP` seconds between reports. A stuck CPU is reported again after twice `watchdog_thresh`, 20 s by
+default. A paused virtual machine reports all its CPUs once."""
 
 _BOOT_SIGNALS: Final = (SignalKind.PXE_START, SignalKind.DISK_LOADER, SignalKind.KERNEL, SignalKind.LOGIN)
 
 
 @dataclass
 class _UnreachablePeriod:
-    """A time without a login. It has begun between `earliest_start` and `latest_start`. `last_failed_at`: when a login
-    last failed. Times are monotonic seconds."""
+    """A period in which logins to a node fail. It began between `earliest_start` and `latest_start`, and a login last
+    failed at `last_failed_at`. Times are monotonic seconds."""
 
     earliest_start: float
     latest_start: float
@@ -76,7 +82,8 @@ class _UnreachablePeriod:
 
 @dataclass
 class _NodeActivity:
-    """Monotonic seconds of what was last seen of a node, each beside the value whose change is awaited."""
+    """When a node last showed each kind of activity, in monotonic seconds, and the last seen values that are used to
+    detect changes."""
 
     unreachable_period: _UnreachablePeriod | None = None
     last_login_at: float = -math.inf
@@ -93,7 +100,7 @@ class _NodeActivity:
 
 
 class LifeSignMonitor:
-    """Keeps `NodeState.signs`.
+    """Maintains `NodeState.signs`: the evidence of whether a node is alive while its SSH login fails.
 
     Args:
         services_answer: whether a service shows that a machine runs.
@@ -124,7 +131,8 @@ class LifeSignMonitor:
         return self._nodes.get(name) or self._nodes.setdefault(name, _NodeActivity())
 
     def on_signal(self, node: str, signal: Signal) -> None:
-        """Note a shutdown, the firmware's set-up or a prompt on a console. What a BMC reports has no line."""
+        """Update the node's last screen from a console signal: a shutdown, the firmware setup or a new boot. A
+        passphrase prompt requests a login. A power-off that only the BMC reports is ignored."""
         if node not in self._store.states:
             return
         if signal.kind is SignalKind.POWER_OFF and signal.evidence.line:
@@ -180,7 +188,8 @@ class LifeSignMonitor:
         self.publish_signs(name)
 
     def note_successful_login(self, name: str) -> None:
-        """Note a login that has read no facts. Others are noticed by those."""
+        """Mark a node as reachable after a login that read no system facts. Other logins are detected by their
+        facts."""
         if name in self._store.states and self._activity_of(name).unreachable_period is not None:
             self._mark_reachable(name, self._activity_of(name))
             self.publish_signs(name)
@@ -196,7 +205,8 @@ class LifeSignMonitor:
             self.request_login(row.node)
 
     def seconds_without_sign_of_life(self, name: str) -> float:
-        """Return for how many seconds a node has shown nothing: no login, no output, and no change of power or boot."""
+        """Return the seconds for which an unreachable node has shown no login, console output, or change of power or
+        boot state, or 0 if it is reachable. Also publishes its life signs."""
         self.publish_signs(name)
         node = self._activity_of(name)
         if node.unreachable_period is None:
@@ -215,13 +225,15 @@ class LifeSignMonitor:
         ]
 
     def are_neighbours_unreachable_too(self, name: str) -> bool:
-        """Whether nodes that no operation changes have lost their logins since this one's last."""
+        """Whether other nodes have become unreachable without an explanation since about the last successful login to
+        the node `name`."""
         node = self._activity_of(name)
         others = (each for each in self._unexplained_periods() if each is not node.unreachable_period)
         return any(each.latest_start + SAME_OUTAGE_WINDOW >= node.last_login_at for each in others)
 
     def publish_signs(self, name: str) -> None:
-        """Publish the signs of a node. Nothing is asked."""
+        """Recompute a node's life signs from known data, and publish them if they changed. The node is not
+        contacted."""
         state = self._store.states.get(name)
         if state is None:
             return
@@ -305,7 +317,8 @@ class LifeSignMonitor:
         return Passphrase.STORED if self.can_unlock_disk(state.name) else Passphrase.NOT_STORED
 
     def _assign_outage_numbers(self) -> None:
-        """Give the nodes that may have become unreachable together one number. Do it at most once a second."""
+        """Give a common outage number to the nodes that may have become unreachable together. Runs at most once a
+        second."""
         now = time.monotonic()
         if now - self._grouped_at < 1.0:
             return
@@ -321,8 +334,8 @@ class LifeSignMonitor:
                 group[0].outage_number = 0
 
     def _unexplained_periods(self) -> Iterator[_UnreachablePeriod]:
-        """Yield the unreachable periods that nothing on their own node explains. A login that has failed before the
-        last boot, or long ago, says nothing about the present."""
+        """Yield the unreachable periods that the node's own state does not explain. Skip a period whose last failed
+        login is old or precedes the last boot."""
         oldest = time.monotonic() - MAX_FAILED_LOGIN_AGE
         for name, node in self._nodes.items():
             state, silence = self._store.states.get(name), node.unreachable_period
@@ -339,14 +352,15 @@ class LifeSignMonitor:
 
 
 def _is_locked_up(node: _NodeActivity) -> bool:
-    """Whether a console has kept reporting soft lockups, and still does. Reports from before the last login count for
-    nothing: an overloaded machine prints them too."""
+    """Whether the node's console has kept reporting soft lockups, and still does. Reports from before the last login
+    are ignored, because an overloaded machine prints them too."""
     has_lasted = node.last_lockup_at - max(node.first_lockup_at, node.last_login_at) >= MIN_LOCKUP_SECONDS
     return has_lasted and time.monotonic() - node.last_lockup_at <= MAX_LOCKUP_REPORT_GAP
 
 
 def _should_accept_login(state: NodeState) -> bool:
-    """Whether nothing of a node's own explains why it accepts no login."""
+    """Whether a node should accept SSH logins: it is installed, not off, not in an installer, not being changed, and
+    its boot is neither under way nor stopped."""
     has_stopped = state.stage is not None and state.stage.outcome == "stopped"
     is_on = state.power.value is not Power.OFF and not state.runs_installer
     is_left_alone = not state.expected.is_changing and not end_of_boot(state, time.time())

@@ -1,6 +1,7 @@
-"""The health of the machines themselves, with or without services.
+"""Maintains the findings about the machines themselves, as opposed to their services.
 
-Their errors are stored, because only a new reading ends one. A restart of the engine or an unreachable BMC does not.
+Errors are stored in the journal, because only a new reading ends one. A restart of the engine or an unreachable BMC
+does not.
 """
 
 from __future__ import annotations
@@ -53,10 +54,10 @@ from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX
 from plasmatui.text import clean_line
 
 FINDINGS_KEY_PREFIX: Final = "findings:"
-"""Journal key prefix, before a node's name: its errors."""
+"""Journal key prefix for a node's error findings, followed by the node's name."""
 
 MIN_FAILED_READINGS: Final = 3
-"""Readings in a row after which a source may count as unreadable."""
+"""Number of consecutive failed readings before a source can be reported as unreadable."""
 
 MAX_CRASHING_SECONDS: Final = 110.0
 """Seconds for which a check may crash before that is a fault."""
@@ -65,8 +66,9 @@ MAX_READING_AGE: Final = 3600.0
 """Seconds after which the reading of a system no longer shows that it is healthy."""
 
 POWER_CYCLE_GRACE_PERIOD: Final = 60.0
-"""Seconds after a cancel for which a machine may be off only because the operation's power cycle has not ended.
-IPMI 2.0 (28.3, 28.9) asks for a pause of at least a second, and lets a site set up to 255. A minute is our choice."""
+"""Seconds after an operation is cancelled during which a machine that is off raises no finding, because the operation's
+power cycle may still be under way. IPMI 2.0 (28.3, 28.9) requires a pause of at least a second, and lets a site set up
+to 255. A minute is our choice."""
 
 EVENT_SOURCE: Final = "health"
 _FINDINGS_DECODER: Final = msgspec.msgpack.Decoder(tuple[Finding, ...])
@@ -113,7 +115,8 @@ class MachineMonitor:
         self._power_cycling_until: dict[str, float] = {}  # monotonic seconds
 
     def restore_findings(self) -> None:
-        """Show the stored findings without announcing them again: at the start, and after a rename."""
+        """Restore the stored findings without announcing them again. Called at engine start and after a node is
+        renamed."""
         self._repair_attempts.restore()
         self.switch_ports.restore()
         stored = self._memory.read(FINDINGS_KEY_PREFIX, _FINDINGS_DECODER, ())
@@ -132,7 +135,7 @@ class MachineMonitor:
         return self._memory.read_one(PARTS_KEY_PREFIX + node, _PARTS_DECODER.decode, NodeParts()) or NodeParts()
 
     def installation_id(self, node: str) -> str:
-        """Return a word that changes whenever an operation wipes the node."""
+        """Return an identifier that changes whenever an operation wipes the node."""
         return (self._memory.get(WIPED_KEY_PREFIX + node) or b"").decode(errors="replace")
 
     def _can_unlock_disk(self, node: str) -> bool:
@@ -150,8 +153,8 @@ class MachineMonitor:
     def add_readings(
         self, node: str, known: NodeParts, readings: Iterable[Reading], max_unreadable_seconds: float
     ) -> None:
-        """Add readings to what is `known` of a node. `max_unreadable_seconds`: seconds for which a source may be
-        unreadable."""
+        """Merge `readings` into the node's `known` parts, store the result, and publish its findings. A source that
+        stays unreadable for `max_unreadable_seconds` becomes a fault."""
         now = time.time()
         for reading in readings:
             known = with_reading(known, self._with_source_fault(node, reading, max_unreadable_seconds), now)
@@ -159,7 +162,8 @@ class MachineMonitor:
         self._publish_part_findings(node)
 
     def make_crash_guard(self, check: str) -> CrashGuard:
-        """Return the error boundary for the periodic check of this name."""
+        """Create a `CrashGuard` that reports repeated crashes of the periodic check named `check` as a fault of its
+        nodes."""
         return CrashGuard(check, self._on_check_result)
 
     def _on_check_result(self, node: str, reading: Reading) -> None:
@@ -172,8 +176,8 @@ class MachineMonitor:
             self.update_findings(node)
 
     def _with_source_fault(self, node: str, reading: Reading, max_unreadable_seconds: float) -> Reading:
-        """Return the reading with the health of its source. A source is a part too, which fails by staying
-        unreadable."""
+        """Count the consecutive failures of the reading's source. Return `reading` with the source marked as healthy,
+        or with a fault once it has stayed unreadable for too long."""
         if not reading.problem:
             self._failed_readings.pop((node, reading.source), None)
             return replace(reading, well=reading.well | {reading.source})
@@ -201,7 +205,7 @@ class MachineMonitor:
     def set_finding(
         self, node: str, id_: str, evidence: tuple[str, ...], subject: Part | None = None, *, operation: int = 0
     ) -> None:
-        """Raise or update a finding about a node as a whole. Without evidence, end it."""
+        """Raise or update the finding `id_` about a node as a whole. With empty `evidence`, clear it."""
         state = self._store.states.get(node)
         if state is None:
             return
@@ -228,7 +232,8 @@ class MachineMonitor:
             self.set_finding(node, id_, ())
 
     def note_services_read(self, node: str, working: Collection[str]) -> None:
-        """Note a check of a node's services whose findings have been published."""
+        """Record that a node's services were just checked, and which of them are `working`. Call this after their
+        findings are published."""
         self._services_read_at[node] = time.time()
         note_working_services(self._store.states[node], working, self._memory)
 
@@ -240,8 +245,8 @@ class MachineMonitor:
         return (has_read_system or not self.expects_login(state)) and (has_read_services or not expects_services)
 
     def _has_unread_boot(self, state: NodeState) -> bool:
-        """Whether an operation has seen a boot whose storage and units monitoring has not read. A disk that is
-        unlocked by hand is locked again in it."""
+        """Whether the node has booted since monitoring last read its storage and units, as an operation's login shows.
+        Older readings may be wrong: a disk that was unlocked by hand is locked again."""
         system = state.facts.system
         if system is None or system.kind is SystemKind.INSTALLER or not accepts_login(state):
             return False
@@ -255,19 +260,22 @@ class MachineMonitor:
         return profile is not None and bool(profile.services)
 
     def any_service_answers(self, state: NodeState) -> bool:
-        """Whether a service shows that the machine runs. A cluster that misses its node does not."""
+        """Whether any of the node's services answers, which shows that the machine runs. A workload cluster that
+        reports the node as not ready does not count."""
         known = self._store.services.get(state.name)
         missed = {each.service for each in state.facts.workloads if not each.ready}
         services = known.services if known is not None else ()
         return any(each.status is not Health.UNKNOWN and each.service not in missed for each in services)
 
     def is_excused_from_answering(self, state: NodeState) -> bool:
-        """Whether no answer is expected of a node's system, or another finding says why it gives none."""
+        """Whether a node's installed system need not answer: it is not expected to run, or the machine is off or in an
+        installer, which other findings report."""
         has_other_finding = state.power.value is Power.OFF or state.runs_installer
         return has_other_finding or not self.expectations.expected_of(state).runs_system
 
     def expects_login(self, state: NodeState) -> bool:
-        """Whether a failed login is a fault. Of a node that was found running, only the services may be known."""
+        """Whether a failed SSH login to the node is a fault. It is not if plasmatui has neither installed the node nor
+        ever logged in, or if the node is excused from answering."""
         has_logged_in = state.lifecycle in INSTALLED or bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
         return has_logged_in and not self.is_excused_from_answering(state)
 
@@ -294,7 +302,7 @@ class MachineMonitor:
             self.update_findings(node)
 
     def update_findings(self, node: str) -> None:
-        """Update a node's findings and health from what is known of it. Nothing is asked."""
+        """Recompute and publish a node's findings and health from known data. The node is not contacted."""
         state = self._store.states[node]
         self.expectations.update(state)
         if not self.expectations.expected_of(state).is_changing:  # its faults stay until the operation has ended
@@ -314,7 +322,7 @@ class MachineMonitor:
             self._store.apply_event(node, EVENT_SOURCE, HealthSeen(health))
 
     def _compare_with_expected(self, state: NodeState) -> None:
-        """Compare a node's power and boot with what is expected of it."""
+        """Raise or clear findings by comparing a node's power and boot state with its expected state."""
         node = state.name
         power = state.power.value
         should_run = self.expectations.expected_of(state).runs_system

@@ -19,7 +19,7 @@ from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState
 
 SKIPPED_KEY_PREFIX: Final = "skipped-by-update:"
-"""Journal key prefix, before a node's name."""
+"""Journal key prefix for a node's `_SkipRecord`, followed by the node's name."""
 
 
 class _SkipRecord(msgspec.Struct, frozen=True):
@@ -47,13 +47,15 @@ class MissedUpdates:
         store.on_row.append(self._on_row)
 
     def note_skipped(self, record: OperationRecord, nodes: tuple[str, ...]) -> None:
-        """Note the nodes that were named for an operation, and that its plan has skipped."""
+        """Record that the plan of an update has skipped `nodes`, although they were selected. Do nothing for other
+        operations."""
         if isinstance(record.order, UpdateOrder):
             for node in filter(self._store.states.__contains__, nodes):
                 self._save(node, replace(self._load(node), pending=record.number))
 
     def update_missed_by(self, state: NodeState) -> int:
-        """Return the number of the update that a node has missed, once it is back with the same system. Otherwise 0."""
+        """Return the number of the update operation that a node has missed, if it is reachable again and still runs its
+        old system, else 0. Forget the missed update once its system has changed."""
         skip, system = self._load(state.name), state.facts.system
         if not skip.missed or system is None or system.kind is not SystemKind.NIXOS:
             return 0

@@ -1,4 +1,5 @@
-"""Add to a node's readings the file systems, arrays and pools that it should have, and lacks. Pure functions."""
+"""Finds the file systems, RAID arrays and ZFS pools that a node should have but lacks, and adds them to its readings as
+faults. Pure functions."""
 
 from __future__ import annotations
 
@@ -21,7 +22,7 @@ from plasmatui.text import clean_line
 
 @dataclass(frozen=True)
 class StorageComparison:
-    """One reading of a node, beside what is expected of it.
+    """Compares the storage that one reading found on a node with the storage that the node should have.
 
     Attributes:
         data_disks: those of the inventory, by mount point.
@@ -40,7 +41,8 @@ class StorageComparison:
 
     @cached_property
     def expected_at_boot(self) -> Holdings:
-        """What a boot of the node must bring up from now on."""
+        """The mounts, arrays and pools that every boot of the node must bring up. Arrays and pools that a user has
+        stopped or exported are excluded."""
         earlier = self.known_parts.holdings
         stopped = {name for name in earlier.missing_arrays(self.present) if self._was_stopped_by_hand(name)}
         # A pool that loses its disks stays listed until the next boot. Only a person takes it off the list.
@@ -54,21 +56,21 @@ class StorageComparison:
 
     @cached_property
     def mounts_kept_until_reboot(self) -> dict[str, tuple[str, ...]]:
-        """What else must not vanish until the next boot."""
+        """The manual mounts that must stay mounted until the next boot, in addition to `expected_at_boot`."""
         earlier = self.known_parts.kept_mounts if self.boot_id == self.known_parts.boot_id else {}
         return manual_mounts_to_keep(self.present, earlier, self.devices)
 
     @cached_property
     def _needed_mounts(self) -> frozenset[str]:
-        """The mount points whose absence is an error. A boot does not end an alert. Only a mount does, or a change of
-        the configuration."""
+        """The mount points whose absence is an error. A mount point that already has an alert stays included across
+        reboots, until it is mounted or the configuration changes."""
         alerted = _previously_missing_parts(self.known_parts, FILE_SYSTEMS_SOURCE).intersection(
             entry.path for entry in self.present.unmounted_entries()
         )
         return alerted.union(self.expected_at_boot.mounted, self.mounts_kept_until_reboot)
 
     def with_missing_storage(self, reading: Reading) -> Reading:
-        """Return a source's reading with what is missing."""
+        """Return `reading` with a fault added for each file system, array or pool that is missing from its source."""
         if reading.source == FILE_SYSTEMS_SOURCE:
             return self._with_missing_file_systems(reading)
         if reading.source == MD:
@@ -82,8 +84,8 @@ class StorageComparison:
     def _with_missing_parts(
         self, reading: Reading, missing: list[PartFault], present: Collection[str] | None
     ) -> Reading:
-        """Return the reading with the `missing` parts. The earlier faults of a missing part are not over, so the part
-        also counts as unknown."""
+        """Return `reading` with the `missing` faults added. A missing part is also marked as unknown, so that its
+        earlier faults stay open."""
         missing_before = _previously_missing_parts(self.known_parts, reading.source)
         names = {fault.part.name for fault in missing}
         if present is None:
@@ -130,8 +132,8 @@ class StorageComparison:
         return self._with_missing_parts(replace(reading, unknown=reading.unknown | explained), faults, now.mounted)
 
     def _data_disk_faults(self, reported: Collection[str]) -> Iterator[PartFault]:
-        """Yield the faults of data disks that are missing or no longer mounted. A data disk that is there and was never
-        mounted is no fault. It may wait for the next installation, or be named only so that it is erased."""
+        """Yield the faults of data disks that are missing or no longer mounted. A disk that is present but was never
+        mounted is no fault: it may await the next installation, or be listed only to be erased."""
         on_demand = {entry.path for entry in self.present.fstab or () if not entry.mounts_at_boot}
         for path, disk in self.data_disks.items():
             if path in reported or path in on_demand or path in (self.present.mounted or ()):
@@ -154,7 +156,8 @@ class StorageComparison:
 
 
 def _previously_missing_parts(known: NodeParts, source: str) -> frozenset[str]:
-    """Return the parts of a source that were missing at the last reading. A suspended pool is there, and unusable."""
+    """Return the names of the parts of `source` that were missing at the last reading. A suspended pool does not count,
+    because it is present though unusable."""
     faults = (fault for fault in known.faults if fault.finding == STORAGE_MISSING and fault.part.array is None)
     return frozenset(fault.part.name for fault in faults if fault.part.source == source)
 

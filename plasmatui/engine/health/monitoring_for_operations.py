@@ -1,4 +1,4 @@
-"""Lets operations ask monitoring. See `operations.runner.interfaces.Monitoring`."""
+"""Gives operations access to the engine's monitors. Implements `operations.runner.interfaces.Monitoring`."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from plasmatui.engine.health.life_signs import LifeSignMonitor
 from plasmatui.engine.state.store import Store
 
 MAX_NEIGHBOURS_ASKED: Final = 4
-"""Nodes that are asked whether they are cut off too."""
+"""Most other nodes that are probed by SSH to find out whether they are unreachable too."""
 
 
 async def _read_nothing(_: str) -> None:
-    """For programs of version 0.10.0, which name only the first reader."""
+    """Do nothing. This is the default for programs written for version 0.10.0, which pass only the `read` callback."""
 
 
 class MonitoringForOperations:
-    """Implements `Monitoring` with the engine's monitors. `read` logs in to a node and publishes what it shows.
-    `read_why_off` and `read_services` do the same with its BMC and its services."""
+    """Implements `Monitoring` with the engine's monitors. The callbacks `read`, `read_why_off` and `read_services`
+    check a node's system over SSH, its BMC and its services, and publish the results."""
 
     def __init__(
         self,

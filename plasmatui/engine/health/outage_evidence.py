@@ -1,9 +1,11 @@
-"""Decide which part of a BMC's report belongs to a machine's present power outage. Pure functions.
+"""Works out why a machine is off, from the chassis flags and event log records of its BMC that belong to the current
+power outage. Pure functions.
 
 A flag counts if it was not set while the machine ran. A record counts if no start follows it, and if it was written
 since the machine last ran. Its age is taken from the BMC's own clock, so that a wrong clock does no harm.
 
-Lost mains leads to `power on`. So a doubt counts against that reason, and for all others.
+A loss of mains power leads to `power on`. So doubtful evidence is rejected for that reason, and accepted for all
+others.
 """
 
 from __future__ import annotations
@@ -18,24 +20,28 @@ from plasmatui.model.power_report import ChassisFlag, PowerEvent, PowerRecord, P
 from plasmatui.model.why_off import OffReason, WhyOff
 
 MAX_POWER_DETECTION_DELAY: Final = 180.0
-"""Seconds for which a machine without power may still count as on: a rare poll, and the timeout of Redfish."""
+"""Most seconds for which a machine without power may still be reported as on: one slow polling interval plus the
+Redfish timeout."""
 
 MAX_BMC_LOGGING_DELAY: Final = 180.0
-"""Seconds from a BMC's first answer in which it may still record the loss of mains that has restarted it."""
+"""Seconds after a BMC's first answer during which it may still log the mains power loss that restarted it."""
 
 TIMESTAMP_TOLERANCE: Final = 2.0
 """Seconds by which the age of a record may be wrong. Stamps and clocks have whole seconds."""
 
 FLAG_IRRELEVANT_AFTER_SECONDS: Final = 3600.0
-"""Seconds for which a machine must have run with a new flag before that says nothing any more."""
+"""Seconds for which a machine must have kept running with a chassis flag set, before that flag no longer explains a
+power-off."""
 
 MAX_HOT_READING_AGE: Final = 900.0
-"""Seconds for which a critical temperature counts. The sensors of 1000 nodes are read every ten minutes."""
+"""Seconds for which a critical temperature reading can explain a later power-off. The sensors of 1000 nodes are read
+every ten minutes."""
 
 MAX_GAP_IF_AUTO_POWER_ON: Final = 600.0
 MAX_GAP_IF_STAYS_OFF: Final = 86400.0
-"""The longest gaps in which we trust that a machine has not run again, unless its log shows that: the first if it
-starts by itself when the mains returns, and the second if it stays off. Both are our choice."""
+"""Longest unobserved gap in seconds in which a machine is assumed not to have run again, unless its event log shows
+that it did. `MAX_GAP_IF_AUTO_POWER_ON` applies if it starts automatically when mains power returns, and
+`MAX_GAP_IF_STAYS_OFF` otherwise. Both values are our choice."""
 
 _LASTING_REASON_BY_FLAG: Final = {
     ChassisFlag.OVERLOAD: OffReason.POWER_FAULT,
@@ -68,11 +74,11 @@ _REASON_BY_FLAG: Final = {
 
 
 class PowerOutage(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One time that a machine is off. Times are Unix seconds.
+    """One continuous period in which a machine is off. Times are Unix seconds.
 
     Attributes:
         seen_at: when it was first seen off. ran_until: when it was last seen on; None if it never was.
-        cause_until: mains that is lost later has found the machine off, and is not the reason.
+        cause_until: a later loss of mains power is not the reason, because the machine was already off.
         longest_gap: seconds for which its power was not known, since it ran.
         reasons: those that hold until it runs again, even if the log is cleared.
         has_mains_flag: the flag for lost mains was new, and was seen in time.
@@ -89,7 +95,7 @@ class PowerOutage(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class PowerHistory(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What was seen of a machine's power. Times are Unix seconds.
+    """The observed power state and chassis flags of a machine over time. Times are Unix seconds.
 
     Attributes:
         running_since: when it was first seen on, after it was off or its power was not known.
@@ -129,8 +135,8 @@ def after_seen_off(history: PowerHistory, now: float, *, is_by_us: bool = False)
 
 
 def after_power_unknown(history: PowerHistory, since: float) -> PowerHistory:
-    """Return the history once the power is no longer known. A BMC that becomes unreachable while its machine is off may
-    be losing its mains only now."""
+    """Return `history` updated for a power state that has been unknown since `since`. A later loss of mains power then
+    does not explain a current outage, because the BMC may be losing power only now."""
     if history.unseen_since is not None or (history.running_since is None and history.outage is None):
         return history
     outage = history.outage and replace(history.outage, cause_until=history.outage.seen_at)
@@ -152,7 +158,8 @@ def with_running_flags(history: PowerHistory, flags: Mapping[ChassisFlag, bool],
 
 
 def explain_why_off(history: PowerHistory, report: PowerReport, now: float) -> tuple[PowerHistory, WhyOff]:
-    """Return why a machine is off, and its history with what must be kept of this report."""
+    """Work out from the BMC's `report` why a machine is off. Return `history` updated with the evidence to keep, and
+    the reasons."""
     history = _after_unseen_start(history, report, now)
     outage = history.outage
     assert outage is not None
@@ -205,15 +212,15 @@ def _is_repeated_intrusion(record: PowerRecord, outage: PowerOutage, report: Pow
 
 
 def _without_effects_of_mains_loss(records: list[PowerRecord], losses: Sequence[PowerRecord]) -> list[PowerRecord]:
-    """Drop the failures of the power unit that precede a loss of mains. Intel boards log a failure of the power unit as
-    the voltage drops, and "AC lost" when it is back."""
+    """Return `records` without the power unit failures that precede a loss of mains power. Intel boards log such a
+    failure as the voltage drops, and "AC lost" when power returns."""
     last_loss = max((index for index, each in enumerate(records) if each in losses), default=0)
     before = [each for each in records[:last_loss] if each.event is not PowerEvent.POWER_UNIT_FAILED]
     return before + records[last_loss:]
 
 
 def _why_off_with_evidence(reasons: set[OffReason], records: Sequence[PowerRecord], flags: set[ChassisFlag]) -> WhyOff:
-    """Give each reason its newest record, or else its flags."""
+    """Build a `WhyOff` in which each reason has its newest event log record as evidence, or else its chassis flags."""
     newest = {_REASON_BY_EVENT.get(each.event): each for each in records if each.text}
     unrecorded = reasons - newest.keys()
     return WhyOff(
@@ -224,8 +231,8 @@ def _why_off_with_evidence(reasons: set[OffReason], records: Sequence[PowerRecor
 
 
 def _after_unseen_start(past: PowerHistory, report: PowerReport, now: float) -> PowerHistory:
-    """Return the history after a start that only the log shows. What was seen before that run says nothing about this
-    outage."""
+    """Return the history updated for a power-on that only the event log shows, if there is one. Observations from
+    before that run do not explain the current outage."""
     outage = past.outage
     starts = [each for each in report.records if each.event is PowerEvent.STARTED]
     started = record_time_on_our_clock(starts[-1], report, now) if starts else None
@@ -263,8 +270,8 @@ def record_time_on_our_clock(record: PowerRecord, report: PowerReport, now: floa
 
 
 def _may_be_logged_since(begin: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
-    """Whether a record may have been written since `begin`. A BMC may lose its clock along with its mains. What it
-    wrote before then may have the right time."""
+    """Whether `record` may have been written since the Unix time `begin`. If the BMC's clock is unknown or was reset,
+    as by a power loss, the record's own timestamp is used."""
     at = record_time_on_our_clock(record, report, now)
     if at is None:
         at = record.stamp

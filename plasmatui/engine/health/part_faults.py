@@ -1,4 +1,5 @@
-"""Combine the known faults of a node's parts with a new reading. Only a good reading ends a fault. Pure functions."""
+"""Merges a new reading into the known faults of a node's parts, such as disks, fans and units. A failed reading never
+ends a fault. Pure functions."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.storage.expected import Holdings
 
 SENSORS_SOURCE = "sensors"
-"""The source that is a node's BMC. All others are read over SSH."""
+"""The `Reading.source` of the BMC's sensors. All other sources are read over SSH."""
 
 MAX_REMOVED_PARTS = 64
 _LEGACY_KIND_BY_FINDING = {
@@ -53,7 +54,7 @@ class KnownDisk(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What is stored of a node's parts.
+    """The stored state of a node's parts: their faults, and the hardware and storage that the node is expected to have.
 
     Attributes:
         faults: also those that are silenced.
@@ -66,7 +67,7 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
             have not recovered since. None until that is known.
         has_systemd: its units have been read.
         disks: by serial number.
-        steady_units: see `steady_seconds_by_unit`. kept_mounts: see `kept_mounts`.
+        steady_units: see `steady_seconds_by_unit`. kept_mounts: see `manual_mounts_to_keep`.
     """
 
     faults: tuple[PartFault, ...] = ()
@@ -84,7 +85,8 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:
-    """Return what is known after a reading."""
+    """Return `known` with the faults of the reading's source updated from `reading`. Earlier faults of parts that could
+    not be read stay open."""
     faults = [fault for fault in known.faults if fault.part.source != reading.source]
     earlier = {(each.finding, each.part.name): each for each in known.faults if each.part.source == reading.source}
     current = {(each.finding, each.part.name): each for each in reading.faults}
@@ -115,7 +117,8 @@ def _with_source_and_times(fault: PartFault, earlier: PartFault | None, source: 
 
 
 def findings_by_id(faults: Iterable[PartFault], ignored: Collection[str]) -> dict[str, Finding]:
-    """Return the findings by id. `ignored`: the node's `ignore_sensors`."""
+    """Group `faults` into findings, keyed by finding id. Faults of parts in `ignored`, the node's `ignore_sensors`, go
+    into the finding for silenced parts."""
     by_id: dict[str, list[PartFault]] = {}
     for fault in sorted(faults, key=lambda each: (tuple(PartKind).index(each.part.kind), each.part.name)):
         is_silenced = fault.part.name in ignored or fault.part.alias in ignored
@@ -138,7 +141,8 @@ def _finding_from_faults(id_: str, faults: list[PartFault]) -> Finding:
 
 
 def convert_legacy_findings(findings: Iterable[Finding]) -> Iterator[PartFault]:
-    """Convert what version 0.7.0 has stored. It named only sensors, so other parts have neither name nor source."""
+    """Convert the findings that version 0.7.0 stored into part faults. That version named only sensors, so other parts
+    get neither a name nor a source."""
     for finding in findings:
         if finding.subjects or finding.id not in _LEGACY_KIND_BY_FINDING:
             continue
@@ -150,7 +154,8 @@ def convert_legacy_findings(findings: Iterable[Finding]) -> Iterator[PartFault]:
 
 
 def without_legacy_faults(known: NodeParts, readings: Collection[Reading]) -> NodeParts:
-    """Drop the unnamed faults of version 0.7.0 that these readings of all of a system's sources replace."""
+    """Return `known` without the unnamed faults of version 0.7.0 that `readings` supersede. `readings` must cover all
+    of the system's sources."""
     is_complete = not any(reading.problem for reading in readings)
     found = {fault.finding for reading in readings for fault in reading.faults}
     kept = (each for each in known.faults if each.part.source or not (is_complete or each.finding in found))

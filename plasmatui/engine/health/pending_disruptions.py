@@ -1,4 +1,4 @@
-"""Voters that count as out because an action on them may still take effect.
+"""Tracks the raft voters that count as down because a reboot or reset may still take effect.
 
 A BMC resets a machine some time after it has accepted the command, and `systemctl reboot` returns before anything
 stops. Until then the voter looks healthy. Once it was seen down, its raft groups say when it is back.
@@ -17,11 +17,11 @@ if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
 
 OUT_UNTIL_KEY_PREFIX: Final = "out:"
-"""Journal key prefix, before a node's name: until when it counts as out, in Unix seconds."""
+"""Journal key prefix, followed by a node's name. The value is the Unix time at which its pending disruption expires."""
 
 GO_DOWN_TIMEOUT: Final = 120.0
-"""Seconds after an action within which the voter goes down if it does at all. systemd gives a service 90 s to stop
-(DefaultTimeoutStopSec, systemd-system.conf(5))."""
+"""Seconds after a disruptive action within which a voter is expected to go down, if at all. systemd gives a service 90
+s to stop (DefaultTimeoutStopSec, systemd-system.conf(5))."""
 
 
 @dataclass
@@ -36,7 +36,8 @@ class _PendingDisruption:
 
 
 class PendingDisruptions:
-    """Tracks the voters that may still go down. `on_change` is called when a voter begins or ceases to count as out."""
+    """Tracks the voters that may still go down after a disruptive action. `on_change` is called when a pending
+    disruption begins or ends."""
 
     def __init__(self, memory: Memory, on_change: Callable[[], None]) -> None:
         self._memory = memory
@@ -48,11 +49,12 @@ class PendingDisruptions:
         return frozenset(self._pending_by_node)
 
     def seconds_left(self, node: str) -> float:
-        """Return for how many more seconds a node counts as out if nothing is seen; 0 if it does not."""
+        """Return the seconds until the node's pending disruption expires, or 0 if it has none."""
         return max(0.0, self._pending_by_node[node].until - time.monotonic()) if node in self._pending_by_node else 0.0
 
     def restore(self) -> None:
-        """Continue to wait for what the previous engine waited for, or for a voter under its new name."""
+        """Load the unexpired pending disruptions from the journal. Called at engine start and after a node is
+        renamed."""
         now = time.monotonic()
         for node, until in self._memory.under(OUT_UNTIL_KEY_PREFIX).items():
             if node in self._pending_by_node:
@@ -61,8 +63,8 @@ class PendingDisruptions:
                 self._pending_by_node[node] = _PendingDisruption(now, now + left)
 
     def expect_down(self, node: str, *, is_action_running: bool) -> None:
-        """Count a voter as out from now on. While an action on it runs (`is_action_running`), the time does not
-        pass."""
+        """Count a voter as down for the next `GO_DOWN_TIMEOUT` seconds, and store that in the journal. With
+        `is_action_running`, this does not expire until the next call."""
         now = time.monotonic()
         awaited = self._pending_by_node.get(node)
         if is_action_running or awaited is None:
@@ -72,7 +74,8 @@ class PendingDisruptions:
         self._on_change()
 
     def update_from_groups(self, groups: Iterable[RaftGroup], asked_at: float) -> None:
-        """Use raft groups whose reading began at the monotonic time `asked_at`."""
+        """End the pending disruptions of nodes that `groups` have shown as down, that are not voters, or whose time has
+        expired. `asked_at` is the monotonic time at which reading the groups began."""
         groups = tuple(groups)
         for node, awaited in tuple(self._pending_by_node.items()):
             members = ((group.name, group.member(node)) for group in groups)

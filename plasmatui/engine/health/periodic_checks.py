@@ -1,4 +1,4 @@
-"""A periodic check of each node, spread over its interval."""
+"""Runs a periodic check on every node, and staggers the nodes over the interval."""
 
 from __future__ import annotations
 
@@ -24,14 +24,15 @@ CRASH_RETRY_DELAY: Final = 60.0
 """Seconds until a check that has crashed is repeated."""
 
 MIN_SECONDS_PER_NODE: Final = 0.6
-"""Least seconds of the interval for each node. It leaves room for checks out of turn."""
+"""Minimum seconds per node in one round of checks, so that a large site gets a longer interval. This leaves room for
+unscheduled checks."""
 
 DELAY_AFTER_SKIP: Final = 10.0
-"""Seconds until the check of a node that could not be checked before, as during an operation."""
+"""Seconds until a node is checked once it is eligible again, for example after an operation."""
 
 
 class PeriodicChecks:
-    """Calls `check` for each node that `should_check` accepts. A slow check delays no other.
+    """Periodically calls `check` for each node that `should_check` accepts. A slow check delays no other.
 
     `check` returns whether it has read the node. Only that shows that an earlier crash is over.
     """
@@ -59,16 +60,17 @@ class PeriodicChecks:
         self._requested_until = float("-inf")
 
     def check_within(self, node: str, seconds: float) -> None:
-        """Check a node out of turn."""
+        """Schedule the node's next check for at most `seconds` from now."""
         self._next_check_at[node] = min(self._next_check_at.get(node, 0.0), time.monotonic() + seconds)
 
     def check_urgently(self, node: str) -> None:
-        """Check a node at the next tick, even if many others are due."""
+        """Schedule the node's check for the next tick, ahead of the other nodes that are due."""
         self._urgent_nodes.add(node)
         self.check_within(node, 0.0)
 
     def request_one_round(self, urgent: Iterable[str]) -> None:
-        """Continue for one round although nobody listens, and check these nodes first."""
+        """Keep checking for one full round even without a client or an alert channel, and make the `urgent` nodes due
+        at once."""
         self._requested_until = time.monotonic() + self._round_seconds
         for node in urgent:
             if node not in self._nodes_being_checked:

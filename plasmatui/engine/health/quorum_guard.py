@@ -1,4 +1,4 @@
-"""Quorum guard: no operation of this engine may cost a raft group its majority."""
+"""The quorum guard, which refuses operations that would cost a raft group its majority."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
 
 RAFT_SEEN_KEY_PREFIX = "raft:"
-"""Journal key prefix: a raft group once had voters. If it is unreachable now, this is not a new cluster."""
+"""Journal key prefix, followed by the name of a raft group that was once seen with voters. If that group is unreachable
+later, it is not mistaken for a new cluster."""
 
 OVERRIDE_HINT = "To force it, add --override-quorum CLUSTER"
 
@@ -35,8 +36,9 @@ POLL_INTERVAL = 0.5
 
 
 class QuorumGuard:
-    """Implements `operations.runner.interfaces.Guard`. A node counts as lost from `admit_node` until `release_node`,
-    and while an action on it may still take effect (`pending_disruptions.py`); after that its own services decide.
+    """Refuses to disrupt a node if a raft group would lose quorum, or a workload blocks it. Implements
+    `operations.runner.interfaces.Guard`. A node counts as lost from `admit_node` until `release_node`, and while an
+    action on it may still take effect (`pending_disruptions.py`). After that, the health of its services decides.
 
     Until a raft group was seen, there is either no cluster yet and nothing to guard, or a cluster that cannot be read
     from here. The guard assumes the first only if every voter runs no installed system (`undeclared_clusters.py`), or
@@ -79,11 +81,11 @@ class QuorumGuard:
         self._nodes_in_delayed_step: set[str] = set()  # nodes on which a delayed step runs
 
     def restore(self) -> None:
-        """Read which disruptions the previous engine waited for, once the journal is loaded."""
+        """Restore the pending disruptions of the previous engine. Call this after the journal is loaded."""
         self._pending_disruptions.restore()
 
     async def run(self) -> None:
-        """Watch for the effects of actions on voters, until cancelled."""
+        """Poll the raft groups while any voter has a pending disruption, until cancelled."""
         while True:
             if self._pending_disruptions.nodes:
                 await self._read_raft_groups()
@@ -109,7 +111,8 @@ class QuorumGuard:
             self._pending_disruptions.expect_down(node, is_action_running=False)
 
     def counts_as_out_until(self, node: str) -> float:
-        """Return until when a voter that no operation works on counts as out, in Unix seconds; otherwise 0."""
+        """Return the Unix time at which the node's pending disruption expires. Return 0 if it has none, or if an
+        operation still reserves the node."""
         left = 0.0 if self._operations_by_reserved_node.get(node) else self._pending_disruptions.seconds_left(node)
         return time.time() + left if left else 0.0
 
@@ -171,7 +174,8 @@ class QuorumGuard:
         return GuardJudgement(" ".join(lines), notes, verdict)
 
     def _cumulative_verdicts(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, Verdict]:
-        """Return the verdicts for voters that could each go alone, with those before them out."""
+        """Return the quorum verdict for each of `voters` after the first, assuming that the earlier allowed ones stay
+        down. Each of them must be allowed on its own."""
         from plasmatui.cluster.quorum import verdict
 
         found: dict[str, Verdict] = {}
@@ -198,7 +202,8 @@ class QuorumGuard:
     async def _workload_refusal(
         self, node: str, step: Step | None, overridden: Collection[str], *, override: bool
     ) -> Refusal | None:
-        """Ask the workloads about one node, together with all that count as lost."""
+        """Return a refusal if Kubernetes, Slurm or Ceph blocks disrupting `node` in addition to the nodes that already
+        count as lost, else None."""
         if self._workload_guard is None:
             return None
         how = Leaving.ABRUPTLY if step is None else leaving((step,), self._inventory())
@@ -219,7 +224,7 @@ class QuorumGuard:
         )
 
     async def _check_retirement_plan(self, nodes: frozenset[str]) -> GuardJudgement:
-        """Return what would be left of the groups if all of `nodes` were gone for good."""
+        """Judge whether the raft groups would keep quorum if all of `nodes` were retired."""
         from plasmatui.cluster.quorum import merged
 
         found = self._verdict_for_retiring(await self._read_raft_groups(), nodes)
@@ -281,7 +286,8 @@ class QuorumGuard:
         return refusal.risk if refusal is not None else ""
 
     async def _quorum_refusal(self, node: str, absence: RaftAbsence, *, restores: bool) -> Refusal | None:
-        """Check one node against the current groups."""
+        """Read the raft groups, and return a refusal if disrupting `node` would cost one of them its quorum, else
+        None."""
         if not self._may_be_voter(node):
             return None
         target = frozenset((node,))
@@ -297,7 +303,8 @@ class QuorumGuard:
     def _what_ends_refusal(
         self, groups: tuple[RaftGroup, ...], target: frozenset[str], absence: RaftAbsence
     ) -> RefusalEnds:
-        """Return what can end the refusal: our own operation, the recovery of a voter, or only a person."""
+        """Return which event can lift a refusal: an operation releasing its node, a voter recovering, or only a user's
+        action."""
         from plasmatui.cluster.quorum import recovered, rest, verdict
 
         others = self._nodes_counted_as_lost() - target
@@ -315,8 +322,8 @@ class QuorumGuard:
         return RefusalEnds.WHEN_PERSON_ACTS if not allowed else turn
 
     def _refusal_hint(self, groups: tuple[RaftGroup, ...], targets: frozenset[str]) -> str:
-        """Return who else takes voters away, or how to bring back one that is out of service on purpose, "" for
-        neither."""
+        """Return a hint for a refusal: the engine or operation that holds another voter, or how to undrain a voter.
+        Return "" if there is no hint."""
         if elsewhere := self._describe_foreign_reservations(targets):
             return elsewhere
         voting = {member.node for group in groups for member in group.voters}
@@ -338,7 +345,8 @@ class QuorumGuard:
         return f"Run `plasmatui undrain {out[0]}` first" if out else ""
 
     def _describe_foreign_reservations(self, targets: frozenset[str]) -> str:
-        """Return which other voters are taken away by engines on other hosts, and by whom, "" for none."""
+        """Describe up to three voters besides `targets` that other engines have reserved, and who holds them. Return ""
+        if there are none."""
         taken = [(node, holder) for node, holder in self._coordinator.away().items() if node not in targets]
         return "; ".join(f"{node} is reserved by {holder}" for node, holder in taken[:3])
 
@@ -356,7 +364,7 @@ class QuorumGuard:
         return f"{other[0]} is reserved by {other[1]}" if other is not None and node in voters else ""
 
     def _is_other_node_reserved(self, node: str) -> bool:
-        """Return whether an operation of this engine takes another node away."""
+        """Whether a node other than `node` is reserved by an operation of this engine or has a pending disruption."""
         taken = any(numbers for other, numbers in self._operations_by_reserved_node.items() if other != node)
         return taken or bool(self._pending_disruptions.nodes - {node})
 
@@ -376,14 +384,14 @@ class QuorumGuard:
             self._wake_waiters()
 
     def _wake_waiters(self) -> None:
-        """Wake whoever waits for a change of the nodes that count as lost."""
+        """Wake the tasks that wait for a change in the nodes that count as lost, and notify the coordinator."""
         self._lost_nodes_changed.set()
         self._lost_nodes_changed = asyncio.Event()
         self._coordinator.released()
 
     async def _read_raft_groups(self) -> tuple[RaftGroup, ...]:
-        """Read the groups. Read them again if an operation released a voter meanwhile: it may have been read before the
-        operation stopped it."""
+        """Read the raft groups, and update the pending disruptions from them. Read again if a voter was released
+        meanwhile, because it may have been read before its operation stopped it."""
         from plasmatui.cluster.members import read_groups
 
         while True:
@@ -398,8 +406,8 @@ class QuorumGuard:
     async def _verdicts_for_losing(
         self, targets: list[frozenset[str]], *, restores: bool = False, later: bool = False
     ) -> tuple[tuple[RaftGroup, ...], list[Verdict]]:
-        """Read the current groups and evaluate the loss of each of `targets`. `later`: once the effects of operations
-        that have ended were seen."""
+        """Read the raft groups, and return them with a verdict on losing each node set in `targets`. With `later`,
+        ignore pending disruptions, which will be over by then."""
         from plasmatui.cluster.quorum import Verdict, merged, verdict
 
         seen = self._memory.under(RAFT_SEEN_KEY_PREFIX)
@@ -467,7 +475,7 @@ class QuorumGuard:
         )
 
     def reserved_voters(self) -> frozenset[str]:
-        """Return the voters that operations of this engine take away, for other engines."""
+        """Return the voters that this engine has reserved or expects to go down, to be shared with other engines."""
         taken = (
             node for node, numbers in self._operations_by_reserved_node.items() if numbers and self._may_be_voter(node)
         )
@@ -488,7 +496,8 @@ def _override_hints(services: Iterable[str]) -> tuple[str, str]:
 
 
 def _explain_possible_cluster(unknown: tuple[str, ...]) -> str:
-    """Explain why the rack does not count as one without a cluster, and how to prove that it is one."""
+    """Explain that the `unknown` voters may belong to a cluster that this engine has not seen, and how to rule that
+    out. Return "" if there are none."""
     if not unknown:
         return ""
     some = ", ".join(unknown[:3]) + (" ..." if len(unknown) > 3 else "")

@@ -10,7 +10,8 @@ from plasmatui.model.node import Finding
 
 
 class RaisedFindings:
-    """Findings of one monitor. Those of others are not touched. `source`: event source of the findings."""
+    """Raises and clears the findings of one monitor, without touching those of other monitors. `source` is the event
+    source of the findings."""
 
     def __init__(self, store: Store, source: str) -> None:
         self._store = store
@@ -23,7 +24,8 @@ class RaisedFindings:
             del self._raised[key]
 
     def update(self, node: str, ids: tuple[str, ...], found: Mapping[str, Finding]) -> None:
-        """Raise new findings and clear those that are over, among these ids."""
+        """For each finding id in `ids`, raise the node's finding if it is new or changed in `found`, and clear it if it
+        is absent."""
         bmc = self._store.states[node].bmc.finding
         for id_ in ids:
             before, after = self._raised.get((node, id_)), found.get(id_)

@@ -1,4 +1,5 @@
-"""Remember what was tried against each cause, so that no repair is proposed twice, and none for ever."""
+"""Remembers which repairs were tried for each fault cause on a node, so that the same repair is not proposed again and
+again."""
 
 from __future__ import annotations
 
@@ -22,7 +23,7 @@ from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState, Power
 
 ATTEMPTS_KEY_PREFIX: Final = "attempts:"
-"""Journal key prefix, before a node's name."""
+"""Journal key prefix for a node's repair attempts, followed by the node's name."""
 
 RETENTION_SECONDS: Final = 86400.0
 """Seconds for which a repair is remembered after its cause has gone."""
@@ -30,20 +31,21 @@ RETENTION_SECONDS: Final = 86400.0
 MAX_ATTEMPTS_PER_NODE: Final = 40
 
 _REFUSAL_ERROR_IDS: Final = ("refused", "locked", "busy")
-"""The planner is asked about these before each step, so they need not be remembered."""
+"""Errors that are not recorded as repair attempts, because the planner checks for them before each step anyway."""
 
 _POWER_CAUSES: Final = (Cause.SHUT_DOWN, Cause.POWER, Cause.MAINS_LOST)
-"""The BMC shows their end."""
+"""Causes that count as repaired as soon as the BMC reports that the power is on."""
 
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[Attempt, ...])
 
 
 class RepairAttempts:
-    """Keeps `NodeState.attempts`.
+    """Maintains `NodeState.attempts`: the operations that were tried on a node, and the fault cause that each was meant
+    to repair.
 
     Attributes:
         was_read_since: whether monitoring has read a node's system and services after a time in Unix seconds.
-        request_reading: asks it to.
+        request_reading: asks monitoring to read a node.
     """
 
     def __init__(self, store: Store, memory: Memory) -> None:
@@ -110,8 +112,8 @@ class RepairAttempts:
             self._publish_and_save(state.name, kept)
 
     def _has_just_helped(self, attempt: Attempt, state: NodeState, cause: Cause | None) -> bool:
-        """Whether the cause of an open attempt is gone now. An operation excuses the faults of its node, so their
-        absence shows nothing until it was read again."""
+        """Whether the cause of an open `attempt` is now gone. Faults are suppressed during an operation, so their
+        absence counts only after the node was read again."""
         if attempt.over or _may_cause_persist(attempt.cause, cause):
             return False
         if attempt.cause is None:
@@ -122,17 +124,17 @@ class RepairAttempts:
 
 
 def _was_repair_really_tried(record: OperationRecord, row: NodeRecord, state: NodeState) -> bool:
-    """Whether an operation came far enough to try its repair. `recover` boots from the network only to select a
-    generation. If that boot fails, it has not tried one. What fails in the installer is a fault of the node's own disks
-    or boot menu."""
+    """Whether an operation got far enough to try its repair. False only if `recover` failed at its network boot, before
+    it could select a generation. A failure in the installer counts, because the node's own disks or boot menu cause
+    it."""
     has_failed_phase = any(each.phase is Phase.BOOT and each.state is PhaseState.FAILED for each in row.phases)
     has_failed_netboot = has_failed_phase and not state.runs_installer
     return not (isinstance(record.order, RecoverOrder) and has_failed_netboot)
 
 
 def _may_cause_persist(then: Cause | None, now: Cause | None) -> bool:
-    """Whether the cause `then` may still hold. A cause that comes earlier in the diagnosis hides the later ones. An
-    attempt without a cause counts for as long as the node does not do its work."""
+    """Whether the earlier cause `then` may still exist, given the current diagnosis `now`, which hides causes of lower
+    precedence. If `then` is None, it persists while the node is not doing its work."""
     if now is None:
         return False
     if then is None:

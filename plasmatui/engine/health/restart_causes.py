@@ -1,4 +1,5 @@
-"""Say why a boot has ended without a shutdown. Pure functions. The cause is information, and decides no action."""
+"""Explains why a node restarted without a clean shutdown. The cause is only shown, and triggers no action. Pure
+functions."""
 
 from __future__ import annotations
 
@@ -17,11 +18,12 @@ from plasmatui.text import clean_line
 UNKNOWN_CAUSE_TEXT: Final = "the cause is unknown; its journal ends without a shutdown"
 
 DUMP_TAIL_SECONDS: Final = 60.0
-"""The log of a quiet kernel reaches back for weeks. Only so much of its end may have led to the crash."""
+"""Seconds at the end of a crash dump's kernel log that are searched for the cause. The log of a quiet kernel reaches
+back for weeks."""
 
 DUMP_TAIL_LINES: Final = 500
 MAX_LINES_BEFORE_PANIC: Final = 2
-"""Lines that are shown beside the panic's own."""
+"""Most earlier error lines that are shown with the panic line."""
 
 MAX_PRE_INIT_TIMESTAMP: Final = 0x20000000
 """Stamps up to this count from the start of a BMC that does not know the date yet (IPMI 2.0, section 37.1)."""
@@ -56,7 +58,7 @@ _TEXT_BY_POWER_EVENT: Final = {
 
 
 class BootEnd(msgspec.Struct, frozen=True):
-    """What is known of the end of a boot.
+    """The evidence of how a node's previous boot ended: from pstore, its watchdog, its console and its BMC.
 
     Attributes:
         console_panic: the cause of a panic that its console has shown. console: the last lines there.
@@ -90,7 +92,8 @@ class BootEnd(msgspec.Struct, frozen=True):
         return [f"its BMC has logged {words[event]}" for event in dict.fromkeys(self.logged) if event in words]
 
     def evidence(self) -> tuple[str, ...]:
-        """Return the decisive line first. An oops without a panic is shown, but need not have ended the boot."""
+        """Return the lines of evidence, with the cause first. An oops without a panic is included, but not as the
+        cause."""
         dump = self.traces.dump
         of_dump = [] if dump is None else [f"pstore: {line}" for line in panic_lines_of_dump(dump)]
         causes = [clean_line(self.console_panic, 300)] if self.console_panic else []
@@ -106,7 +109,8 @@ class BootEnd(msgspec.Struct, frozen=True):
 
 
 def panic_lines_of_dump(dump: CrashDump) -> list[str]:
-    """Return the line of the panic, and then the troubles before it that the rules for consoles know."""
+    """Return the panic line of a pstore crash dump, followed by the earlier error lines that the console rules
+    recognize."""
     from plasmatui.watch.console.reader import ConsoleReader  # an engine starts without it
 
     lines = _KERNEL_LINE_RE.findall(dump.log)[-DUMP_TAIL_LINES:]
@@ -122,7 +126,7 @@ def panic_lines_of_dump(dump: CrashDump) -> list[str]:
 
 
 def find_final_panic(console: Sequence[str]) -> str:
-    """Return the line of the panic in which these lines of a console end, or "" if there is none, or a boot follows."""
+    """Return the last kernel panic's line in the `console` lines, or "" if there is none or a new boot follows it."""
     from plasmatui.watch.console.reader import ConsoleReader  # an engine starts without it
 
     reader = ConsoleReader("", "console", excerpt=True)
@@ -138,7 +142,8 @@ def find_final_panic(console: Sequence[str]) -> str:
 def bmc_events_between_boots(
     report: PowerReport, seen_at: float, booted_at: float, now: float
 ) -> tuple[PowerEvent, ...]:
-    """Return what a BMC has logged between the last login and the present boot, the earliest first."""
+    """Return the events that the BMC logged between the last login (`seen_at`) and the current boot (`booted_at`),
+    oldest first."""
     events: list[PowerEvent] = []
     following = now
     for record in reversed(report.records):

@@ -1,4 +1,4 @@
-"""Notice that a node has restarted although nobody meant it, even if it is up again by now."""
+"""Detects unplanned restarts of a node, even if it is already up again."""
 
 from __future__ import annotations
 
@@ -32,23 +32,24 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 RESTARTS_KEY_PREFIX: Final = "restarts:"
-"""Journal key prefix, before a node's name."""
+"""Journal key prefix for a node's `_RestartRecord`, followed by the node's name."""
 
 JOURNAL_SENSOR_NAME: Final = "journal"
-"""In `ignore_sensors`, this accepts a journal that cannot tell a crash from a clean reboot."""
+"""The `ignore_sensors` entry that silences the warning that a node's systemd journal cannot tell a crash from a clean
+reboot."""
 
 REPEAT_WINDOW: Final = 3600.0
-"""Seconds for which a node must run after an unplanned restart. Another one within that time is a repeat."""
+"""Seconds for which an unplanned restart is reported. Another restart within that time counts as a repeat."""
 
 MIN_REPORTED_OUTAGE_SECONDS: Final = 90.0
-"""Seconds after which an outage has had an alert of its own, so that a reset may have been its repair."""
+"""Seconds after which an outage counts as already alerted, so that a following reset may have been its repair."""
 
 BMC_RETRY_INTERVAL: Final = 5.0
 BMC_TIMEOUT: Final = 60.0
 """Seconds for which the finding and its alert wait for the BMC's event log."""
 
 PANIC_SEARCH_LINES: Final = 100
-"""A panic's own line comes before its call trace."""
+"""Number of final console lines that are searched for a kernel panic. The panic line comes before its call trace."""
 
 CONSOLE_EVIDENCE_LINES: Final = 4
 
@@ -91,7 +92,8 @@ async def _no_power_report(node: str) -> PowerReport | None:
 
 
 class RestartMonitor:
-    """Compares the boot id at each login with the one before.
+    """Detects unplanned restarts by comparing a node's boot id at each SSH login with the previous one, and collects
+    their cause.
 
     Attributes:
         read_console_until: see `ConsoleHub.read_until`. read_power_report: see `WhyOffMonitor.read_power_report`.
@@ -123,7 +125,8 @@ class RestartMonitor:
             self._save(row.node, replace(self._load(row.node), is_explained=True))
 
     def note_state(self, state: NodeState) -> None:
-        """Note what a node shows between two logins."""
+        """Record the kernel panics and outages that a node's state shows between two logins, to explain a later
+        restart."""
         was_up = state.name in self._up_nodes
         if state.stage is None or state.stage.outcome == "healthy":
             self._up_nodes.add(state.name)
@@ -142,11 +145,12 @@ class RestartMonitor:
             self._save(state.name, replace(self._load(state.name), had_outage=True))
 
     def request_journal_check(self, node: str) -> None:
-        """Let the next login find out whether the node's journal would show a crash."""
+        """Make the next login check whether the node's systemd journal can tell a crash from a clean reboot."""
         self._journal_checks_requested.add(node)
 
     def why_unmonitored(self, node: str, ignored: Collection[str]) -> str:
-        """Return why a crash of a node would look like a clean reboot, or "". `ignored`: its `ignore_sensors`."""
+        """Return why a crash of the node would look like a clean reboot, or "" if it would be detected. `ignored` is
+        the node's `ignore_sensors`."""
         problem = self._journal_problems.get(node, "")
         if not problem and self._load(node).is_unclear:  # as on a root file system that each boot rolls back
             problem = "its journal does not show how the previous boot ended"
@@ -155,7 +159,8 @@ class RestartMonitor:
         return f"{problem}, so it is unknown whether a restart was a crash"
 
     async def on_login(self, host: Host, boot_id: str, *, should_run: bool) -> None:
-        """Find out how the boot before has ended, if this is another one."""
+        """Store the node's `boot_id`. If it changed unexpectedly while the node `should_run`, investigate how the
+        previous boot ended."""
         node = host.node
         if node in self._journal_checks_requested:
             self._journal_problems[node] = await why_shutdown_is_not_recorded(host)
@@ -181,7 +186,8 @@ class RestartMonitor:
     async def _investigate_restart(
         self, host: Host, record: _RestartRecord, panic: str, *, has_crashed: bool
     ) -> _RestartRecord:
-        """Return the record with this restart, if it was a crash."""
+        """Read how the previous boot ended, and return `record` with this restart counted if it was a crash. For an
+        unclean restart, also start reading the BMC's event log in the background."""
         node = host.node
         is_announced = record.is_explained or record.had_outage
         shutdown = await read_shutdown_evidence(host, record.boot_id)
@@ -240,8 +246,8 @@ class RestartMonitor:
         self.on_findings_changed(node)
 
     async def _wait_for_power_report(self, node: str) -> PowerReport:
-        """Return the BMC's report, or an empty one if it gives none in time. A BMC that has lost its mains too is only
-        tried again after a pause."""
+        """Return the BMC's power report, or an empty report after `BMC_TIMEOUT` seconds. Retry while the BMC waits to
+        reconnect, as after it lost power too."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(BMC_TIMEOUT):
                 while True:
@@ -252,12 +258,14 @@ class RestartMonitor:
         return PowerReport()
 
     def is_restart_undecided(self, node: str, since: float) -> bool:
-        """Whether a login or the BMC has yet to show if a node has restarted after this Unix time, and why."""
+        """Whether it is still open if and why a node restarted after the Unix time `since`: there was no login since
+        then, or its BMC's event log is being read."""
         record = self._load(node)
         return node in self._event_log_tasks or (bool(record.boot_id) and record.seen_at < since)
 
     async def wait_for_cause(self, node: str) -> None:
-        """Wait until the cause of a restart is known, if its BMC is being asked."""
+        """Wait until the BMC's event log has been read for the cause of the node's restart. Return at once if no such
+        read is running."""
         if node in self._event_log_tasks:
             await asyncio.wait([self._event_log_tasks[node]])
 
@@ -266,7 +274,8 @@ class RestartMonitor:
             task.cancel()
 
     def evidence_by_finding(self, node: str) -> dict[str, tuple[str, ...]]:
-        """Return the evidence for each of its findings. It is empty for one that does not hold."""
+        """Return the evidence for the node's restart findings by finding id, with an empty tuple for a finding that
+        does not apply. Return {} while the BMC's event log is being read."""
         if node in self._event_log_tasks:  # an alert is sent only once, so it waits for the cause
             return {}
         record = self._load(node)

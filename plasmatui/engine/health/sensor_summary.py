@@ -1,4 +1,4 @@
-"""Chooses the one temperature and the one wattage that stand for a machine. Sensors have only their names to go by."""
+"""Reduces a BMC's sensors to one temperature and one power draw per machine. Sensors are recognized by their names."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from plasmatui.model.bmc import SensorReading
 _CELSIUS_UNITS: Final = ("C", "°C")
 _MAX_CELSIUS: Final = 127
 _MAX_WATTS: Final = 100_000
-"""Some BMCs report the largest number of their data type for a sensor without a reading."""
+"""Upper limits for plausible values. Some BMCs report the largest number of their data type for a sensor without a
+reading."""
 
 _LIMIT_SENSOR_RE: Final = re.compile(r"limit|margin|mgn|dts|tjmax|tcontrol|tthrottle", re.IGNORECASE)
-"""Intel's and NVIDIA's boards list limits, and distances to them, as temperatures."""
+"""Matches sensors that report a thermal limit, or the margin to one, as a temperature. Intel's and NVIDIA's boards have
+them."""
 
 _CPU_SENSOR_RE: Final = re.compile(r"(?!.*(?:vr|dimm|mem))(?:.*cpu|.*\bproc|p\d[ _])", re.IGNORECASE)
 _TOTAL_POWER_RE: Final = re.compile(
@@ -27,8 +29,8 @@ _OUTPUT_POWER_RE: Final = re.compile(r"out", re.IGNORECASE)
 
 
 def machine_temperature(sensors: Iterable[SensorReading]) -> float | None:
-    """Return the temperature of the hottest processor, or else of the hottest part. A BMC's own chip is often the
-    hottest."""
+    """Return the temperature in °C of the hottest processor, or else of the hottest sensor. Processors are preferred
+    because the BMC's own chip is often the hottest."""
     measured = [
         (sensor.name, sensor.value)
         for sensor in sensors
@@ -40,7 +42,8 @@ def machine_temperature(sensors: Iterable[SensorReading]) -> float | None:
 
 
 def machine_watts(sensors: Iterable[SensorReading]) -> float | None:
-    """Return the machine's total, or else the sum of its power supplies. That of other parts would be too low."""
+    """Return the machine's power draw in watts: its total power sensor, or else the sum of its power supplies, or None.
+    A sum of other parts would be too low."""
     totals, inputs, outputs = [], [], []
     for sensor in sensors:
         if sensor.units != "W" or sensor.value is None or not 0 < sensor.value < _MAX_WATTS:

@@ -30,19 +30,21 @@ _PART_KIND_BY_SENSOR_KIND: Final = {
     STORAGE.lower(): PartKind.ARRAY,
 }
 _KINDS_WITH_PREDICTIVE_WARNINGS: Final = ("power supply", "drive", "drive bay")
-"""A warning of these parts predicts their failure. That of a temperature or a fan's speed comes and goes."""
+"""Sensor kinds whose warning predicts a failure. Warnings about a temperature or a fan's speed come and go."""
 
 _LEVEL_BY_HEALTH: Final = {"warning": 1, "critical": 2, "failed": 3}
 MISSING_PART_LEVEL: Final = 4
 _ROOM_TEMPERATURE: Final = 20.0
-"""Degrees Celsius. No upper threshold is below a cool room, and no lower one above it."""
+"""Degrees Celsius that separate "too hot" from "too cold" for a critical sensor. Upper thresholds lie above a cool
+room's temperature, and lower thresholds below it."""
 _REDUNDANCY_KEY: Final = "redundancy"
 _INPUT_LOST_STATE: Final = "Power input lost"
 """The state of a power supply without AC (IPMI 2.0, table 42-3, in pyghmi's words)."""
 
 
 class SensorSample:
-    """One answer of a BMC, beside what is `known` of the node's parts. `ignored`: its `ignore_sensors`."""
+    """Evaluates one set of BMC sensor readings against the node's `known` parts. `ignored` is the node's
+    `ignore_sensors`."""
 
     def __init__(self, readings: Sequence[SensorReading], known: NodeParts, ignored: Collection[str] = ()) -> None:
         self._ignored_sensors = ignored
@@ -55,8 +57,8 @@ class SensorSample:
         self.expected_parts = self._find_expected_parts()
 
     def _by_unique_name(self, readings: Sequence[SensorReading]) -> dict[str, SensorReading]:
-        """Return the sensors by a unique name. Dell calls the sensors of both power supplies and processors "Status".
-        Such names get their kind, and keep it."""
+        """Return the sensors keyed by a unique name. A duplicate name gets the sensor's kind appended, and keeps it in
+        later samples. Dell calls both power supply and processor sensors "Status"."""
         count = Counter(each.name for each in readings)
         in_use = {
             *self._already_failed_parts,
@@ -72,7 +74,8 @@ class SensorSample:
         return {name for name, each in self._sensors.items() if each.present and _part_kind_of(each) is kind}
 
     def _find_expected_parts(self) -> dict[str, tuple[str, ...]]:
-        """Return the parts that the machine should have: all that it has shown."""
+        """Return the power supplies, fans and redundancies that the machine should have, by kind: all that its BMC has
+        reported so far, unless they were renamed."""
         expected: dict[str, set[str]] = {}
         for kind in (PartKind.SUPPLY, PartKind.FAN):
             before = set(self._known_parts.expected.get(kind, ()))
@@ -148,7 +151,8 @@ class SensorSample:
         return lost
 
     def _failed_controllers(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
-        """Return the critical RAID controllers that no drive or volume explains. Their health includes that of both."""
+        """Return the faults of critical RAID controllers that no failed drive or volume explains. A controller's health
+        includes that of its drives and volumes."""
         is_explained = any(fault.part.kind in (PartKind.DISK, PartKind.ARRAY) for fault in faults.values())
         failed = {}
         for name, each in self._sensors.items():
@@ -186,8 +190,8 @@ class SensorSample:
         return kind in self.expected_parts or bool(self._present_parts(kind))
 
     def _reading_problem(self, hidden: set[str]) -> str:
-        """Return why the reading is incomplete, or "". Many BMCs have a resource that never works. That counts only if
-        it hides a known part, or all."""
+        """Return why the reading is incomplete, or "". Many BMCs have a resource that never works, so this counts only
+        if known parts are `hidden` or no sensor is readable."""
         if hidden:
             return f"the BMC has no reading of {', '.join(sorted(hidden))}"
         if self._unreadable_sensors and not self._sensors:
@@ -198,8 +202,8 @@ class SensorSample:
         return bool(self._temperature_sensors())
 
     def is_too_hot(self) -> bool:
-        """Whether a temperature is critically high. A temperature can also be critical because it is too low, as that
-        of a broken sensor."""
+        """Whether a temperature sensor is critically high. A sensor that is critically low, as a broken one may be,
+        does not count."""
         critical = (
             each
             for each in self._temperature_sensors()

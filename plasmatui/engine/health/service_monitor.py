@@ -1,7 +1,7 @@
 """Check the services of all nodes and the raft groups periodically, and publish the results.
 
 An inventory without a cluster costs nothing: without a CA, or before any service ever answered, nothing is queried.
-An unresponsive node is unknown. This is a finding only if its services should answer.
+An unresponsive node has unknown health. This is a finding only if its services should answer.
 """
 
 from __future__ import annotations
@@ -49,15 +49,17 @@ RECENT_CHANGE_SECONDS: Final = 30.0
 """Seconds after a change during which checks run at the fast interval."""
 
 MAX_SERVICES_FOR_FAST_CHECKS: Final = 200
-"""Number of services up to which all are checked at the fast interval. With more, only those of the nodes concerned."""
+"""Most services that are all checked at `FAST_INTERVAL`. With more, only the nodes that are busy or have changed are
+checked that often."""
 
 MAX_PARALLEL_NODES: Final = 128
 """Nodes that are checked at once. `HealthChecks` limits the requests further."""
 
 NORMAL_SECONDS_PER_SERVICE: Final = 0.016
 MIN_SECONDS_PER_SERVICE: Final = 0.003
-"""Shortest interval in seconds for each service that is asked: normally, but at most `SLOW_INTERVAL`, and always. A
-request takes a quarter of a millisecond of CPU. So checks use 2 % of a core, and never more than a tenth."""
+"""Seconds of check interval per queried service: `NORMAL_SECONDS_PER_SERVICE` normally, capped at `SLOW_INTERVAL`, and
+never less than `MIN_SECONDS_PER_SERVICE`. A request takes a quarter of a millisecond of CPU, so checks use 2 % of a
+core, and never more than a tenth."""
 
 UNRESPONSIVE_RETRY_DELAYS: Final = (10.0, 20.0, 40.0, 60.0)
 """Seconds until an unresponsive node is queried again, by the number of checks without an answer."""
@@ -172,14 +174,15 @@ class ServiceMonitor:
             await self._wait_for_next_full_check(begin)
 
     def apply_inventory(self) -> None:
-        """Check the nodes and services of a new inventory."""
+        """Forget the nodes that have left the inventory, and trigger a new check."""
         for node in [node for node in self._unresponsive_nodes if node not in self._store.nodes]:
             del self._unresponsive_nodes[node]
         self._findings.forget_removed_nodes()
         self._wake.set()
 
     async def check_now(self, nodes: Collection[str] = ()) -> None:
-        """Check the raft groups and these nodes now, or all, including unresponsive ones. Return when done."""
+        """Check the raft groups and the services of `nodes`, or of all nodes if it is empty, and wait for the result.
+        Unresponsive nodes are checked too."""
         self._requested_nodes.update(nodes or self._store.nodes)
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._check_waiters.append(future)
@@ -241,8 +244,8 @@ class ServiceMonitor:
         )
 
     async def _wait_for_next_full_check(self, begin: float) -> None:
-        """Wait for the next check of all nodes. It may become due earlier, for example when an operation begins.
-        Meanwhile check the nodes that are busy or have changed."""
+        """Wait until the next check of all nodes is due, and meanwhile check the nodes that are busy or have changed.
+        The interval may shrink while waiting, as when an operation begins."""
         pause = FAST_INTERVAL
         while not self._wake.is_set() and (left := begin + self._current_interval() - time.monotonic()) > 0:
             with contextlib.suppress(TimeoutError):
@@ -320,14 +323,14 @@ class ServiceMonitor:
         )
 
     async def _run_partial_check(self, nodes: list[str]) -> None:
-        """Check some nodes between two checks of all."""
+        """Check the services and raft groups of `nodes` only, between two full checks."""
         if nodes and self._health_checks is not None:
             groups = self._check_raft_groups(self._cluster(), nodes)
             await asyncio.gather(self._check_services_of_nodes(self._health_checks, nodes, trend=False), groups)
 
     async def _check_services_of_nodes(self, checks: HealthChecks, nodes: list[str], *, trend: bool = True) -> None:
-        """Check these nodes. Those that were unresponsive have a task each, because it only waits. The others share
-        some: a thousand tasks would take 3 MB."""
+        """Check the services of `nodes` concurrently. Each unresponsive node gets its own task, which only waits. The
+        others share a pool of tasks, because a thousand tasks would take 3 MB."""
         unresponsive = [node for node in nodes if node in self._unresponsive_nodes]
         others = iter([node for node in nodes if node not in self._unresponsive_nodes])
 
@@ -354,8 +357,8 @@ class ServiceMonitor:
         return health_of(node, service, state.facts.workload(service), off=self._is_off(node))
 
     def _update_vm_count(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
-        """Record the node's number of VMs. PlasmaVMC is not polled again: its health has the number of VMs. A drain
-        knows more of its own node."""
+        """Publish the node's VM count from PlasmaVMC's health result in `found`, without another request. Do nothing if
+        the count is unchanged, so that the details read by a drain are kept."""
         from plasmatui.workloads.plasmavmc import PlasmaVmc, counted
 
         health = next((each for each in found if each.service == PlasmaVmc.name), None)
@@ -458,7 +461,8 @@ class ServiceMonitor:
         )
 
     async def _check_raft_groups(self, clients: ClusterClients, due: list[str]) -> None:
-        """Check the raft groups with reachable members. A group of only unresponsive members keeps its state."""
+        """Read the raft groups that have a member in `due`, and publish their states and quorum findings. The other
+        groups keep their last state."""
         from plasmatui.engine.health.service_states import (
             QUORUM_FINDINGS,
             describe_leader_change,
@@ -499,7 +503,7 @@ class ServiceMonitor:
 
 
 def _state_signature(state: NodeState) -> tuple[object, ...]:
-    """Return the values that make an unresponsive node worth a new query when they change."""
+    """Return the parts of a node's state whose change makes an unresponsive node due for a check at once."""
     boot = None if state.stage is None else (state.stage.stage, state.stage.outcome)
     return state.power.value, state.lifecycle, state.operation, boot, state.signs.is_silent
 

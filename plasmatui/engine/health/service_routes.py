@@ -64,6 +64,8 @@ class ServiceRoutes:
         await self._port_forwards.close()
 
     async def _address_of(self, endpoint: Endpoint, target: SshTarget) -> str:
+        """Return the address at which to reach a service: its usual one, or the node's SSH address if the inventory has
+        no IP address and nothing answers at the node's name."""
         if endpoint.has_answered_directly:
             return endpoint.route.address
         inventory = self._inventory()
@@ -92,8 +94,8 @@ class ServiceRoutes:
         return service_answers or ssh_answers
 
     async def _is_firewalled_on_purpose(self, endpoint: Endpoint, address: str, *, bypasses_jump: bool) -> bool:
-        """Whether the node's firewall deliberately keeps this host from the service. The node's running rules decide,
-        since the flake may already admit this host. Raises CommandError."""
+        """Whether the node's firewall deliberately blocks this host from the service. The rules running on the node
+        decide, because the flake may admit this host without being deployed yet. Raises CommandError."""
         inventory, node = self._inventory(), endpoint.node
         service = inventory.services.get(endpoint.service)
         if service is None or not is_store(service):
@@ -129,8 +131,8 @@ def _may_be_port_forwarded(inventory: Inventory, target: SshTarget) -> bool:
 
 
 def _admits_the_cluster(allowed: frozenset[IPv4Network], firewall: Firewall, node: str) -> bool:
-    """Whether an allow list admits the cluster. The node's own network stands for the cluster, because its rules may be
-    older than other nodes."""
+    """Whether the firewall's `allowed` networks admit the cluster's nodes. Only the node's own network is tested,
+    because its rules may predate other nodes."""
     own = firewall.openings.sources_of(node)
     if not own:  # the rule for a rented server is the user's
         return bool(allowed)

@@ -40,7 +40,7 @@ MIN_LATENCY_CHANGE_MS: Final = 20.0
 """Latency changes are published only if they exceed both limits. Smaller ones are noise and would wake every client."""
 
 CERTIFICATE_WARNING_SECONDS: Final = 30 * 86400.0
-"""Seconds before its expiry from which on a certificate is reported."""
+"""A certificate gets a warning when it expires within this many seconds."""
 
 MAX_CLOCK_SKEW: Final = 5.0
 """Tolerated clock difference of a node in seconds."""
@@ -49,25 +49,27 @@ MIN_SKEW_CHANGE: Final = 1.0
 """Clock differences are published only if they change by this many seconds: a `Date` header has whole seconds."""
 
 REJOIN_GRACE_PERIOD: Final = 150.0
-"""Seconds after a boot within which a cluster is seen to have its node back. systemd gives the daemon 90 s to start
-(DefaultTimeoutStartSec), and the cluster is asked once a minute."""
+"""Seconds after a boot that a node gets to show as ready in Kubernetes, Slurm or Ceph. systemd gives the daemon 90 s to
+start (DefaultTimeoutStartSec), and the cluster is polled once a minute."""
 
 FIRST_START_GRACE_PERIOD: Final = 300.0
 """Seconds that the services of a newly installed node get to answer. An update gives them as long (`--settle`)."""
 
 FOUND_RUNNING_GRACE_PERIOD: Final = 25.0
-"""Seconds that the services of a node that was found running get to answer: it is asked three times."""
+"""Seconds that the services of a node get to answer if the engine found it already running. That is enough for three
+checks."""
 
 
 def has_entered_service(state: NodeState, health: Health) -> bool:
-    """Return whether a node that an installation has left behind is now in service. An installer may run services."""
+    """Whether a node in the lifecycle `INSTALLED` or `READY` should become active, because it is idle and its services
+    are healthy. Services that run in an installer do not count."""
     waits = state.lifecycle in (Lifecycle.INSTALLED, Lifecycle.READY) and not state.operation
     return waits and health is Health.OK and not state.booted_installer
 
 
 def should_services_answer(state: NodeState, expected: Expected, answered_at: float | None, now: float = 0.0) -> bool:
-    """Return whether unresponsive services are a finding. They are none while the machine is off or boots, which has
-    its own.
+    """Whether a node's services should answer now, so that no answer is a finding. False while the machine is off,
+    booting or out of service.
 
     Args:
         answered_at: Unix seconds of the last answer of a service, 0 if before this engine started, None for never.
@@ -83,8 +85,8 @@ def should_services_answer(state: NodeState, expected: Expected, answered_at: fl
 
 
 def is_absence_expected(state: NodeState, expected: Expected, now: float) -> bool:
-    """Whether it is expected that Kubernetes, Slurm or Ceph misses a node: it is off or in a rescue on purpose, or it
-    boots, or has just done so. A boot ends no fault that the node had before."""
+    """Whether Kubernetes, Slurm or Ceph is expected to report the node as down: it is off or in rescue on purpose, is
+    booting, or has just booted. A boot does not excuse a service that was already unhealthy."""
     stage = state.stage
     is_joining = stage is not None and stage.outcome == "healthy" and end_of_wait(stage.since, REJOIN_GRACE_PERIOD, now)
     is_booting = bool(end_of_boot(state, now) or is_joining) and state.finding("service-unhealthy") is None
@@ -121,8 +123,8 @@ def to_node_services(
 
 
 def reported_clock_skew(found: Iterable[ServiceHealth]) -> float | None:
-    """Return the seconds that a node's clock is ahead: the smallest value of its services, because a late answer
-    adds to it."""
+    """Return the seconds by which a node's clock is ahead according to its services, or None. The value nearest to zero
+    is used, because a slow answer adds to the skew."""
     return min((each.skew for each in found if each.skew is not None), key=abs, default=None)
 
 
@@ -155,8 +157,8 @@ def summarize_unhealthy_services(found: Iterable[ServiceHealth]) -> str:
 def service_findings(
     found: Collection[ServiceHealth], now: float, *, should_answer: bool, is_out_of_service: bool = False
 ) -> dict[str, Finding]:
-    """Return the findings of one node by id, with its services as evidence. `is_out_of_service`: they were stopped on
-    purpose."""
+    """Return the findings about one node's services, by finding id. With `is_out_of_service`, unhealthy services are
+    ignored, because they were stopped on purpose."""
     lines: dict[str, list[ServiceHealth]] = {}
     for each in found:
         if each.status in (Health.FAILED, Health.DEGRADED):
@@ -200,7 +202,8 @@ def never_answered_findings(state: NodeState, found: Collection[ServiceHealth], 
 
 
 def drain_findings(expected: Expected, running: Collection[str], now: float) -> dict[str, Finding]:
-    """Return a finding if services that a drain stops answer on a drained node: a boot or an activation starts them."""
+    """Return the finding `drain-ended` if a drained node has `running` services that the drain had stopped. A boot or
+    an activation restarts them."""
     if expected is not Expected.DRAINED or not running:
         return {}
     return {"drain-ended": _make_finding("drain-ended", now, [f"these services are running: {', '.join(running)}"])}
@@ -225,7 +228,8 @@ def _certificate_expiry_findings(found: Iterable[ServiceHealth], now: float) -> 
 
 
 def skew_findings(skew: float | None, now: float) -> dict[str, Finding]:
-    """Return the warning for a clock that is so many seconds ahead, if it deserves one."""
+    """Return the `clock-skew` finding, keyed by its id, if `skew` exceeds `MAX_CLOCK_SKEW` seconds in either direction,
+    else {}."""
     if skew is None or abs(skew) <= MAX_CLOCK_SKEW:
         return {}
     side = "ahead of" if skew > 0 else "behind"
@@ -245,7 +249,8 @@ def _make_finding(id_: str, now: float, evidence: Sequence[str]) -> Finding:
 def to_group_state(
     group: RaftGroup, before: GroupState | None, now: float, last: Collection[str] = (), off: Collection[str] = ()
 ) -> GroupState:
-    """Return a raft group for clients. `since` stays while leader and counts stay.
+    """Convert a raft group reading to the `GroupState` for clients. Its `since` is kept from `before` while the leader
+    and the voter counts are unchanged.
 
     Args:
         last: the nodes of its voters when it was last read. off: nodes that are switched off.
@@ -296,7 +301,8 @@ def to_group_state(
 
 
 def _keep_unless_changed_by(now: int | None, before: int | None, min_change: int) -> int | None:
-    """Keep the old number if it hardly changed: each change wakes every client."""
+    """Return `before` if `now` differs from it by less than `min_change`, else `now`. Every change wakes all
+    clients."""
     return before if now is not None and before is not None and abs(now - before) < min_change else now
 
 
@@ -320,8 +326,8 @@ def quorum_findings(
     out: Collection[str] = (),
     joining: Collection[str] = (),
 ) -> dict[str, dict[str, Finding]]:
-    """Return findings by node and id. They concern every voter of a group that lost its majority or would with one
-    more loss.
+    """Return the quorum findings by node and finding id. Every voter of a raft group gets one if the group has lost
+    quorum, or would lose it with one more failure.
 
     Args:
         voters: voting nodes by group, from the inventory. Used for members that match no node.

@@ -12,7 +12,7 @@ from plasmatui.model.health import Trend
 from plasmatui.model.words import Health
 
 MAX_POINTS: Final = 40
-"""Number of checks kept: some minutes."""
+"""Number of check results kept per service, which covers several minutes."""
 
 
 class ServiceTrends:
@@ -36,7 +36,8 @@ class ServiceTrends:
             self._current_check_results.setdefault(each.service, []).append((latency, unhealthy))
 
     def finish_check(self) -> tuple[Trend, ...]:
-        """End a check: sum up each service over all nodes."""
+        """Add one point per service for the finished check: the 95th percentile latency and the number of unhealthy
+        nodes. Return the trends over all nodes."""
         for service, points in self._current_check_results.items():
             answered = sorted(latency for latency, _ in points if latency)
             slow = answered[math.ceil(len(answered) * 0.95) - 1] if answered else 0.0
@@ -49,7 +50,8 @@ class ServiceTrends:
         return tuple(points.to_trend(service) for service, points in self._points_by_node.get(node, {}).items())
 
     def keep_only(self, nodes: Collection[str], services: Collection[str]) -> None:
-        """Drop all other nodes and services."""
+        """Drop the trends of every node that is not in `nodes`, and the site-wide trend of every service that is not in
+        `services`."""
         self._points_by_node = {node: kept for node, kept in self._points_by_node.items() if node in nodes}
         self._points_by_service = {
             service: points for service, points in self._points_by_service.items() if service in services
@@ -57,7 +59,8 @@ class ServiceTrends:
 
 
 class _TrendPoints:
-    """The newest results, as numbers in one piece of memory: thousands of services have them."""
+    """The latest check results of one service, packed into a float array to save memory across thousands of
+    services."""
 
     __slots__ = ("_numbers",)
 

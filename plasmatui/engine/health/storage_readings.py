@@ -1,4 +1,5 @@
-"""Read a node's arrays and file systems over SSH. Each source is healthy, has faults, or is unreadable by itself."""
+"""Reads a node's RAID arrays, ZFS pools and file systems over SSH. Each source (md, ZFS, LVM, btrfs, file systems) gets
+its own reading, and can fail independently."""
 
 from __future__ import annotations
 
@@ -34,12 +35,13 @@ INITIAL_COMMANDS: Final = (
     raid_status.DISK_LINKS_ARGV,
     presence.FSTAB_ARGV,
 )
-"""These touch no data disk. Their answers decide what else is asked."""
+"""The first commands of a storage reading. They touch no data disk, and their output decides which other commands
+run."""
 
 
 @dataclass(frozen=True)
 class StorageContext:
-    """What the answers are compared with.
+    """The known state and configuration of a node that its storage reading is compared with.
 
     Attributes:
         data_disks, ignored_sensors: the node's `data_disks` and `ignore_sensors`.
@@ -175,8 +177,8 @@ def _with_unlisted_as_unknown(reading: Reading, known: NodeParts) -> Reading:
 
 
 def _md_reading(done: Completed | None, names: raid_status.DiskNames, mounts: filesystems.MountTable) -> Reading:
-    """Return the reading of the md arrays. An array that is not mounted itself may hold the system below LVM or
-    LUKS."""
+    """Return the reading of the md arrays from /proc/mdstat. An array that is not mounted directly may hold the system,
+    below LVM or LUKS."""
     if done is None or done.status != 0:
         return Reading(raid_status.MD, problem=why_failed("cat /proc/mdstat", done))
     return raid_status.parse_md_faults(output_of(done), names, data_arrays=mounts.other_sources)
@@ -198,7 +200,8 @@ def _zfs_reading(
 
 
 def _reading_without_lvm(links: Completed | None, known: NodeParts) -> Reading:
-    """Return the LVM reading of a node without volumes. The volumes are gone only if the list of disks says so."""
+    """Return the LVM reading of a node that shows no LVM volumes. Earlier faults stay open if the disk list `links`
+    could not be read."""
     standing = frozenset(fault.part.name for fault in known.faults if fault.part.source == lvm.LVM)
     return Reading(lvm.LVM, unknown=standing if links is None else frozenset())
 

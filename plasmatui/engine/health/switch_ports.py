@@ -14,7 +14,7 @@ from plasmatui.model.event import FactsSeen
 from plasmatui.model.switch_ports import SwitchPort, remembered
 
 SWITCH_PORTS_KEY_PREFIX: Final = "switch-ports:"
-"""Journal key prefix, before a node's name."""
+"""Journal key prefix for a node's switch ports, followed by the node's name."""
 
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[SwitchPort, ...])
 
@@ -33,7 +33,8 @@ class SwitchPorts:
                 self._store.apply_event(node, "journal", FactsSeen(switch_ports=ports))
 
     def record_neighbours(self, node: str, neighbours: Sequence[SwitchPort]) -> None:
-        """Note the neighbours that a login has found."""
+        """Merge the LLDP `neighbours` that a login has found into the node's switch ports, and store and publish any
+        change."""
         state = self._store.states.get(node)
         if state is None:
             return

@@ -1,4 +1,4 @@
-"""Compare the units and the storage that a login shows with what the node should have, and keep the faults."""
+"""Reads a node's systemd units and storage over SSH, and raises and clears their faults."""
 
 from __future__ import annotations
 
@@ -34,23 +34,23 @@ if TYPE_CHECKING:
 INSPECTION_COMMANDS: Final = (units_argv(()), *INITIAL_COMMANDS)
 
 MAX_UNREADABLE_SECONDS: Final = 110.0
-"""Seconds for which a source may be unreadable: three readings, a minute apart."""
+"""Seconds for which a source may be unreadable before that is a fault: three readings, a minute apart."""
 
 BOOT_TIMEOUT: Final = 600.0
 """Seconds for which an unfinished boot excuses a file system that is not mounted. The health gate waits as long."""
 
 _OPERATION_UNIT_PATTERNS: Final = ("plasmatui-update-*", "plasmatui-rollback-*")
-"""The operation that has started such a unit reports its failure."""
+"""Units that monitoring ignores, because the operation that started them reports their failure."""
 
 _STORAGE_UNIT_PATTERNS: Final = ("*.mount", "systemd-fsck@*", "systemd-cryptsetup@*", "zfs-import*", "zfs-mount")
-"""These fail when a disk is missing."""
+"""Units that fail when a disk is missing, and then raise no alert of their own."""
 
 
 @dataclass(frozen=True)
 class SystemInspection:
-    """One reading of a node. `units`: None if systemd has not listed them. `units_problem`: why that is a fault.
-    `unit_endings`: of the units that were restarted since the last reading.
-    `has_reboot_command_ended`: the node has had a command of `reboot --run`, and its systemd says that none runs."""
+    """The result of reading one node's units and storage. `units` is None if systemd did not list them, and
+    `units_problem` holds the error if that is a fault. `unit_endings` says how the runs of restarted units ended.
+    `has_reboot_command_ended` is True if the node's `reboot --run` command is no longer running."""
 
     storage: StorageReport
     units: UnitsSnapshot | None
@@ -61,7 +61,7 @@ class SystemInspection:
 
     @property
     def problems_by_source(self) -> dict[str, str]:
-        """Why sources could not be read, by their names."""
+        """The error message of each source that could not be read, by source name."""
         found = {each.source: each.problem for each in self.storage.readings} | {UNITS_SOURCE: self.units_problem}
         return {source: problem for source, problem in found.items() if problem}
 
@@ -115,7 +115,8 @@ class SystemInspector:
         return self._unit_histories.setdefault(node, UnitHistory())
 
     def update_faults(self, node: str, inspection: SystemInspection) -> float | None:
-        """Raise and end the node's faults. Return the seconds after which another reading may decide more, if any.
+        """Raise and clear the node's faults from `inspection`. Return the seconds until the node should be read again
+        to settle an open case, or None.
 
         Call it before the login is recorded, since that shows whether an earlier version has read the node.
         """
@@ -155,8 +156,8 @@ class SystemInspector:
         return history.recheck_delay
 
     def _known_parts(self, node: str) -> NodeParts:
-        """Return what is known of the parts of the node's present installation. A system that was installed since may
-        have another layout."""
+        """Return the node's known parts. If it was reinstalled since they were stored, reset its expected storage and
+        units, because the layout may have changed."""
         known = self._machine_monitor.known_parts(node)
         installation = self._machine_monitor.installation_id(node)
         if known.installation == installation:
@@ -172,8 +173,8 @@ class SystemInspector:
         return time.monotonic() - self._unfinished_boots[node][1] >= BOOT_TIMEOUT
 
     def _inherited_units(self, node: str, units: UnitsSnapshot | None) -> tuple[str, ...] | None:
-        """Return the units that had failed before plasmatui raised alerts for units, or None if that is not known yet.
-        An upgrade of plasmatui raises no alert for what the site has been living with."""
+        """Return the units that had already failed before plasmatui began to alert on units, or None if that is not
+        known yet. This keeps an upgrade of plasmatui from alerting on old failures."""
         known = self._machine_monitor.known_parts(node)
         if known.inherited_units is not None:
             standing = {fault.part.name for fault in known.faults}

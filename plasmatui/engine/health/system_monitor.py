@@ -96,9 +96,9 @@ _LAZY_MODULES: Final = (
 
 @dataclass(frozen=True)
 class _CheckResult:
-    """The result of a check. Without a login there is no `inspection`. `is_login_refused`: as opposed to being
-    unreachable. `logged_in_at`: its monotonic seconds. `is_port_closed`: the machine has refused the connection.
-    `is_in_initrd`: its initrd asks for the passphrase."""
+    """The result of one SSH check of a node. `inspection` is None if the login failed. Then `is_login_refused` means
+    that the node answered but denied it, `is_port_closed` that it refused the connection, and `is_in_initrd` that its
+    initrd asks for the disk passphrase. `logged_in_at` is in monotonic seconds."""
 
     system: NodeSystem
     inspection: SystemInspection | None = None
@@ -174,12 +174,13 @@ class SystemMonitor:
         return self._expects_login(node) or self._may_be_installed(node) or self._may_have_left_installer(node)
 
     def _may_have_left_installer(self, node: str) -> bool:
-        """Whether a node in a rescue may run its system again. Without a console, only a login shows that. The host key
-        of its system tells that from the installer."""
+        """Whether a node in rescue may have booted its installed system again. Without a console, only a login shows
+        that, by the system's known host key."""
         return self._store.states[node].in_rescue and self._machine_monitor.has_ever_logged_in(node)
 
     def _on_tick(self, node: str) -> bool:
-        """At each tick of the rounds: check a node out of turn if it may have changed. Return whether it is wanted."""
+        """Update a node's monitoring state, and schedule an early check if it may have changed. Called at every tick of
+        `PeriodicChecks`. Return whether the node should be checked at all."""
         state = self._store.states[node]
         self._machine_monitor.restart_monitor.note_state(state)
         if self._was_login_attempted(node):
@@ -218,14 +219,15 @@ class SystemMonitor:
             self._disconnect_if_unused(host)
 
     def _disconnect_if_unused(self, host: Host) -> None:
-        """Close a connection unless it is in use. An operation shares the connection, and may need it to roll back. A
-        reading of SMART shares it, too."""
+        """Close the connection to `host` unless an operation or a SMART reading shares it. An operation may need it to
+        roll back."""
         state = self._store.states.get(host.node)
         if (state is None or not state.operation) and not self.disk_monitor.is_reading(host.node):
             host.disconnect_when_idle()
 
     def _may_be_installed(self, name: str) -> bool:
-        """Whether a machine is on, and nothing is known of it. Only a login can show whether it has a system."""
+        """Whether a powered-on, idle node might have a system that plasmatui does not know of. Only a login can show
+        that."""
         state = self._store.states[name]
         node = self._store.nodes[name]
         is_unknown = state.lifecycle is Lifecycle.ENROLLED and not self._machine_monitor.has_services(name)
@@ -255,7 +257,8 @@ class SystemMonitor:
         )
 
     def _has_booted_since_reading(self, name: str, since: float) -> bool:
-        """Return whether a node may run another system than the one that was read last, as after an installation."""
+        """Whether a node has finished a boot after both its last reading and the Unix time `since`, so that it may run
+        a different system."""
         state, last_reading = self._store.states[name], self._store.systems.get(name)
         if state.stage is None or state.stage.outcome == "running":
             return False
@@ -289,8 +292,8 @@ class SystemMonitor:
         return state.lifecycle is Lifecycle.ENROLLED and self._is_imported_system(name)
 
     def _is_imported_system(self, name: str) -> bool:
-        """Whether the inventory describes a running system as `import` does: by its address, or by its name alone. One
-        with services shows that by their answers."""
+        """Whether a node's inventory entry looks like one that `import` writes for a running system: an SSH address, or
+        only a name. False for a node with services, whose answers show that it runs."""
         inventory, node = self._inventory(), self._store.nodes[name]
         ssh = inventory.ssh_entries.get(name)
         if self._machine_monitor.has_services(name):
@@ -313,8 +316,8 @@ class SystemMonitor:
         return self._machine_monitor.activity.for_nodes(self._store.nodes)
 
     def _needs_reading(self, node: str) -> bool:
-        """Whether a node was never tried, or awaits a reading. A login that has failed keeps its own interval, however
-        often a script asks."""
+        """Whether no login to a node was attempted yet, or the node awaits a new reading. A failed login is retried at
+        its own interval, however often a client asks."""
         return not self._was_login_attempted(node) or self._store.states[node].signs.awaits_reading
 
     def _was_login_attempted(self, node: str) -> bool:
@@ -324,7 +327,8 @@ class SystemMonitor:
     async def check_machines(
         self, nodes: tuple[str, ...] = (), *, declared: bool = False, running: bool = False
     ) -> None:
-        """Read the hardware and the system of these nodes now, or of all. See `wire.LookSystems`."""
+        """Check the hardware, the system and the disks of `nodes` now, or of all nodes if it is empty, and wait for the
+        results. See `wire.LookSystems` for the options."""
 
         async def check(node: str) -> None:
             if node in self._store.states:
@@ -361,7 +365,8 @@ class SystemMonitor:
         await asyncio.to_thread(lambda: [importlib.import_module(name) for name in _LAZY_MODULES])
 
     async def check_node(self, node: str, *, declared: bool = False) -> None:
-        """Check a node's system now. `declared`: also evaluate what the flake declares for it."""
+        """Read a node's system over SSH now, and publish the result. With `declared`, also evaluate which system the
+        flake declares for it."""
 
         async def read_and_publish() -> None:
             self._publish_result(await self._try_read_node(node, keep_connected=node in self._open_connections))
@@ -372,8 +377,8 @@ class SystemMonitor:
             await self._add_declared_system(node)
 
     async def _run_shielded(self, node: str, reading: Coroutine[None, None, object]) -> None:
-        """Wait for a reading that continues if the caller gives up. It has stopped the node's change probe, and only
-        its end starts that again."""
+        """Run `reading` in a task that survives the caller's cancellation, and wait for it. A reading stops the node's
+        change probe, and restarts it only when it finishes."""
         task = asyncio.create_task(reading, name=f"requested check of {node}")
         self._requested_check_tasks.add(task)
         task.add_done_callback(self._requested_check_tasks.discard)
@@ -393,7 +398,8 @@ class SystemMonitor:
         return result.inspection is not None
 
     async def _try_read_node(self, node: str, *, keep_connected: bool) -> _CheckResult:
-        """Read a node's system, and turn a failure into a result. `keep_connected`: leave the connection open."""
+        """Read a node's system over SSH, and return a failure as a result instead of raising it. With `keep_connected`,
+        leave the connection open."""
         await self._import_lazy_modules()
         from plasmatui.operations.disk_unlock.unattended_unlock import initrd_asks_for_passphrase
         from plasmatui.remote.connection_errors import ConnectError, ConnectFailure, login_defect
@@ -535,7 +541,8 @@ class SystemMonitor:
             release()
 
     async def _run_check_commands(self, node: str, host: Host, release: Callable[[], None]) -> _CheckResult:
-        """Log in and run the commands of one check. `release`: closes the connection, unless it is still needed."""
+        """Log in and run the commands of one check. `release` is a callback that closes the connection unless it is
+        still needed."""
         async with asyncio.timeout(LOGIN_TIMEOUT):
             identity, state = await read_facts(host)
         login = time.monotonic()
@@ -606,7 +613,8 @@ class SystemMonitor:
         return () if before is None else before.unreached
 
     async def _add_declared_system(self, node: str) -> None:
-        """Add what the flake declares to the node's last reading, unless that has failed."""
+        """Evaluate the system that the flake declares for a node, and add it to the node's last reading. Do nothing if
+        that reading failed."""
         from plasmatui.engine.health.declared_system import evaluate_declared_system
 
         system = self._store.systems.get(node)
@@ -623,7 +631,7 @@ class SystemMonitor:
             self._store.update_system(evaluated)
 
     def _joined_raft_groups(self, node: str) -> list[str]:
-        """Return the raft groups that the node joins by a unit at its first boot."""
+        """Return the raft groups that a systemd unit makes the node join at its first boot."""
         from plasmatui.cluster.join import UNITS
 
         return [group for group in UNITS if group in self._services_of(node)]
@@ -671,7 +679,8 @@ def describe_drift(state: SystemFacts) -> str:
 
 
 def _evidence_by_finding(system: NodeSystem, *, is_staged: bool) -> dict[str, tuple[str, ...]]:
-    """Return the evidence for each finding that this reading decides. It is empty where nothing is wrong."""
+    """Return the evidence for the findings about generation drift, unreachable peers and low resources, by finding id.
+    An empty tuple clears the finding."""
     versions = f"runs {system.active}, boots next {system.next}, was booted {system.booted}"
     has_drifted = system.drift and system.active != system.next and not is_staged
     evidence = {

@@ -1,5 +1,5 @@
-"""Check whether a voter may belong to a cluster that we cannot see. Needed before a voter is disrupted while no raft
-group was ever seen. A lack of answers proves nothing; a machine that cannot run a member does."""
+"""Checks whether a voter may be running in a cluster that this engine has never seen, before the voter is disrupted. A
+lack of answers proves nothing: the machine must be unable to run a raft member."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ _WIPED_LIFECYCLES = frozenset({Lifecycle.READY, Lifecycle.DEPLOYING})
 
 
 class UndeclaredMembers:
-    """Finds nodes that certainly run no raft member: off, in the installer, being installed, or with nothing to boot.
+    """Finds the nodes that may run a raft member. A node is ruled out if it is off, in the installer, being installed,
+    or has nothing to boot.
 
     Args:
         state: returns the known state of a node.
@@ -29,7 +30,7 @@ class UndeclaredMembers:
         self._query_power = power
 
     async def possible_members(self, nodes: Iterable[str]) -> tuple[str, ...]:
-        """Return those of `nodes` that may run a member, with the reason in words."""
+        """Query the BMCs, and return a phrase such as "node01 is on" for each of `nodes` that may run a raft member."""
         states = {node: self._state_of(node) for node in sorted(nodes)}
         asked = [node for node, state in states.items() if not (_is_installing(state) or _has_nothing_to_boot(state))]
         powers = await asyncio.gather(*(self._read_power(node) for node in asked))
@@ -37,7 +38,8 @@ class UndeclaredMembers:
         return tuple(f"{node} {words[power]}" for node, power in zip(asked, powers, strict=True) if power in words)
 
     async def idle_nodes(self, nodes: frozenset[str]) -> frozenset[str]:
-        """Return those of `nodes` that run nothing. A BMC is only asked to confirm that its machine is off."""
+        """Return the `nodes` that can run no workload, because they are off, in the installer or being installed. A BMC
+        is only queried to confirm that its machine is off."""
         off = [node for node in nodes if self._state_of(node).power.value is Power.OFF]
         powers = await asyncio.gather(*map(self._read_power, off))
         confirmed = (node for node, power in zip(off, powers, strict=True) if power is Power.OFF)

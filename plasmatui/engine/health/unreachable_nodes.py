@@ -1,4 +1,4 @@
-"""Decide when a node that accepts no login is lost, and when its machine is down."""
+"""Decides when failing SSH logins are reported as a lost login, and when as a machine that is down."""
 
 from __future__ import annotations
 
@@ -14,11 +14,13 @@ from plasmatui.model.words import Health
 
 REBOOT_GRACE_PERIOD: Final = 300.0
 VISIBLE_BOOT_GRACE_PERIOD: Final = 900.0
-"""Seconds without a login that may be a reboot: normally, and while a boot is seen to run."""
+"""Seconds of failing logins that are tolerated as a possible reboot: `REBOOT_GRACE_PERIOD` normally, and
+`VISIBLE_BOOT_GRACE_PERIOD` while a boot is seen in progress."""
 
 NODE_DOWN_DELAY: Final = 120.0
-"""Seconds without a login after which a machine is down, if its BMC or all services are unreachable too, or if the
-system has vanished. A reboot seldom makes a BMC unreachable, and closes its connections first."""
+"""Seconds of failing logins after which a machine counts as down, if its BMC or all its services are unreachable too,
+or if its SSH connection died without being closed. A reboot seldom makes a BMC unreachable, and closes its connections
+first."""
 
 SAME_OUTAGE_WINDOW: Final = 90.0
 """Seconds within which the nodes of one outage are found unreachable."""
@@ -26,8 +28,8 @@ SAME_OUTAGE_WINDOW: Final = 90.0
 
 @dataclass
 class _LoginFailure:
-    """A series of failed logins. `since`: monotonic seconds. `problem`, `last_failed_at`: why the last login failed,
-    and its Unix seconds."""
+    """A series of failed logins that began at the monotonic time `since`. The last one failed with `problem`, at the
+    Unix time `last_failed_at`."""
 
     since: float
     problem: str = ""
@@ -37,7 +39,8 @@ class _LoginFailure:
 
 
 def describe_other_unreachable(state: NodeState) -> str:
-    """Return what else of a node gives no answer, as a line of evidence; "" for nothing."""
+    """Return a line of evidence if the node's BMC or its services are unreachable, to go with a failed SSH login.
+    Otherwise return ""."""
     if state.bmc.finding == "bmc-unreachable":
         return "neither its BMC nor its system answers"
     if state.health is Health.UNKNOWN and state.finding("service-silent"):
@@ -73,14 +76,15 @@ class UnreachableNodes:
         self._vanished_at.setdefault(node, time.monotonic())
 
     def note_successful_login(self, node: str, at: float) -> None:
-        """Note a login at the monotonic time `at`. The machine may have died during the questions after the login."""
+        """Clear the node's login failures after a login at the monotonic time `at`. That time is kept, because the
+        machine may have died during the commands that followed."""
         self._vanished_at.pop(node, None)
         self._login_failures.pop(node, None)
         if node in self._suspected_since:
             self._last_login_at[node] = at
 
     def has_just_become_suspect(self, state: NodeState) -> bool:
-        """Return whether its BMC or its services have just become unreachable."""
+        """Record whether the node's BMC or services are unreachable, and return True only when that has just begun."""
         if not describe_other_unreachable(state):
             self._suspected_since.pop(state.name, None)
             return False
@@ -102,7 +106,8 @@ class UnreachableNodes:
         failure.last_failed_at = time.time()
 
     def update_findings(self, state: NodeState) -> None:
-        """Report a node whose logins have failed for long enough."""
+        """Raise the findings for a lost login and a machine that is down, once the node's logins have failed for long
+        enough. Clear the latter if the machine is alive."""
         failure = self._login_failures.get(state.name)
         if failure is None:
             return

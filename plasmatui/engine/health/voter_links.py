@@ -1,5 +1,5 @@
-"""Checks that the voters which stay can elect a leader. All may be healthy, each through its link to the leader, and
-still not reach each other."""
+"""Checks that the remaining voters can reach each other to elect a new leader. Each may be healthy through its link to
+the current leader, and still not reach the others."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
 
 PROBE_TIMEOUT: Final = 8.0
-"""Seconds for a voter's login and its connections, which get 3. What is not known by then refuses nothing."""
+"""Time limit in seconds for logging in to a voter and probing its peers, which takes up to 3 s. A timeout does not
+block the operation."""
 
 
 async def why_no_leader_without(
@@ -27,7 +28,8 @@ async def why_no_leader_without(
     inventory: Inventory,
     hosts: Callable[[], Hosts],
 ) -> Remark | None:
-    """Return why a group that one of `targets` leads would get no new leader, None if nothing shows that."""
+    """Probe the links between the remaining voters of each group whose leader is in `targets`. Return why they could
+    not elect a new leader, or None if no probe shows that."""
     from plasmatui.checks.reachability import PeerPort, probe_ports
     from plasmatui.cluster.quorum import Remark
 

@@ -1,4 +1,4 @@
-"""Ask the BMC of each machine that is off for the reason, and keep `NodeState.why_off` up to date."""
+"""Asks the BMC of each machine that is unexpectedly off for the reason, and keeps `NodeState.why_off` up to date."""
 
 from __future__ import annotations
 
@@ -33,7 +33,8 @@ POWER_HISTORY_KEY_PREFIX: Final = "power-past:"
 MIN_READ_INTERVAL: Final = 30.0
 MAX_READ_INTERVAL: Final = 300.0
 PAUSE_FACTOR: Final = 20
-"""A BMC with a long log rests so many times as long as its last reading took."""
+"""The pause between two readings of a BMC is this many times the duration of the last reading, to spare BMCs with a
+long event log."""
 
 TICK_INTERVAL: Final = 2.0
 READ_TIMEOUT: Final = 180.0
@@ -41,15 +42,15 @@ READ_TIMEOUT: Final = 180.0
 
 MAX_PARALLEL_READS: Final = 32
 MAX_PREEMPTIONS: Final = 3
-"""How often a reading gives way to other calls to its BMC before it insists."""
+"""How many times other calls to a BMC may cancel a reading before it runs without yielding."""
 
 T = TypeVar("T")
 _DECODER: Final = msgspec.msgpack.Decoder(PowerHistory)
 
 
 class WhyOffMonitor:
-    """Polls the BMCs of machines that are off for the reason. A machine that runs is asked nothing: its flags come with
-    the readings that are made anyway."""
+    """Polls the BMC of each machine that is unexpectedly off, to find out why. Running machines cause no extra
+    requests, because their chassis flags come with the regular polls."""
 
     def __init__(
         self, store: Store, memory: Memory, machines: MachineMonitor, controller: Callable[[str], Controller]
@@ -88,11 +89,13 @@ class WhyOffMonitor:
         self._save_history(node, replace(self._load_history(node), hot_at=time.time() if is_too_hot else None))
 
     async def read_now(self, node: str) -> None:
-        """Ask now, if the machine is off. It has an answer afterwards, unless its power has changed meanwhile."""
+        """Ask the BMC now why the machine is off, and publish the answer as `NodeState.why_off`. Publish nothing unless
+        the machine is off and stays off."""
         await self._read_and_publish(node, gives_way=False)
 
     async def read_power_report(self, node: str) -> PowerReport | None:
-        """Read the BMC of any machine, without holding up other calls to it. None if it does not answer."""
+        """Return the power report of a node's BMC, whether the machine is on or off, or None if the BMC does not
+        answer. Other calls to the BMC take priority."""
         return await self._run_preemptibly(node, partial(self._fetch_power_report, node))
 
     async def run(self) -> None:

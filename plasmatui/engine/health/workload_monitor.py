@@ -1,4 +1,4 @@
-"""Poll Kubernetes, Slurm and Ceph, and turn all that is read of workloads into facts of nodes."""
+"""Polls Kubernetes, Slurm and Ceph, and publishes their view of each node as workload facts."""
 
 from __future__ import annotations
 
@@ -63,7 +63,8 @@ class WorkloadMonitor:
             self._wake.clear()
 
     async def poll(self) -> None:
-        """Ask every cluster now. A poll that has only just begun will do: a command often starts the engine."""
+        """Poll every workload cluster now. If a poll has only just begun, as when a command starts the engine, wait for
+        that one instead."""
         fresh = self._poll_lock.locked() and time.monotonic() - self._last_polled_at < TICK_INTERVAL
         async with self._poll_lock:
             if not fresh:
@@ -71,7 +72,7 @@ class WorkloadMonitor:
                 await asyncio.gather(*map(self._workloads.observe, self._workloads.clusters()))
 
     def apply_inventory(self) -> None:
-        """Forget what the new inventory does not have, and poll soon."""
+        """Drop the facts of workloads that a node no longer runs according to the inventory, and trigger a new poll."""
         for node, state in self._store.states.items():
             kept = tuple(each for each in state.facts.workloads if self._workloads.runs(node, each.service))
             if kept != state.facts.workloads:
@@ -81,7 +82,7 @@ class WorkloadMonitor:
         self._wake.set()
 
     def publish_facts(self, service: str, found: Mapping[str, WorkloadFacts]) -> None:
-        """Publish what differs from the current facts."""
+        """Publish each node's facts in `found` about the workload `service`, if they differ from the current facts."""
         now, health_changed = time.monotonic(), False
         for node, facts in found.items():
             if node not in self._store.states:

@@ -1,1 +1,2 @@
-"""Which machine each node is: reads BMCs and systems, remembers what was accepted, and reports contradictions."""
+"""Tracks which physical machine each node is: reads identities from BMCs and systems, remembers the accepted ones, and
+reports contradictions."""

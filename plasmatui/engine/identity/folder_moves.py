@@ -1,4 +1,5 @@
-"""Move the folders of nodes, in the generated flake and among the secrets. Nothing is deleted or overwritten."""
+"""Moves the per-node folders in the generated flake and the secrets directories after nodes are renamed or removed.
+Nothing is deleted or overwritten."""
 
 from __future__ import annotations
 
@@ -23,14 +24,15 @@ from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.paths import make_directory
 
 _FILE_FINGERPRINT_PREFIX: Final = "file:"
-"""Begins the fingerprint of a single file."""
+"""Prefix that marks the fingerprint of a single file, as opposed to a whole folder."""
 
 _MAX_FINGERPRINTED_FILES: Final = 64
 
 
 @dataclass(frozen=True)
 class MachineLookup:
-    """What is known of a machine, by the name that it has now. `has_real_name` is false if that only sets it aside."""
+    """Callbacks that look up a machine's identifiers by its current name. `has_real_name` returns False for the
+    placeholder name of a machine that has left the inventory."""
 
     hardware_ids: Callable[[str], frozenset[str]]
     host_keys: Callable[[str], tuple[str, ...]]
@@ -40,8 +42,8 @@ class MachineLookup:
 
 @dataclass(frozen=True)
 class MoveResult:
-    """The outcome of `move_folders`. `notes`: sentences for the user. `doubtful_directories`: the directories in which
-    a node's folder may be another machine's."""
+    """The outcome of `move_folders`. `notes` are messages for the user. `doubtful_directories` maps a node to the
+    directories in which its folder may belong to another machine."""
 
     notes: list[str]
     doubtful_directories: dict[str, list[Path]]
@@ -67,7 +69,8 @@ def machines_that_left_the_flake(inventory: Inventory) -> dict[str, Machine]:
 
 
 def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> dict[str, Machine]:
-    """Return the machines for which these nodes' folders were generated, where their entries describe others now."""
+    """Find the `nodes` whose flake folder was generated for a different machine than their inventory entry now
+    describes. Return those earlier machines by node name."""
     top = inventory.path.resolve().parent / "flake/nodes"
     found = {}
     for name in nodes:
@@ -85,8 +88,8 @@ def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> d
 
 
 def folder_fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, frozenset[str]]:
-    """Return the fingerprints of these nodes' folders, by which they are recognised after a rename. Each file among the
-    secrets has its own one, too, because nothing else shows whose an edited folder is."""
+    """Return the fingerprints of each node's folders, by which they are recognised after a rename. Each secret file
+    also gets its own fingerprint, because nothing else identifies an edited folder."""
     secrets = node_secrets(inventory)
     tops = list(secrets)
     if inventory.flake_directory is not None:
@@ -102,7 +105,8 @@ def folder_fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[st
 
 
 def _fingerprint(folder: Path) -> str:
-    """Return a digest that `mv` keeps, and that any write changes. It is "" for a folder without files.
+    """Return a digest of the metadata of a folder's files, or "" if it has none. The digest survives `mv`, and any
+    write changes it.
 
     It covers no content, because the digest of a passphrase would let a reader of the journal test guesses.
     """
@@ -141,7 +145,8 @@ def folders_to_move(inventory: Inventory, moves: Mapping[str, str], owners: Mach
 
 
 def move_folders(inventory: Inventory, moves: Mapping[str, str], owners: MachineLookup) -> MoveResult:
-    """Give the folders the new names of their machines. That of a machine which has left the inventory goes aside.
+    """Rename the node folders according to `moves`, from old name to new name. The folder of a machine that has left
+    the inventory goes to a directory for retired folders.
 
     Raises:
         OSError: all files are back in their old places, so that the next try exchanges nothing twice.
@@ -232,7 +237,8 @@ def _move_within_directory(plan: _DirectoryPlan, kept: Path, undo: contextlib.Ex
 
 
 def _merge_into(source: Path, target: Path, undo: contextlib.ExitStack, *, replace_generated: bool) -> None:
-    """Move what the target lacks. Of two files with one name, the one that is not used stays beside `source`."""
+    """Move into `target` the files of `source` that it lacks. With `replace_generated`, also replace its generated
+    files. On a name clash, the unused file is left on the `source` side."""
     if replace_generated and target.is_file() and (has_header(target) or target.name == RECORD):
         _rename_with_undo(target, source.with_name(f"{source.name}.generated"), undo)
     if not os.path.lexists(target):

@@ -1,8 +1,9 @@
-"""Reads who answers at a node's BMC and at its address. See `operations.runner.interfaces.Identities`.
+"""Reads which physical machine answers at a node's BMC and at its SSH address. See
+`operations.runner.interfaces.Identities`.
 
 Readings run in tasks of their own. A caller waits briefly for a source that may be dead, and to the end for one that
-shows life: a slow answer is not an unknown one. What arrives later still counts: at the start, at the node's turn, and
-for the finding.
+shows life: a slow answer must not count as unknown. A late answer is still used: when the operation starts, at the
+node's turn, and for the finding.
 """
 
 from __future__ import annotations
@@ -35,11 +36,11 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 MAX_NODES_FOR_FULL_CHECK: Final = 32
-"""Nodes up to which an operation on BMCs logs in to their systems, and waits for the BMCs while it is planned. A larger
-one logs in only to the voters."""
+"""Largest BMC operation, in nodes, whose planning logs in to every node and waits for every BMC. A larger operation
+logs in only to the voters."""
 
 MAX_OWNER_CANDIDATES: Final = 64
-"""Most nodes that are asked whether an unconfirmed BMC is theirs."""
+"""Most other nodes that are logged in to, to find out whether an unconfirmed BMC belongs to one of them."""
 
 MAX_PARALLEL_LOGINS: Final = 32
 
@@ -60,16 +61,16 @@ REASK_DELAY_AFTER_NO_ANSWER: Final = 60.0
 """Seconds during which a system that did not answer is not asked again, so that an operation waits only once for it."""
 
 REASK_DELAY_WITHOUT_SSH_USE: Final = 300.0
-"""Seconds during which no system is asked again, where an operation does not use SSH itself."""
+"""Seconds before a system's identity is read again for an operation that does not use SSH itself."""
 
 FULL_CHECK_TIMEOUT: Final = 60.0
-"""Seconds for reading a whole rack for `check --online`."""
+"""Time limit in seconds for reading the identities of all nodes for `check --online`."""
 
 SUSPECT_SEARCH_INTERVAL: Final = 5.0
 """Seconds between two searches for nodes whose services answer while they are off."""
 
 SERVICE_STATUS_LAG: Final = 30.0
-"""Seconds after a power-off during which the last check of a node's services may still be from before it."""
+"""Seconds after a power-off during which a node's service status may still date from before the power-off."""
 
 _BMC_CHECK_NAME = "which machine the BMC belongs to"
 
@@ -142,8 +143,9 @@ class IdentityReader:
                 return
 
     def _confirm_voters(self, depth: IdentityCheckDepth) -> list[asyncio.Task[None]]:
-        """Confirm the voters for an operation that is too large for logging in everywhere: they are few, and none of
-        its BMCs may be theirs. All its nodes wait for one task."""
+        """Start reading the identities of the unconfirmed voters, and return the task to wait for, if any. A large
+        operation checks only these, to make sure that none of its BMCs belongs to a voter. All its nodes share the
+        task."""
 
         async def ask() -> None:
             voters = [
@@ -161,7 +163,8 @@ class IdentityReader:
         return [self._get_or_start_task("", "voters", ask)]
 
     async def _find_bmc_owners(self, doubtful: list[str], asked: set[str], depth: IdentityCheckDepth) -> None:
-        """Ask other nodes whether the running machines behind these nodes' BMCs are theirs."""
+        """Read the identities of other nodes, to find out whether the BMCs of the `doubtful` nodes belong to their
+        machines."""
         unreachable = [node for node in doubtful if not self._has_system_answered(node)]
         for node in doubtful:
             self._known_machines.note_unreachable_while_on(
@@ -227,7 +230,8 @@ class IdentityReader:
         await _wait_at_most(None, [task for task in tasks if task is not None])
 
     async def check_all_nodes(self) -> dict[str, tuple[Contradiction, ...] | None]:
-        """Read all nodes, and return the contradictions of each. None: there is none, but nothing confirms it."""
+        """Read the identities of all nodes, and return each node's contradictions. The value is None if a node has none
+        but its BMC is not confirmed either."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FULL_CHECK_TIMEOUT):
                 await self.read_all(tuple(self._store.nodes))
@@ -237,7 +241,8 @@ class IdentityReader:
         }
 
     def on_facts(self, node: str) -> None:
-        """Use new facts. What a system says is compared with its BMC, whoever asked the system."""
+        """Update a node's identity evidence from its new facts. If they include an SSH reading, start reading its BMC
+        for comparison."""
         self._known_machines.update(node)
         if (reading := self._store.states[node].facts.identity("ssh")) is not None and reading.at:
             self._start_reading_bmc(node)
@@ -274,8 +279,8 @@ class IdentityReader:
     # --- whom to ask ----------------------------------------------------------------------------------------------
 
     def _is_bmc_in_doubt(self, node: str) -> bool:
-        """Whether the node's system could say something new about its BMC. About one that has no UUID, such as a PDU's
-        outlet, it only tells whether it runs."""
+        """Whether an SSH login to the node could confirm or contradict that its BMC is the right one. For a BMC without
+        a UUID, such as a PDU outlet, a login only shows whether the node runs."""
         if self._is_off(node) and self._has_answering_service(node):
             return True
         evidence = self._known_machines.rack_evidence.nodes.get(node)
@@ -295,8 +300,9 @@ class IdentityReader:
         return not self._has_system_answered(node) or bool(marks["bmc"] and marks["ssh"])
 
     def _owner_candidates(self, asked: set[str], *, only_off: bool) -> list[str]:
-        """Return the nodes whose systems were never read or should be off, the most suspect and the most valuable
-        first. `only_off`: skip those that are known to be on."""
+        """Return the nodes that may be the real owner of a doubtful BMC: those that were never read over SSH or are not
+        known to be on. Nodes with answering services come first, then voters. With `only_off`, skip the nodes that are
+        known to be on."""
         states, nodes = self._store.states, self._store.nodes
         found = (
             node
@@ -335,8 +341,8 @@ class IdentityReader:
     async def _read_due_systems(
         self, nodes: list[str], depth: IdentityCheckDepth, *, needs_fresh: bool, wait_for_off: bool = False
     ) -> None:
-        """Ask the systems that are due. `needs_fresh`: the operation depends on them, so an older answer does not
-        count."""
+        """Read the identities of the `nodes` that are due over SSH, and wait for them for a limited time. With
+        `needs_fresh`, the operation depends on the answers, so they are reused for a shorter time."""
 
         def is_due(node: str) -> bool:
             if (
@@ -376,8 +382,8 @@ class IdentityReader:
             )
 
     def _shows_life(self, node: str) -> bool:
-        """Whether a system that is being read is worth waiting for. Services that answer beside an unresponsive sshd
-        are worth it only if they should be off."""
+        """Whether a node whose identity is being read is worth a longer wait: its sshd answers, or its services answer
+        although its BMC reports it as off."""
         if (node, "ssh") not in self._reading_tasks or node not in self._last_logins:
             return False
         host = self._connecting_hosts.get(node)
@@ -386,8 +392,8 @@ class IdentityReader:
         )
 
     def _start_reading_system(self, node: str, *, keep_connected: bool = False) -> asyncio.Task[None] | None:
-        """Start reading a node's system, if there is anything to ask. `keep_connected`: leave the connection open for
-        the operation."""
+        """Start reading a node's identity over SSH, and return the task, or None if the node has no address and shows
+        no life. With `keep_connected`, leave the connection open for the operation."""
         if not (
             self._route_to(node)
             or self._has_answering_service(node)
@@ -442,8 +448,9 @@ class IdentityReader:
             return Power.UNKNOWN
 
     def _start_reading_bmc(self, node: str, *, full: bool = False) -> asyncio.Task[None] | None:
-        """Read a BMC once in each session, and again while it is in doubt. `full`: also serial number and model, which
-        take IPMI some more requests."""
+        """Start reading a BMC's identity, and return the task, or None if no reading is needed or possible. A BMC is
+        read once per session, and again while it has a contradiction. With `full`, also read serial number and model,
+        which takes more IPMI requests."""
         if (running := self._reading_tasks.get((node, f"bmc {full}"))) is not None:
             return running
         session = self._bmc_session_key(node)
@@ -460,8 +467,8 @@ class IdentityReader:
         return self._route_to(node, "bmc"), state.bmc.since if state is not None else 0.0
 
     async def _read_bmc(self, node: str, *, full: bool) -> None:
-        """Read a BMC's identity. If the BMC reports what another node's did, ask that one again: the two may have
-        changed addresses."""
+        """Read a BMC's identity. If it now reports the same UUID as another node's BMC, read that one again, because
+        the two may have swapped addresses."""
         before = self.uuids(node)[0]
         await self._read_one_bmc(node, full=full)
         uuid = self.uuids(node)[0]
@@ -507,7 +514,7 @@ class IdentityReader:
     def _get_or_start_task(
         self, node: str, source: str, read: Callable[[], Coroutine[Any, Any, None]]
     ) -> asyncio.Task[None]:
-        """Return the task that reads a source; the one that does already, if there is one."""
+        """Return the running task that reads `source` of `node`, or start `read` as a new task."""
         key = node, source
         if key not in self._reading_tasks:
             self._reading_tasks[key] = asyncio.create_task(self._run_reading(key, read), name=f"identity of {node}")
@@ -528,6 +535,6 @@ async def _import_ssh_modules() -> None:
 
 
 async def _wait_at_most(seconds: float | None, tasks: list[asyncio.Task[None]]) -> None:
-    """Wait for tasks, at most so long. They continue afterwards."""
+    """Wait up to `seconds` for `tasks`, or without a limit if it is None. Unfinished tasks keep running."""
     if seconds != 0.0 and (running := [task for task in tasks if not task.done()]):
         await asyncio.wait(running, timeout=seconds)

@@ -1,4 +1,5 @@
-"""Keeps the evidence for `model.identity` up to date, remembers what was accepted, and raises the finding."""
+"""Keeps the identity evidence of each node (see `model.identity`), remembers its accepted identity, and raises a
+finding when the evidence contradicts it."""
 
 from __future__ import annotations
 
@@ -27,13 +28,13 @@ from plasmatui.model.node import Finding
 from plasmatui.model.words import Power
 
 ACCEPTED_KEY_PREFIX: Final = "identity:"
-"""Journal key prefix, before a node's name."""
+"""Journal key prefix for a node's accepted identity, followed by the node's name."""
 
 FINDING_UPDATE_DELAY: Final = 0.5
 """Seconds during which new evidence is collected before the findings are updated."""
 
 MAX_SIGNAL_AGE: Final = 300.0
-"""Seconds after which a log line says nothing about today's hardware."""
+"""Age in seconds beyond which a log line is not used as evidence of a node's current hardware."""
 
 MAX_MACS: Final = 16
 
@@ -41,7 +42,8 @@ _decode_accepted = msgspec.msgpack.Decoder(Accepted).decode
 
 
 def read_own_host_identity() -> Identity:
-    """Return what the engine can read of its own host. Only root may read the UUID."""
+    """Return the DMI UUID and the MAC addresses of the engine's own host. The UUID is empty unless the engine runs as
+    root."""
     uuid = ""
     with contextlib.suppress(OSError):
         uuid = Path("/sys/class/dmi/id/product_uuid").read_text().strip()
@@ -49,7 +51,7 @@ def read_own_host_identity() -> Identity:
 
 
 class KnownMachines:
-    """The evidence about which machine each node is. An engine that never learns an identity builds nothing."""
+    """Holds the evidence about which physical machine each node is. The evidence is built on first use."""
 
     def __init__(self, store: Store, inventory: Callable[[], Inventory], memory: Memory) -> None:
         self._store = store
@@ -88,8 +90,8 @@ class KnownMachines:
         return identity.contradictions(node, self.rack_evidence, system)
 
     def publish_contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
-        """Return `contradictions` and update the node's finding, for an answer that leaves the engine. The node's
-        finding does not wait for its batch, so a script that was refused finds it with its next command."""
+        """Return the node's `contradictions` for an answer to a client, and update its finding at once instead of in
+        the next batch. A script that was refused then sees the finding with its next command."""
         found = self.contradictions(node, system)
         if (found or node in self._nodes_with_finding) and node in self._store.nodes:
             self._update_finding(node)
@@ -106,7 +108,8 @@ class KnownMachines:
     # --- new evidence ---------------------------------------------------------------------------------------------
 
     def update(self, node: str) -> None:
-        """Use the node's current facts. Remember them if nothing contradicts them."""
+        """Refresh a node's evidence from its current facts, and accept its identity if nothing contradicts it. Schedule
+        an update of the findings."""
         if self._is_dropping_readings:
             return
         self.rack_evidence.put(self._evidence_of(node))
@@ -116,7 +119,8 @@ class KnownMachines:
             self._update_timer = asyncio.get_running_loop().call_later(FINDING_UPDATE_DELAY, self._update_all_findings)
 
     def on_signal(self, node: str, signal: Signal, received_at: float) -> None:
-        """Take a MAC from the node's console, or the UUID that its NIC sends to the servers."""
+        """Record identity evidence from a boot signal: a MAC address on the node's console, or the UUID in its DHCP
+        request."""
         if not (signal.mac if signal.node else signal.uuid) or node not in self._store.nodes:
             return
         source = "console" if signal.node else "dhcp"
@@ -129,7 +133,8 @@ class KnownMachines:
             self._publish_reading(node, Identity(source, received_at, signal.uuid.lower(), macs=(signal.mac,)))
 
     def note_alive_while_off(self, node: str, what: str) -> None:
-        """Record what answered at the node's address while its BMC said off; "" if nothing does."""
+        """Record that the node's address answers although its BMC reports it as off. `what` describes the answer, and
+        "" clears the record."""
         before = self._alive_while_off.pop(node, None)
         if what:
             self._alive_while_off[node] = what, self._power_state_since(node, Power.OFF)
@@ -149,7 +154,8 @@ class KnownMachines:
         return tuple(self._alive_while_off)
 
     def apply_inventory(self) -> None:
-        """Switch to a new inventory. What was read at an address that a node no longer has is not about that node."""
+        """Switch to a new inventory, and drop the identity readings that were taken at addresses which a node no longer
+        has."""
         self._findings.forget_removed_nodes()
         if self._rack_evidence is None:
             return
@@ -175,7 +181,7 @@ class KnownMachines:
     # --- decisions of people and operations -----------------------------------------------------------------------
 
     def forget_sources(self, node: str, sources: tuple[str, ...]) -> None:
-        """Drop what these sources said and what was accepted from them."""
+        """Drop the node's identity readings from `sources`, and the accepted identities that came from them."""
         accepted = self.rack_evidence.nodes[node].accepted
         kept = tuple(each for each in accepted.identities if each.source not in sources)
         self._memory.put(ACCEPTED_KEY_PREFIX + node, msgspec.msgpack.encode(Accepted(kept, accepted.routes)))
@@ -185,8 +191,8 @@ class KnownMachines:
         self.update(node)
 
     def accept(self, node: str, before: Accepted) -> None:
-        """Take the node to be the machine that is seen now, unless that is proven to be another node's. Then return to
-        what was accepted `before`."""
+        """Accept the machine that is seen now as the node's identity. If it is proven to belong to another node,
+        restore the identity `before` instead."""
         if any(each.proven for each in self.contradictions(node)):
             self._save_accepted(node, before)
             return
@@ -234,7 +240,7 @@ class KnownMachines:
         self._store.apply_event(node, reading.source, FactsSeen(reading))
 
     def _power_state_since(self, node: str, value: Power) -> float:
-        """Return since when the node's power has this value, -1 if it has another."""
+        """Return the Unix time since which the node's power state has been `value`, or -1 if it is different now."""
         power = self._store.states[node].power
         return power.since if power.value is value else -1.0
 

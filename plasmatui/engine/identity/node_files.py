@@ -1,4 +1,5 @@
-"""Let the site's files follow their machines, for a command that may write, and tell its user what has moved."""
+"""Moves the flake and secrets folders of renamed and retired nodes when a command may write, and tells the user what
+has moved."""
 
 from __future__ import annotations
 
@@ -51,12 +52,13 @@ class NodeFiles:
         self._move_problem = ""
 
     async def original_inventory_path(self) -> Path | None:
-        """Return the site's own inventory, if this engine has a copy of it."""
+        """Return the path of the site's original inventory if this engine runs on a copy of it, else None."""
         inventory = self._inventory()
         return await asyncio.to_thread(lambda: original_of(inventory, source_of(inventory.flake_directory)))
 
     async def move_due_folders(self, only: Collection[str] = ()) -> list[str]:
-        """Move the folders that are due, or `only` put aside those of these retired nodes. Return what has moved."""
+        """Carry out the pending folder moves, and return messages that describe them. With `only`, just move aside the
+        folders of those retired nodes."""
         if not self._due_moves():
             return []
         # A cancelled plan must not forget that folders have moved.
@@ -69,7 +71,8 @@ class NodeFiles:
                 await self._host_keys.sync_files()
 
     async def warnings(self, nodes: Collection[str]) -> list[str]:
-        """Return which folders of these nodes have not moved, and which of them may be another machine."""
+        """Return warnings about `nodes` whose folders have not moved yet, or whose machine or folder may not be the
+        expected one."""
         return [
             *await self._unmoved_folder_warnings(nodes),
             *self._machine_doubt_warnings(nodes),
@@ -77,13 +80,15 @@ class NodeFiles:
         ]
 
     async def require_moved(self, nodes: Collection[str]) -> None:
-        """Raise `ProblemError` if one of these nodes would be built without its files, or with another one's."""
+        """Raise `ProblemError` if a folder of one of `nodes` has not moved yet, so that the node would be built without
+        its files or with another node's."""
         unmoved = await self._unmoved_folder_warnings(nodes)
         if unmoved:
             raise ProblemError("refused", " ".join(unmoved))
 
     def clear_doubts(self, nodes: Collection[str]) -> None:
-        """Forget the doubts about these nodes. Call this when a plan that has named the doubts is confirmed."""
+        """Forget the warnings that the machines or folders of `nodes` may not be the expected ones. Call this when a
+        plan that showed these warnings is confirmed."""
         for prefix in (MACHINE_DOUBT_KEY_PREFIX, FOLDER_DOUBT_KEY_PREFIX):
             for name in self._memory.under(prefix).keys() & nodes:
                 self._memory.put(prefix + name, b"")

@@ -36,8 +36,8 @@ class NodeDirectory:
 
 @dataclass(frozen=True)
 class MoveDecision:
-    """What must happen in one directory. `moves`: those that are due. `doubtful_names`: the names whose folders may be
-    another machine's."""
+    """The decision for one directory. `moves` maps old to new names for the folders that must still move.
+    `doubtful_names` are the nodes whose folders may belong to another machine."""
 
     moves: dict[str, str]
     doubtful_names: frozenset[str]
@@ -46,7 +46,8 @@ class MoveDecision:
 def decide_moves(
     directories: Collection[NodeDirectory], renames: Mapping[str, str], nodes: Collection[str]
 ) -> list[MoveDecision]:
-    """Return a decision for each directory. `nodes`: the names that the inventory has now."""
+    """Decide for each directory which of the `renames` its folders still need. `nodes` are the node names in the
+    current inventory."""
     seen = [_locate_folders(directory, renames, nodes) for directory in directories]
     decisions = []
     for directory, here in zip(directories, seen, strict=True):
@@ -66,7 +67,8 @@ def decide_moves(
 def _locate_folders(
     directory: NodeDirectory, renames: Mapping[str, str], nodes: Collection[str]
 ) -> dict[str, FolderLocation]:
-    """Return what a directory proves, by the machines' old names. A machine that has no folder there is omitted."""
+    """Return whether each renamed machine's folder in `directory` has its old or its new name, keyed by the old name. A
+    machine that has no folder there is omitted."""
     found = {}
     for old, new in renames.items():
         has_arrived = new in directory.folders and _is_under_new_name(directory, old, new)
@@ -85,7 +87,7 @@ def _locate_folders(
 
 
 def _is_under_new_name(directory: NodeDirectory, old: str, new: str) -> bool:
-    """Whether a machine's folder has its new name, even if a person has edited it since."""
+    """Whether a machine's folder already has the `new` name, even if a user has edited its files since."""
     if directory.belongs_to(new, new):
         return True
     return bool(directory.has_file_of(new, new)) and not directory.has_file_of(old, new)
@@ -102,7 +104,8 @@ def _due_moves_in_group(
     here: Mapping[str, FolderLocation],
     witnesses: set[FolderLocation],
 ) -> dict[str, str] | None:
-    """Return the moves that are due, or None in doubt. `witnesses`: what all directories show of these machines."""
+    """Return the moves that a `group` of linked renames still needs in `directory`, or None if that is unclear.
+    `witnesses` are the locations of these machines' folders in all directories."""
     possible = {old: new for old, new in group.items() if old in directory.folders}
     if all(here[old] is not FolderLocation.UNKNOWN for old in possible):
         return {old: new for old, new in possible.items() if here[old] is FolderLocation.OLD_NAME}
@@ -116,7 +119,8 @@ def _due_moves_in_group(
 
 
 def _linked_renames(renames: Mapping[str, str]) -> Iterator[dict[str, str]]:
-    """Return the renames that pass names on to each other: an exchange, a renumbering, or a single one."""
+    """Split `renames` into groups that are linked by shared names: a swap, a chain such as a renumbering, or a single
+    rename."""
     former = {new: old for old, new in renames.items()}
     left = dict(renames)
     while left:

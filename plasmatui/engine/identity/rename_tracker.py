@@ -1,7 +1,7 @@
 """Keep a machine's stored state attached to it when its node is renamed: notes, lock, host key and other facts.
 
-They follow a rename as soon as the inventory is read, since a lock must hold under the new name. Nothing in the site's
-folder changes here. Its moves are only noted, for `node_files.py`.
+That state follows a rename as soon as the inventory is read, since a lock must hold under the new name. Nothing in the
+site's folder changes here. Folder moves are only recorded, for `node_files.py`.
 """
 
 from __future__ import annotations
@@ -65,12 +65,13 @@ from plasmatui.remote.installed_keys import HostKeyFile
 
 MACHINE_KEY_PREFIX: Final = "machine:"
 MACHINE_DOUBT_KEY_PREFIX: Final = "machine-doubt:"
-"""Journal key prefixes, before a node's name. For the second one, see `Identified.doubts`."""
+"""Journal key prefixes, each followed by a node's name: for the machine that the name stands for, and for an unproven
+rename or hardware change (see `Identified.doubts`)."""
 
 FOLDERS_KEY_PREFIX: Final = "folders:"
 FOLDER_DOUBT_KEY_PREFIX: Final = "folder-doubt:"
-"""Journal key prefixes for the fingerprints of a node's folders, and for the directories in which its folder may be
-another's."""
+"""Journal key prefixes for the fingerprints of a node's folders, and for the directories in which its folder may belong
+to another machine."""
 
 _PER_MACHINE_KEY_PREFIXES: Final = (
     NOTES_KEY_PREFIX,
@@ -111,8 +112,9 @@ _INITIAL_LIFECYCLE: Final = LifecycleChanged(Lifecycle.ENROLLED)
 
 _RETIRED_INFIX: Final = ".retired-"
 _DISPLACED_INFIX: Final = ".displaced-"
-"""A machine without a name is kept as its last name, one of these, and a time. No node's name has a dot. A displaced
-machine gets its facts back if it returns, as when a wrong edit is undone. A retired one does not."""
+"""Parts of the placeholder name for a machine that has lost its node name: its last name, one of these infixes, and a
+timestamp. No real node name has a dot. A displaced machine gets its state back if it returns, as when a wrong edit is
+undone. A retired one does not."""
 
 
 def is_placeholder_name(name: str) -> bool:
@@ -129,8 +131,9 @@ class RenameTracker:
         self._machines_by_name: dict[str, Machine] = {}
 
     async def apply_renames(self, inventory: Inventory, in_use: Inventory) -> bool:
-        """Apply the renames of an inventory that was just read. `in_use` still has the old entries of nodes in
-        operations. Return whether the journal's facts have moved, and must be restored."""
+        """Detect the renames in a newly read `inventory`, and move the machines' stored state to their new names.
+        `in_use` still has the old entries of busy nodes. Return whether any state has moved, so that the caller must
+        restore it from the journal."""
         before = await self._previously_known_machines(inventory)
         now = machines_of(inventory)
         moves, doubts = self._find_moves_and_doubts(before, now, in_use)
@@ -155,7 +158,7 @@ class RenameTracker:
         return bool(moves)
 
     def machine_lookup(self) -> MachineLookup:
-        """Return what shows whose a folder is."""
+        """Return the callbacks that identify which machine a folder belongs to."""
         return MachineLookup(
             self.hardware_ids_of,
             self._host_keys.keys_of,
@@ -167,14 +170,15 @@ class RenameTracker:
         return self._machines_by_name.get(node, Machine()).of(*HARDWARE)
 
     def local_name_of(self, name: str, marks: frozenset[str]) -> str:
-        """Return our name for a machine that another engine has described, perhaps with an older inventory."""
+        """Return this engine's name for the machine that another engine calls `name`, identified by its hardware ids
+        `marks`. That engine may have an older inventory."""
         if not marks or marks == self.hardware_ids_of(name):
             return name
         return identify({name: Machine(marks)}, self._machines_by_name).renamed.get(name, name)
 
     async def _previously_known_machines(self, inventory: Inventory) -> dict[str, Machine]:
-        """Return what the names stood for. For machines that a new journal has never seen, the site's files are
-        used."""
+        """Return the machine that each node name stood for before this inventory. Machines that the journal does not
+        know are taken from the flake and the host key file."""
         known = self._memory.read(MACHINE_KEY_PREFIX, _MACHINE_DECODER, Machine())
         in_files = list((await asyncio.to_thread(machines_that_left_the_flake, inventory)).items())
         with contextlib.suppress(CommandError):  # each login to a node reports it
@@ -193,7 +197,8 @@ class RenameTracker:
     def _find_moves_and_doubts(
         self, before: Mapping[str, Machine], now: Mapping[str, Machine], in_use: Inventory
     ) -> tuple[dict[str, str], dict[str, str]]:
-        """Return the new name of each machine that has lost its name, and the doubts."""
+        """Return two mappings: the new or placeholder name of each machine that has lost its old name, and the unproven
+        renames (see `Identified.doubts`)."""
         lifecycles = self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, _INITIAL_LIFECYCLE)
         gone = lifecycles.keys() - now.keys() - in_use.nodes.keys()
         retired = {name for name in gone if lifecycles[name].lifecycle is Lifecycle.RETIRED}
@@ -232,7 +237,7 @@ class RenameTracker:
         )
 
     async def _record_folder_fingerprints(self, inventory: Inventory, nodes: set[str]) -> None:
-        """Note the fingerprints of the folders that are where they belong."""
+        """Store the folder fingerprints of the `nodes` that have no pending move."""
         settled = nodes - old_and_new_names(decode_pending_moves(self._memory.get(PENDING_MOVES_KEY)))
         found = await asyncio.to_thread(folder_fingerprints, inventory, settled)
         owners = {each: name for name in self._memory.under(FOLDERS_KEY_PREFIX) for each in self._fingerprints_of(name)}
@@ -242,7 +247,8 @@ class RenameTracker:
                 self._memory.put(FOLDERS_KEY_PREFIX + name, " ".join(sorted(prints)).encode())
 
     def _reset_states(self, nodes: set[str]) -> None:
-        """Drop what the clients were told of the machines that had these names."""
+        """Clear the published notes and locks of `nodes`, and republish their stored lifecycles, because these names
+        now stand for other machines."""
         lifecycles = self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, _INITIAL_LIFECYCLE)
         for name in nodes:
             for payload in (NotesChanged(()), LockChanged(None), lifecycles.get(name, _INITIAL_LIFECYCLE)):
@@ -250,12 +256,14 @@ class RenameTracker:
 
 
 def _journal_key(prefix: str, name: str) -> str:
-    """Return the journal's key of a fact. Those who read all facts under a prefix must find only nodes there."""
+    """Return the journal key for `prefix` and `name`. A placeholder name also gets "aside:" in front, so that a scan of
+    `prefix` finds only real nodes."""
     return f"aside:{prefix}{name}" if is_placeholder_name(name) else prefix + name
 
 
 def _names_still_in_use(moves: Mapping[str, str], now: Mapping[str, Machine], in_use: Inventory) -> set[str]:
-    """Return the names that an operation still uses for their old machines, and those that move together with them."""
+    """Return the names whose rename must wait: those that an operation still uses for their old machines, and the names
+    linked to them by `moves`."""
     waiting = {name for name in in_use.nodes if machine_of(name, in_use) != now.get(name)}
     while True:
         linked = old_and_new_names({old: new for old, new in moves.items() if old in waiting or new in waiting})

@@ -22,13 +22,14 @@ from plasmatui.model.words import OperationState
 
 JOURNAL_KEY = "failed-operations"
 MAX_FAILED_OPERATIONS = 50
-"""Failed operations that are kept. The oldest makes room; `ops list` still has it."""
+"""Most failed operations in the list. Older ones are dropped from it, but `ops list` still shows them."""
 
 _DECODER = msgspec.msgpack.Decoder(tuple[FailedOperation, ...])
 
 
 class FailedOperations:
-    """Publishes the list in the store."""
+    """Maintains the list of failed operations that were not yet retried, superseded or dismissed, in the store and in
+    the journal."""
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
@@ -39,7 +40,8 @@ class FailedOperations:
         self._store.set_failed(self._memory.read_one(JOURNAL_KEY, _DECODER.decode, ()) or ())
 
     def _on_operation_changed(self, header: OperationRecord) -> None:
-        """Take note of an operation that has begun, changed or ended."""
+        """Update the list when an operation begins, changes or ends: drop the failures that it retries or supersedes,
+        and add its own."""
         kept = [each for each in self._store.failed_operations if each.number not in (header.retry_of, header.number)]
         if header.state.ended:
             record = self._store.operations[header.number]
@@ -101,7 +103,8 @@ def _has_phase_in_state(row: NodeRecord, phase: Phase, state: PhaseState) -> boo
 
 
 def _matters_after_reboot_check(failure: FailedOperation, state: NodeState | None) -> bool:
-    """Whether a failure still matters after a `reboot --if-needed` that has only asked its node."""
+    """Whether `failure` stays in the list after a `reboot --if-needed` that only checked the node and did not reboot
+    it."""
     is_out_of_service = state is not None and is_cordoned(state)
     return failure.kind != "reboot" or failure.runs_command or is_out_of_service
 
@@ -109,7 +112,8 @@ def _matters_after_reboot_check(failure: FailedOperation, state: NodeState | Non
 def _without_superseded_nodes(
     failure: FailedOperation, later: OperationRecord, states: Mapping[str, NodeState]
 ) -> FailedOperation:
-    """Return a failure without the nodes that a later operation has dealt with. One that was refused has not."""
+    """Return `failure` without the nodes on which the `later` operation supersedes it. A refused operation supersedes
+    nothing."""
     kind, argv = _kind_name_of(later), order_words(later.order)
     over = {
         row.node

@@ -28,12 +28,13 @@ class FrozenEntries:
 
     @property
     def has_stale_entries(self) -> bool:
-        """Return whether a node's entry is still kept although its operation has ended."""
+        """Whether a node's old inventory entry is still frozen although its operation has ended."""
         # Asked for each node that begins or ends.
         return bool(self._frozen_nodes) and not self._frozen_nodes <= self._busy_nodes().keys()
 
     def with_frozen_entries(self, read: Inventory, used: Inventory, changed: frozenset[str]) -> Inventory:
-        """Return the new inventory, but with the current entries of nodes that operations work on.
+        """Return the newly `read` inventory, but with the entries of busy nodes taken from the `used` one. Also record
+        these nodes as frozen, and publish a notice about them.
 
         Args:
             changed: nodes that an operation has just changed itself.

@@ -1,4 +1,5 @@
-"""Operations of another program version that this one cannot continue. They are shown and left unchanged."""
+"""Holds the unfinished operations of another plasmatui version that this version cannot resume. They are shown, and
+left unchanged."""
 
 from __future__ import annotations
 
@@ -12,8 +13,8 @@ from plasmatui.operations.runner.interfaces import Guard, NodeLocks
 
 
 class IncompatibleOperations:
-    """Keeps the nodes of such operations reserved until a user releases them. The records stay unchanged, so that
-    the version that wrote them can continue.
+    """Keeps the nodes of operations that this version cannot resume locked, until a user cancels the operation. The
+    records stay unchanged, so that the version that wrote them can continue.
 
     Args:
         on_released: called when nodes were released that other operations may wait for.
@@ -38,7 +39,8 @@ class IncompatibleOperations:
         return tuple(f"operation {number}: {record.held}" for number, record in self._records.items())
 
     def hold(self, record: OperationRecord) -> None:
-        """Hold an operation. Nodes that it had begun count as lost, because their state is unknown."""
+        """Lock the unfinished nodes of an operation, and publish a notice. The quorum guard counts the nodes on which
+        it had started as lost, because their state is unknown."""
         self._records[record.number] = record
         unended = [node for node in record.nodes if not node.state.ended]
         self._locks.acquire([node.node for node in unended], record.number)
@@ -50,7 +52,7 @@ class IncompatibleOperations:
         self._store.set_notice(_notice_key(record.number), f"{text}; see plasmatui ops show {record.number}")
 
     async def cancel(self, number: int, by: str, origin: Origin) -> OperationRecord:
-        """End an operation and release its nodes, without touching them."""
+        """Cancel a held operation and unlock its nodes, without changing anything on the machines."""
         held = self._records.pop(number)
         text = f"cancelled by {by}. The changes that plasmatui {held.program} had made were not undone"
         record = await self._journal.cancel(number, text)

@@ -1,4 +1,5 @@
-"""Ends the lifecycles that mean "at work" together with their operation, however that has ended."""
+"""Moves a node out of a transitional lifecycle, such as deploying or joining, when its operation ends for any
+reason."""
 
 from __future__ import annotations
 
@@ -16,12 +17,13 @@ from plasmatui.operations.runner.node_in_use import NEVER_INSTALLED_STATES
 EVENT_SOURCE = "engine"
 CORDONED_FLAG = "cordoned"
 ADOPTED_KEY_PREFIX = "adopted:"
-"""Journal key prefix, before a node's name."""
+"""Journal key prefix, followed by a node's name. The value is the Unix time at which it was adopted as already
+installed."""
 
 
 def lifecycle_after_operation(state: NodeState) -> LifecycleChanged:
-    """Return the lifecycle of a node that an operation has left in one that means "at work". A cordon always stays,
-    because only `undrain` or a later operation puts the node back."""
+    """Return the lifecycle for a node whose operation has left it in a transitional one (`Lifecycle.at_work`). A cordon
+    always stays, because only `undrain` or a later operation returns the node to service."""
     if state.lifecycle is Lifecycle.DEPLOYING:
         return LifecycleChanged(Lifecycle.READY)
     if state.lifecycle is Lifecycle.JOINING:
@@ -34,7 +36,8 @@ def lifecycle_after_operation(state: NodeState) -> LifecycleChanged:
 
 
 class LifecycleTracker:
-    """Watches the operations of a store. `held_elsewhere` is true for a node that another host's engine works on."""
+    """Ends a node's transitional lifecycle when its operation ends, and adopts nodes that are already installed.
+    `held_elsewhere` returns a true value for a node that another host's engine works on."""
 
     def __init__(self, store: Store, held_elsewhere: Callable[[str], object], memory: Memory) -> None:
         self._memory = memory
@@ -43,19 +46,21 @@ class LifecycleTracker:
         store.on_row.append(self._on_row)
 
     def end_stale_lifecycles(self) -> None:
-        """Correct what an earlier engine has left. Call it when its unfinished operations have been resumed."""
+        """End the transitional lifecycles that an earlier engine left on idle nodes. Call this after its unfinished
+        operations have been resumed."""
         for node in self._store.nodes:
             self._end_lifecycle_if_idle(node)
 
     def adopt_installed_nodes(self, installed: Collection[str]) -> None:
-        """Put installed nodes into service if the journal does not know them, as after a move or a rename."""
+        """Mark the `installed` nodes as active if the journal has no record of their installation, as after a move or a
+        rename."""
         for node, state in list(self._store.states.items()):
             if node in installed and state.lifecycle in NEVER_INSTALLED_STATES:
                 self._store.apply_event(node, EVENT_SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
                 self._memory.put(ADOPTED_KEY_PREFIX + node, str(time.time()).encode())
 
     def adopted_at(self, node: str) -> float:
-        """Return the Unix seconds of a node's `adopt_installed_nodes`, 0 if there was none."""
+        """Return the Unix time at which `adopt_installed_nodes` marked the node as active, or 0 if it never did."""
         return float(self._memory.get(ADOPTED_KEY_PREFIX + node) or 0)
 
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:

@@ -1,5 +1,5 @@
-"""Plans that continue without the client that asked for them, and then wait for an answer. A plan changes no machine,
-so they are kept in memory only."""
+"""Keeps plans that are computed in the background, detached from the client that asked for them, until a user confirms
+or cancels them. A plan changes no machine, so they are kept in memory only."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ MAX_PENDING_PLANS = 20
 MAX_OUTPUT_LINES = 500
 """The last lines of a plan's output that are kept."""
 ANSWER_TIMEOUT = 24 * 3600.0
-"""Seconds for which a finished plan waits for an answer."""
+"""Seconds after which a finished plan expires unless a user confirms or cancels it."""
 
 TextCallback = Callable[[str], None]
 Planner = Callable[[TextCallback, TextCallback], Coroutine[Any, Any, Plan]]
@@ -39,7 +39,7 @@ Planner = Callable[[TextCallback, TextCallback], Coroutine[Any, Any, Plan]]
 
 
 class _PlanningJob:
-    """One plan in the making. Its progress goes to `show_progress`."""
+    """A running task that computes one plan. Its progress goes to `show_progress`."""
 
     def __init__(self, request: wire.PlanOrder, planner: Planner, show_progress: TextCallback) -> None:
         self.request = request
@@ -59,7 +59,8 @@ class _PlanningJob:
 
 
 class PendingPlans:
-    """Makes all plans, and publishes in the store those that clients have asked it to keep."""
+    """Runs the planning of all operations, and publishes in the store the plans that clients have detached to confirm
+    later."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -71,7 +72,8 @@ class PendingPlans:
     async def make_plan(
         self, session: Session, request: wire.PlanOrder, planner: Planner, show_progress: TextCallback
     ) -> Plan:
-        """Return the plan. If the request is cancelled, so is the planning, unless it is kept."""
+        """Run `planner` and return its plan. Cancelling the request cancels the planning, unless it was kept as a
+        pending plan. A plan that is meant to be started first drops the user's pending plans that it supersedes."""
         if _is_made_to_start(session, request):
             self.drop_superseded(request.order, request.nodes, by=session.id.user)
         planning = self._newest_by_client[session.id.number] = _PlanningJob(request, planner, show_progress)
@@ -104,7 +106,8 @@ class PendingPlans:
         return wire.PlanKept(pending)
 
     def drop_superseded(self, order: Order | UnknownOrder, nodes: Collection[str], *, by: str | None = None) -> None:
-        """Drop the plans of the same operation for these nodes, or for some of them. `by`: only those of this user."""
+        """Drop the pending plans for the same operation as `order` whose nodes are all among `nodes`. With `by`, drop
+        only that user's plans."""
         for pending in self._store.pending_plans:
             is_covered = set(pending.request.nodes).issubset(nodes)
             if is_covered and by in (None, pending.by) and _is_same_operation(pending.request.order, order):
@@ -127,7 +130,7 @@ class PendingPlans:
         return wire.Done()
 
     async def close(self) -> None:
-        """Stop all planning, and with it the programs that it runs."""
+        """Cancel and drop all pending plans, which also stops the programs that they run."""
         tasks = [planning.task for planning in self._pending_by_number.values()]
         for number in list(self._pending_by_number):
             self._forget(number)
@@ -171,7 +174,8 @@ class PendingPlans:
 
 
 def _is_made_to_start(session: Session, request: wire.PlanOrder) -> bool:
-    """Whether a plan is made to be confirmed. One that somebody only reads must change nothing."""
+    """Whether a client requests a plan in order to confirm and start it. A plan that is only viewed must change
+    nothing."""
     may_start = not session.read_only and session.role.covers(role_of_order(request.order))
     return may_start and (request.to_start or session.client_kind == "tui")
 

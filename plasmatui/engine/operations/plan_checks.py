@@ -1,4 +1,5 @@
-"""Asks the planner about each command that would be a next step, and publishes its answers."""
+"""Checks in the background whether each command that plasmatui would suggest as a next step would be refused, and
+publishes the results."""
 
 from __future__ import annotations
 
@@ -28,14 +29,16 @@ from plasmatui.model.words import without_node
 from plasmatui.report.next_steps import NextStepAdvisor
 
 MAX_ANSWER_AGE: Final = 20.0
-"""Seconds after which the guards are asked again, although nothing was seen to change."""
+"""Seconds after which a command is checked against the guards again, even if nothing has changed."""
 
 IDLE_INTERVAL: Final = 5.0
-"""Seconds between two rounds while nothing changes. A step may also become due by the clock."""
+"""Seconds between two rounds of checks while nothing changes. A next step may also become due just because time has
+passed."""
 
 BUSY_INTERVAL: Final = 0.2
 BUSY_INTERVAL_PER_NODE: Final = 0.001
-"""Seconds between two rounds while things change. A round takes about 50 µs for each node that is in trouble."""
+"""Seconds between two rounds while the state changes: `BUSY_INTERVAL`, plus `BUSY_INTERVAL_PER_NODE` for each node. A
+round takes about 50 µs for each node that is in trouble."""
 
 ObjectionFinder = Callable[[Order, Collection[str]], Awaitable[Mapping[str, Problem | GuardRefusal]]]
 BlockerFinder = Callable[[str], Awaitable[tuple[Blocker, ...]]]
@@ -43,7 +46,8 @@ BlockerFinder = Callable[[str], Awaitable[tuple[Blocker, ...]]]
 
 @dataclass
 class _LastCheck:
-    """The last question about a command. `inputs`: what its answer rests on. `started_at`: monotonic seconds."""
+    """The latest check of a suggested command. `inputs` is the state that its result depends on. `started_at` is in
+    monotonic seconds."""
 
     inputs: object
     started_at: float
@@ -59,7 +63,8 @@ def situation_of(store: Store, cluster: str) -> NextStepAdvisor:
 
 
 class PlanChecks:
-    """Keeps `NodeState.plan_checks`.
+    """Maintains `NodeState.plan_checks`: whether the planner would refuse each command that is suggested for the node,
+    and why.
 
     Args:
         objections: see `Runner.find_refusals`. cluster: returns its name. has_listeners: whether anybody reads the
@@ -162,8 +167,8 @@ class PlanChecks:
                 )
 
     async def _blockers_of_refused_nodes(self, step: Run) -> dict[str, tuple[Blocker, ...]]:
-        """Ask the nodes that a retry's operation has left alone whether they are busy. Only a retry is proposed to
-        restart a node that runs. Its other nodes may be thousands, and are asked at their turn."""
+        """Read the reboot blockers of the nodes that the retried operation had refused or skipped. Only a retry can
+        suggest rebooting a running node. Its other nodes may be thousands, and are checked at their turn."""
         if self._find_blockers is None:
             return {}
         failures = (each for each in self._store.failed_operations if each.number == step.retry_of)

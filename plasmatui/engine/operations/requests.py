@@ -106,7 +106,8 @@ class OperationRequests:
         }
 
     def on_disconnect(self, session: Session) -> None:
-        """Withdraw the operations of a client that has gone, as far as they still wait for other operations."""
+        """Cancel the nodes of a disconnected client's attached operations that are still queued behind other
+        operations."""
         for number in self._operations_by_client.pop(session.id.number, ()):
             self._runner.cancel_queued_nodes(number, session.id.user, session.id.origin)
 
@@ -210,7 +211,8 @@ class OperationRequests:
         pace: Pace | None,
         failed: tuple[NodeRecord, ...] = (),
     ) -> wire.PlanChanged | None:
-        """Return the new plan if the one that a request names no longer holds."""
+        """Return None if the plan that the user confirmed is still valid. Otherwise audit the refusal, and return a new
+        plan with the differences."""
         bases = {node: body.bases[node] for node in nodes if node in body.bases} if body.bases else {}
         differences = await self._runner.plan_differences(order, bases, failed)
         if not differences:
@@ -341,7 +343,7 @@ class OperationRequests:
         return wire.Operations(tuple(newest[:limit]), self._store.pending_plans)
 
     async def read_ended_operations(self) -> dict[int, OperationRecord]:
-        """Return the whole records of the ended operations that the store has summaries of."""
+        """Read from the journal the full records of the ended operations, of which the store keeps only summaries."""
         found: dict[int, OperationRecord] = {}
         asked: set[int] = set()
         # More may end while the journal is read.
@@ -373,7 +375,8 @@ class OperationRequests:
         return ProblemError("refused", f"operation {number} is not running. `plasmatui ops list` shows which are.")
 
     def _validate_overrides(self, body: wire.StartOrder | wire.RetryOperation) -> bool:
-        """Check the names of a request's overrides. Return whether it overrides all guards."""
+        """Raise `ProblemError` if a request's `--override` or `--override-quorum` has a wrong name. Return whether it
+        overrides all guards."""
         known = self._runner.guarded_workloads()
         if strange := [name for name in body.override if name not in (*known, HazardKind.BUSY)]:
             names = ", ".join(known) or "this inventory has none"

@@ -20,13 +20,15 @@ from plasmatui.model.words import OperationState
 log = logging.getLogger(__name__)
 
 MAX_LOG_HEAD_BYTES = SHOWN_OUTPUT
-"""Bytes of one node's output in an operation that are written as they come, without the times of the lines."""
+"""Bytes at the start of one node's output in an operation that are written to its log immediately, not counting
+timestamps."""
 
 MAX_LOG_TAIL_BYTES = 256_000
-"""Bytes that are kept of the end of longer output: the cause of a failure is there."""
+"""Bytes that are kept from the end of output that exceeds `MAX_LOG_HEAD_BYTES`. The cause of a failure is usually
+there."""
 
 MAX_PENDING_BYTES = 64_000_000
-"""Most bytes of all logs that wait for the disk. Beyond that, a log keeps its end only."""
+"""Most bytes of all logs that may wait to be written to disk. Beyond that, a log keeps only its tail."""
 
 FLUSH_INTERVAL = 0.3
 
@@ -34,7 +36,7 @@ MAX_KEPT_OPERATIONS = 500
 """Number of recent operations whose logs and jobs are kept. Unfinished ones are always kept."""
 
 MAX_KEPT_BYTES = 1_000_000_000
-"""Most bytes that are kept of logs, and of jobs. The newest operation is kept whatever its size."""
+"""Most bytes kept on disk for step logs, and as many for jobs. The newest operation is kept whatever its size."""
 
 PRUNE_INTERVAL = 3600.0
 """Seconds between two cleanups, because an engine may run for months."""
@@ -57,7 +59,8 @@ class _LogTail:
 
 
 class StepLogs:
-    """Logs below one directory. `start` begins writing.
+    """Writes the step output of operations to one log file per operation and node, below `directory`. `start` begins
+    writing.
 
     Lines are `SECONDS TEXT`, Unix seconds with milliseconds. A full or slow disk costs log lines, but never stops an
     operation. Files only grow, so that readers can follow them by offset: the end of a full log is held in memory until
@@ -106,7 +109,7 @@ class StepLogs:
             self._tails_of_full_logs[key].add(stamp + line + b"\n")
 
     def on_row(self, number: int, row: NodeRecord) -> None:
-        """Write the end of a full log whose node prints no more for now."""
+        """Queue the buffered tail of a full log for writing, once its node has ended or is held."""
         if (row.state.ended or row.state is OperationState.HELD) and (number, row.node) in self._tails_of_full_logs:
             self._queue_tail((number, row.node))
 
@@ -128,7 +131,8 @@ class StepLogs:
         self._has_new_lines.set()
 
     async def read(self, number: int, node: str, offset: int) -> tuple[int, str]:
-        """Return whole lines from byte `offset` on, and the offset after them. -1 returns the last page."""
+        """Read a page of whole lines from byte `offset` of a node's log, and return the next offset and the text. An
+        `offset` of -1 reads the last page."""
         await self._flush()
         return await asyncio.to_thread(read_page, output_file(self._directory, number, node), offset)
 
@@ -153,7 +157,7 @@ class StepLogs:
 
 
 def prune_by_count(directory: Path, unfinished: frozenset[int], kept: int = MAX_KEPT_OPERATIONS) -> None:
-    """Remove the logs of old operations by their numbers. Never raises."""
+    """Remove the directories of all but the newest `kept` operations, except the `unfinished` ones. Never raises."""
     numbers = _operation_numbers_in(directory)
     for number in numbers[: max(0, len(numbers) - kept)]:
         if number not in unfinished:
@@ -161,8 +165,8 @@ def prune_by_count(directory: Path, unfinished: frozenset[int], kept: int = MAX_
 
 
 def prune_by_bytes(directory: Path, unfinished: frozenset[int]) -> None:
-    """Remove the logs of old operations, and keep as many as fit into `MAX_KEPT_BYTES`. This looks at every file, so no
-    start waits for it."""
+    """Remove the directories of old operations until the rest fit into `MAX_KEPT_BYTES`, except the `unfinished` ones.
+    This stats every file, so it does not run at engine start."""
     total = kept = 0
     for number in reversed(_operation_numbers_in(directory)[-MAX_KEPT_OPERATIONS:]):
         for folder, _, names in os.walk(directory / str(number)):

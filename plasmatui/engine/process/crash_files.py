@@ -63,7 +63,7 @@ def _report_crash(error: Exception, where: str) -> None:
 
 
 def log_task_stacks() -> None:
-    """Log where every task waits."""
+    """Log the current stack of every asyncio task."""
     for task in asyncio.all_tasks():
         frames = "; ".join(f"{frame.f_code.co_name}:{frame.f_lineno}" for frame in task.get_stack())
         log.info("task %s: %s", task.get_name(), frames or "no frame")

@@ -1,4 +1,4 @@
-"""How the engine describes itself: to its clients, and to engines on other hosts."""
+"""Builds the engine's status reports for its clients and for engines on other hosts."""
 
 from __future__ import annotations
 

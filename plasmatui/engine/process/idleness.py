@@ -15,7 +15,7 @@ _MAX_CHECK_INTERVAL = 5.0
 
 
 class IdleTimer:
-    """Tracks how long the engine has been idle.
+    """Stops the engine once it has had no client and no operation for the idle timeout.
 
     Args:
         requested_timeout: requested limit in seconds, 0 for never. None is the default, which does not apply while
@@ -44,7 +44,7 @@ class IdleTimer:
 
     @property
     def timeout(self) -> float:
-        """Return the idle seconds after which the engine stops, 0 if it keeps running, as under a service manager."""
+        """The idle seconds after which the engine stops, or 0 if it never stops, as under systemd."""
         if os.environ.get("NOTIFY_SOCKET"):
             return 0.0
         if self._requested_timeout is not None:

@@ -12,7 +12,7 @@ WINDOW_SECONDS = 60.0
 
 
 class LoopMeter:
-    """Measures lag as the time by which a sleep ends too late.
+    """Measures the event loop's lag, by how late a sleep wakes up, and the process's CPU use.
 
     Args:
         on_heartbeat: called about once a second from the loop, as a sign of life.

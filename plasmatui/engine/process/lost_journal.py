@@ -15,7 +15,8 @@ NOTICE_KEY = "journal lost"
 
 
 def describe_missing_journal(paths: EnginePaths) -> str:
-    """Return what has happened if an engine has run here and left no journal, or "". Ask before it is opened."""
+    """Return a message if an engine has run here before but its journal is missing or empty, else "". Call this before
+    the journal is opened."""
     files = paths.journal, paths.journal.with_name(f"{paths.journal.name}-wal")
     if not _size_or_zero(paths.engine_id) or any(map(_size_or_zero, files)):
         return ""
@@ -23,7 +24,8 @@ def describe_missing_journal(paths: EnginePaths) -> str:
 
 
 class LostJournalNotice:
-    """The warning that the journal was lost. It is kept in a file of its own: the next journal may be lost as well.
+    """The notice that the journal was lost. It is stored in a separate file, because the next journal may be lost as
+    well.
 
     Attributes:
         text: "" if there is none.
@@ -45,7 +47,7 @@ class LostJournalNotice:
             self._file.write_text(self.text, encoding="utf-8")
 
     def acknowledge(self) -> str:
-        """End the notice, and return it. Raises `OSError`."""
+        """Remove the notice and its file, and return the notice's text. Raises `OSError`."""
         notice = self.text
         self._file.unlink(missing_ok=True)
         self._publish("")

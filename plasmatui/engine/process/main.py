@@ -48,7 +48,7 @@ LATE_IMPORTS = (
     "plasmatui.engine.boots.line_reader",
     "plasmatui.watch.rules.order",
 )
-"""Modules that are loaded then, besides those of all operations."""
+"""Modules that are imported after `LATE_IMPORT_DELAY`, in addition to the modules of all operations."""
 
 
 async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
@@ -101,8 +101,8 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
 
 
 async def import_remaining_modules(after: float = LATE_IMPORT_DELAY) -> None:
-    """Load what was skipped for a quick start. When plasmatui is updated, running operations then end with the version
-    that began them."""
+    """Wait `after` seconds, then import the modules that were skipped for a quick start. If plasmatui is upgraded
+    later, running operations still finish with the version that began them."""
     await asyncio.sleep(after)
     for name in LATE_IMPORTS:
         await asyncio.to_thread(importlib.import_module, name)

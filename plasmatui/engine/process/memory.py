@@ -8,15 +8,16 @@ import gc
 from typing import Final
 
 TRIM_INTERVAL: Final = 120.0
-"""Seconds between two returns of free memory to the system. Each takes 4 ms with 1000 nodes."""
+"""Seconds between two `malloc_trim` calls, which return free memory to the system. Each takes 4 ms with 1000 nodes."""
 
 _M_ARENA_MAX: Final = -8
 """Option of mallopt(3)."""
 
 
 def tune_heap_and_gc() -> None:
-    """Make all threads share one heap. By default, glibc gives each thread its own, and other threads cannot use the
-    free memory in it. Python runs one thread at a time, so threads rarely wait for the shared heap.
+    """Make all threads share one heap, and make the garbage collector run less often. By default, glibc gives each
+    thread its own, and other threads cannot use the free memory in it. Python runs one thread at a time, so threads
+    rarely wait for the shared heap.
 
     Search for reference cycles less often and in fewer objects: imported modules stay, and reference counting frees
     most other objects. With Python's defaults, these searches took a tenth to a sixth of the time in a flood of log

@@ -29,7 +29,7 @@ from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationSta
 
 BOOT_OUTCOMES: Final = ("installer-up", "healthy", "stopped")
 RUNNING_SYSTEM_STAGES: Final = (Stage.FIRST_BOOT, Stage.SERVICES_UP, Stage.JOINING, Stage.VOTER, Stage.HEALTHY)
-"""Stages that also appear for systems that have been running for a long time."""
+"""Stages that are also reported for a system that has long been running, so that they alone do not count as a boot."""
 
 OTHER_LABEL: Final = "other"
 
@@ -105,8 +105,8 @@ class EngineMetrics:
         return generate_latest(self._registry)
 
     def _create_zero_series(self) -> None:
-        """Create counters with 0 before anything happens. For Prometheus, a series that starts at 20 did not
-        increase (its guide on instrumentation, "Avoid missing metrics")."""
+        """Initialize the counters to 0, because Prometheus sees no increase in a series that first appears with a
+        positive value (its instrumentation guide, "Avoid missing metrics")."""
         known = (*FINDINGS, *FAILURES, OTHER_LABEL)
         for finding in known:
             self._findings_raised_counter.labels(finding)
@@ -118,8 +118,8 @@ class EngineMetrics:
                 self._operation_node_counter.labels(kind, state)
 
     def _create_profile_series(self) -> None:
-        """Create counters with 0 for the profiles of the inventory, which may change. Only the stage used in alerts is
-        created, because each stage has fifteen series."""
+        """Initialize the counters of new inventory profiles to 0. Only the stage that alerts use gets a histogram,
+        because each stage has fifteen series."""
         for profile in {node.profile for node in self._store.nodes.values()} - self._initialized_profiles:
             self._initialized_profiles.add(profile)
             self._boots_begun_counter.labels(profile)
@@ -128,7 +128,7 @@ class EngineMetrics:
                 self._boot_outcome_counter.labels(profile, outcome)
 
     def on_changes(self, changes: wire.Changes, _frame: bytes) -> None:
-        """Process a change set of the store."""
+        """Update the counters from a change set of the store."""
         for state in changes.states:
             self._count_state_change(state)
         for timeline in changes.timelines:
@@ -172,7 +172,8 @@ class EngineMetrics:
             self._boot_outcome_counter.labels(profile, timeline.outcome).inc()
 
     def _is_first_sighting(self, seen: set[str], what: str, at: float | None) -> bool:
-        """Return whether something is seen for the first time, and by this engine process."""
+        """Add `what` to `seen`. Return whether it is new and its time `at` is after the start of this engine
+        process."""
         if what in seen:
             return False
         seen.add(what)
@@ -324,7 +325,8 @@ class _GaugeCollector(Collector):
         yield _labelled_gauge("plasmatui_workload_items", "Pods, jobs or VMs, summed over the nodes.", "service", work)
 
     def _log_source_gauges(self) -> Iterator[Metric]:
-        """Report the worst source of each kind and format. Source names are no labels, because they contain paths."""
+        """Yield the gauges of the log sources by kind and format: the worst lag, and the failed sources and dropped
+        lines. Source names are not used as labels, because they contain paths."""
         labels = ("kind", "format")
         lag = GaugeMetricFamily("plasmatui_log_lag_seconds", "How far the reading of a log lags behind.", labels=labels)
         stuck = GaugeMetricFamily("plasmatui_log_sources_failed", "Log sources that cannot be read.", labels=labels)
@@ -341,7 +343,8 @@ class _GaugeCollector(Collector):
 def _labelled_gauge(
     name: str, text: str, label: str, counts: Count[str] | dict[str, int], all_values: type | None = None
 ) -> GaugeMetricFamily:
-    """Return a gauge with one label. `all_values`: all values of the label, so that missing ones are reported as 0."""
+    """Return a gauge with one label and a sample for each entry of `counts`. `all_values` is an enum of all label
+    values, so that missing ones are reported as 0."""
     family = GaugeMetricFamily(name, text, labels=(label,))
     values = [str(word) for word in all_values] if all_values is not None else []  # type: ignore[attr-defined]
     for value in dict.fromkeys((*values, *sorted(counts))):

@@ -1,4 +1,5 @@
-"""Detect a second engine on the same rack, and keep the unit names of engines apart by an id."""
+"""Detects a second, uncoordinated engine on the same nodes, and gives each engine an id that keeps their systemd unit
+names apart."""
 
 from __future__ import annotations
 
@@ -13,7 +14,8 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.words import ConsoleStatus
 
 MIN_HELD_CONSOLE_FRACTION = 0.8
-"""Share of consoles held by another client from which on it must be an engine: a person does not open so many."""
+"""If another client holds at least this fraction of the consoles, it must be an engine, because a person does not open
+so many."""
 
 OTHER_ENGINE_WARNING = (
     "another client holds nearly every serial console. A second engine may be using this rack, from another host or "

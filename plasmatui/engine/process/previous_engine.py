@@ -36,33 +36,35 @@ LAST_ALIVE_KEY = "alive"
 """Journal key: Unix seconds when an engine last ran."""
 
 LAST_ALIVE_UPTIME_KEY = "alive-uptime"
-"""Journal key: the same moment as an `_Uptime`, which no change of the clock affects."""
+"""Journal key for the host's `_Uptime` when an engine last ran. Unlike `LAST_ALIVE_KEY`, it is not affected by setting
+the clock."""
 
 ALIVE_WRITE_INTERVAL = 10.0
-"""Seconds between two writes of these keys."""
+"""Seconds between two writes of `LAST_ALIVE_KEY` and `LAST_ALIVE_UPTIME_KEY`."""
 
 MAX_CLOCK_CORRECTION = 60.0
-"""Seconds by which a clock may be corrected without a doubt about the time that has passed."""
+"""Most seconds by which the clock may have been set back before the engine's downtime counts as unknown."""
 
 OPEN_CONSOLES_KEY = "consoles"
 """Journal key: the consoles that the engine holds open. Empty after an orderly shutdown."""
 
 LIFECYCLE_KEY_PREFIX = "lifecycle:"
-"""Journal key prefix, before a node's name."""
+"""Journal key prefix for a node's lifecycle, followed by the node's name."""
 
 _LIFECYCLE_DECODER = msgspec.msgpack.Decoder(LifecycleChanged | None)
 _NAMES_DECODER = msgspec.msgpack.Decoder(list[str])
 _TIMESTAMP_DECODER = msgspec.json.Decoder(float)
 
 UNKNOWN_LAST_RUN_TIME = 1.0
-"""Assumed Unix seconds of the last run if there is no record of it. Its unfinished operations then wait for a user."""
+"""The Unix time that is assumed for the last run if its record is unreadable. The downtime is then so long that
+unfinished operations wait for a user."""
 
 MAX_BMC_SESSION_LIFETIME = 120.0
 """Seconds after which no BMC keeps a dead engine's session."""
 
 
 class _Uptime(msgspec.Struct, frozen=True):
-    """Seconds since the boot of this host that has this id. The id is "" where /proc does not show it."""
+    """This host's boot id, and the seconds since that boot. The id is "" if /proc does not show it."""
 
     boot_id: str = ""
     seconds: float = 0.0
@@ -79,7 +81,7 @@ def _read_uptime() -> _Uptime:
 
 
 class PreviousEngine:
-    """State of the previous engine process, and the state stored for the next one.
+    """Restores the state that the previous engine process left, and stores this engine's state for the next one.
 
     Args:
         spawn: runs a task of the engine.
@@ -107,7 +109,8 @@ class PreviousEngine:
         self._alive_saved_at = 0.0
 
     def restore(self) -> None:
-        """Read the stored state, once the journal is loaded."""
+        """Restore the downtime, the leftover consoles and the nodes' lifecycles. Call this after the journal is
+        loaded."""
         self.downtime_seconds = self._measure_downtime()
         held = self._memory.read_one(OPEN_CONSOLES_KEY, _NAMES_DECODER.decode, list[str]())
         if held and self.downtime_seconds < MAX_BMC_SESSION_LIFETIME:
@@ -173,7 +176,8 @@ class PreviousEngine:
             self._store.publish_note(f"operation {record.number} was not finished by the previous engine: {record.cli}")
 
     def save_heartbeat(self) -> None:
-        """Store that this engine runs and which consoles it holds, about once a second."""
+        """Store which consoles this engine holds and, every `ALIVE_WRITE_INTERVAL` seconds, that it is alive. Called
+        about once a second."""
         self._memory.put(
             OPEN_CONSOLES_KEY, msgspec.msgpack.encode(sorted(self._consoles.open_nodes | self._leftover_consoles))
         )
@@ -192,7 +196,8 @@ class PreviousEngine:
         return frozenset(self._leftover_consoles) if time.monotonic() < self._leftovers_expire_at else frozenset()
 
     def on_console_state(self, node: str, state: ConsoleState) -> None:
-        """Take back a console that the previous engine still holds, once."""
+        """Start a takeover of a console if the BMC still holds it for the previous engine. This is tried only once per
+        console."""
         if node not in self._leftover_consoles:
             return
         if state.status is ConsoleStatus.OPEN or time.monotonic() > self._leftovers_expire_at:

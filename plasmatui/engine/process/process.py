@@ -1,4 +1,4 @@
-"""The engine as a process: lock, log, crash files, systemd, limits."""
+"""Sets up the engine's process: its lock file, directories, log, file limit and systemd notifications."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from plasmatui.paths.lock import Holder, read_holder, runs_already
 MAX_LOG_BYTES = 2 * 1024 * 1024
 MAX_LOG_FILES = 4
 LOCK_PROBE_TIMEOUT = 0.2
-"""Seconds within which a program that only tests the lock has released it."""
+"""Seconds to keep trying the lock, because a program that only tests whether an engine runs holds it for a moment."""
 
 LOCK_TOUCH_INTERVAL = 5.0
 """Seconds between two touches of the lock file."""
@@ -82,7 +82,8 @@ class EngineLock:
             raise
 
     def _try_acquire(self) -> bool:
-        """Take the lock. A client that tests whether an engine runs holds it for a moment, so wait that long."""
+        """Try to take the lock for up to `LOCK_PROBE_TIMEOUT` seconds, and return whether that worked. Also return True
+        if the file system does not support locks."""
         deadline = time.monotonic() + LOCK_PROBE_TIMEOUT
         while True:
             try:
@@ -158,7 +159,8 @@ def make_directories(paths: EnginePaths) -> None:
 
 
 class _PrivateLogHandler(RotatingFileHandler):
-    """Log file that only this user can read. A fatal signal leaves the stacks of all threads in it."""
+    """A rotating log file that only this user can read. On a fatal signal, faulthandler writes the stacks of all
+    threads to it."""
 
     def _open(self) -> object:  # type: ignore[override]
         fd = os.open(self.baseFilename, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
@@ -197,8 +199,8 @@ def raise_file_limit() -> None:
 
 
 def use_separate_dns_threads(loop: asyncio.AbstractEventLoop) -> None:
-    """Give name lookups threads of their own. With a dead name server each one takes many seconds, and asyncio's few
-    threads also read files and passwords."""
+    """Run DNS lookups in a separate thread pool. With a dead name server each lookup takes many seconds, and would
+    block asyncio's few default threads, which also read files and passwords."""
     threads = ThreadPoolExecutor(MAX_PARALLEL_DNS_LOOKUPS, thread_name_prefix="lookup")
 
     async def getaddrinfo(host: str, port: int, **hints: int) -> object:
@@ -220,7 +222,8 @@ def notify_systemd(state: str) -> None:
 
 
 def watchdog_interval() -> float:
-    """Return the seconds between two signs of life expected by systemd (WatchdogSec=), 0 for none."""
+    """Return the seconds between two watchdog notifications to systemd, which is half of WatchdogSec=, or 0 if no
+    watchdog is set."""
     if os.environ.get("WATCHDOG_PID", str(os.getpid())) != str(os.getpid()):
         return 0.0
     try:

@@ -14,15 +14,15 @@ CHECK_INTERVAL = 0.25
 """Seconds between two comparisons of the clocks."""
 
 MIN_SUSPENSION_SECONDS = 5.0
-"""Shortest gap in seconds that counts. A busy host causes shorter ones."""
+"""Shortest gap in seconds that counts as a suspension. A busy host causes shorter gaps."""
 
 MAX_REMEMBERED_SUSPENSIONS = 100
 
 
 class SuspensionDetector:
-    """Compares clocks. CLOCK_BOOTTIME (clock_gettime(2)) keeps counting while a host is suspended, so a gap between two
-    checks shows that nothing ran. In a paused virtual machine this clock stops too; there the time of day jumps forward
-    later.
+    """Detects that the host or process was suspended, from jumps of two clocks between checks. CLOCK_BOOTTIME
+    (clock_gettime(2)) keeps counting while a host is suspended. In a paused virtual machine that clock stops too, but
+    the wall clock jumps forward later.
 
     Args:
         on_suspension: called with the length of each suspension in seconds.

@@ -1,6 +1,6 @@
 """Send the audit and the findings to the site's log server (`policy.syslog`).
 
-The journal is the queue. Nothing waits for the server, and what it has missed follows when it is back, also from the
+The journal is the queue. Nothing waits for the server. Lines that it has missed are sent when it is back, even by the
 next engine.
 """
 
@@ -36,13 +36,13 @@ SEND_TIMEOUT: Final = 10.0
 """Seconds for connecting and sending, and again for the server to close the connection."""
 
 SHUTDOWN_TIMEOUT: Final = 1.0
-"""Seconds that an engine which ends spends on its last lines."""
+"""Seconds that a stopping engine spends on sending its last lines."""
 
 MAX_MESSAGE_BYTES: Final = 8000
 """Most bytes of a message. rsyslog cuts or splits one above 8096 (its maxMessageSize)."""
 
 SYSLOG_KEY: Final = "syslog"
-"""Key of the position in the journal's memory, and of the notice."""
+"""Journal key for the position up to which lines were sent, and also the key of the notice about errors."""
 
 _FACILITY_DAEMON, _FACILITY_AUTHPRIV = 3, 10  # facilities: RFC 5424, section 6.2.1
 _LEVEL_NOTICE, _LEVEL_INFO = 5, 6
@@ -50,8 +50,8 @@ _LEVEL_BY_SEVERITY: Final = {Severity.ERROR: 3, Severity.WARNING: 4, Severity.IN
 
 
 class SyslogForwarder:
-    """Forwards the journal's audit lines and findings. Call `set_server` whenever the inventory was read, let `run`
-    run, and call `close` after it."""
+    """Forwards the journal's audit lines and findings to a syslog server. Call `set_server` after each inventory load,
+    keep `run` running as a task, and call `close` after cancelling it."""
 
     def __init__(
         self, store: Store, journal: SqliteJournal, memory: Memory, inventory: Callable[[], Inventory]
@@ -66,7 +66,8 @@ class SyslogForwarder:
         self._is_server_unreachable = False
 
     async def set_server(self, server: LogServer | None) -> None:
-        """Send to this server from now on. What was written while the inventory named none is never sent."""
+        """Send to `server` from now on, or stop sending if it is None. Lines that are written while no server is set
+        are never sent."""
         self._server = server
         if server is None:
             self._is_enabled.clear()
@@ -88,7 +89,8 @@ class SyslogForwarder:
             await asyncio.sleep(RETRY_DELAY if self._is_server_unreachable else POLL_INTERVAL)
 
     async def close(self) -> None:
-        """Send the last lines if that is quick. Otherwise the next engine sends them."""
+        """Try to send the remaining lines within `SHUTDOWN_TIMEOUT` seconds. The next engine sends any that are
+        left."""
         if not self._is_server_unreachable:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(SHUTDOWN_TIMEOUT):
@@ -159,7 +161,7 @@ def _format_rfc5424(facility: int, level: int, timestamp: float, fields: dict[st
 
 
 async def _deliver(server: LogServer, lines: Sequence[bytes]) -> str:
-    """Send messages. Return what went wrong, or ""."""
+    """Send `lines` to the syslog server. Return an error message if that fails, else an empty string."""
     try:
         await (_send_over_tcp if server.protocol == "tcp" else _send_over_udp)(server, lines)
     except OSError as error:
@@ -194,7 +196,8 @@ async def _send_over_tcp(server: LogServer, lines: Sequence[bytes]) -> None:
 
 
 def _has_unacknowledged_bytes(writer: asyncio.StreamWriter) -> bool:
-    """Whether the other host has not acknowledged all bytes: tcp(7), SIOCOUTQ. The end of the stream counts as one."""
+    """Whether the peer has yet to acknowledge some of the sent data (tcp(7), SIOCOUTQ). One byte is tolerated, because
+    the FIN counts as one."""
     queued = fcntl.ioctl(writer.get_extra_info("socket").fileno(), termios.TIOCOUTQ, bytes(4))
     return bool(writer.transport.get_write_buffer_size()) or int.from_bytes(queued, sys.byteorder) > 1
 

@@ -1,4 +1,4 @@
-"""Background tasks of the engine. An error that ends one is reported."""
+"""Runs the engine's background tasks, and reports any exception that ends one."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class BackgroundTasks:
         self._running: list[asyncio.Task[None]] = []
 
     def spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
-        """Run `work` beside the others."""
+        """Start `work` as a background task named `name`."""
         task = asyncio.create_task(work, name=name)
         task.add_done_callback(self._on_task_done)
         self._running.append(task)

@@ -38,7 +38,7 @@ class Peer:
 
 @dataclass(frozen=True)
 class GrantedAccess:
-    """Role of a peer. `user`: its name, "" if the name sent by the client is trusted."""
+    """The role granted to a peer. `user` is its Unix user name, or "" if the name that the client sends is trusted."""
 
     user: str
     role: Role
@@ -83,7 +83,7 @@ class Gatekeeper:
         anyway.
 
         Raises:
-            RefusedError: the peer may not connect.
+            AccessRefusedError: the peer may not connect.
         """
         if peer.uid in (0, os.getuid()):
             return GrantedAccess("", Role.ADMIN)

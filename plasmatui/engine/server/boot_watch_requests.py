@@ -1,4 +1,5 @@
-"""Handle the requests about logs, boots, bundles and unknown machines."""
+"""Handles clients' requests about boot timelines, boot server logs, incident bundles, and enrolling unknown
+machines."""
 
 from __future__ import annotations
 
@@ -29,7 +30,7 @@ MAX_BOOTS = 100
 MAX_SEARCH_HITS = 100_000
 
 SCROLL_RULER_SEGMENTS = 128
-"""Number of parts of the stored log for the marks beside it."""
+"""Number of equal parts into which the stored log is divided, to place marks on the scroll bar beside it."""
 
 Handler = Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]
 
@@ -42,7 +43,8 @@ class InventoryReloader(Protocol):
 
 
 class BootWatchRequests:
-    """Answers the requests of boot watch. A lock ensures that two edits of the inventory do not overlap."""
+    """Answers the requests about boot timelines, logs, bundles and enrolment. A lock keeps two enrolments from editing
+    the inventory at once."""
 
     def __init__(
         self,
@@ -177,7 +179,8 @@ class BootWatchRequests:
 
 
 def _add_nic_to_node(editor: Editor, name: str, values: dict[str, Any]) -> None:
-    """Give a node of the inventory another NIC, and the other values."""
+    """Add the NIC in `values` to an existing node of the inventory, and set its profile and BMC address if they are
+    given."""
     editor.add_card(name, values["mac"], values.get("provisioning_ip", ""))
     if "profile" in values:
         editor.set_field(name, "profile", values["profile"])

@@ -15,7 +15,8 @@ from plasmatui.paths import check_shared, make_private, socket_name
 ConnectionCallback = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
 
 _KEEP_SOCKET_FILE_KWARGS: dict[str, Any] = {"cleanup_socket": False} if sys.version_info >= (3, 13) else {}
-"""Disable automatic removal. The bound path may belong to another socket by then, so we remove the file ourselves."""
+"""Arguments that stop asyncio from removing the socket file on close. The path may belong to another socket by then, so
+`Listener.close` checks first."""
 
 
 class Listener:
@@ -96,7 +97,8 @@ def _bind(path: Path) -> socket.socket:
 
 
 def _bind_shared(path: Path) -> socket.socket:
-    """Create a socket at `path` that the group of its directory can open too. Raises as `Listener.listen`."""
+    """Create a socket at `path` that members of its directory's group can open too. Raises the same errors as
+    `Listener.listen`."""
     group = check_shared(path.parent)
     listener = _bind(path)
     try:

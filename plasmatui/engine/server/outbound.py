@@ -24,7 +24,7 @@ class SlowClientError(Exception):
 
 
 class OutboundQueue:
-    """Send queue of one client. The task `run` empties it.
+    """The queue of messages to one client. The task `run` sends them.
 
     Args:
         stall_timeout: see `STALL_TIMEOUT`.
@@ -73,7 +73,8 @@ class OutboundQueue:
             self.queue_message(frame)
 
     def queue_console_data(self, _: wire.ConsoleData, frame: bytes) -> None:
-        """Queue console bytes, or drop them while the client is slow. It notices the gap by the next offset."""
+        """Queue console bytes, or drop them while the client is slow. The client detects the gap from the offset of the
+        next chunk."""
         if not self.is_client_slow:
             self.queue_message(frame)
 

@@ -75,7 +75,8 @@ _MUTATING_REQUESTS = (
 """Requests that are refused to clients started with --read-only."""
 
 _MAY_SHOW_SECRETS = (wire.ConsolePen, wire.AskShell, wire.RunCommand, wire.StartOrder, wire.PutNote)
-"""Requests with or after which somebody may type a password that was made since the inventory was read."""
+"""Requests that may expose a password which was created after the inventory was read, so that new secrets are masked
+first."""
 
 MAX_AUDITED_REFUSALS = 20
 """Most nodes of one refused request that are written to the audit log."""
@@ -109,13 +110,13 @@ class EngineControl(Protocol):
     def mask_new_secrets(self) -> None: ...
 
     def on_clients_changed(self) -> None:
-        """Update the list of clients, as after one has opened another view."""
+        """Publish the list of clients again, for example after a client has opened another view."""
 
     async def reload(self) -> None:
         """Read the inventory again. If it is invalid, keep the old one and raise `ProblemError` "inventory"."""
 
     async def reload_if_changed(self) -> bool:
-        """Call `reload` if the file has changed. Return whether it had."""
+        """Call `reload` if the inventory file has changed, and return whether it had changed."""
 
 
 class RequestHandler:
@@ -212,7 +213,8 @@ class RequestHandler:
         }
 
     async def answer(self, session: Session, number: int, body: wire.RequestBody) -> wire.ReplyBody:
-        """Implements `session.Handler`."""
+        """Check the client's role and read-only mode, and pass its request to the matching handler. Implements
+        `session.Handler`."""
         self._check_role(session, body)
         if session.read_only and isinstance(body, _MUTATING_REQUESTS):
             raise ProblemError("read-only", "this client was started with --read-only, so it cannot change anything")
@@ -238,8 +240,8 @@ class RequestHandler:
         raise ProblemError("role", f"{what}: needs the role {needed}, and {session.id.user} is {session.role} here")
 
     def on_disconnect(self, session: Session) -> None:
-        """Implements `session.Handler`. Operations that have begun continue. The client's consoles and write
-        permissions are released."""
+        """Release a disconnected client's consoles and subscriptions, and cancel its queued nodes. Operations that have
+        begun continue. Implements `session.Handler`."""
         self._consoles.remove_client(session.id.number)
         self._boot_watch_requests.on_disconnect(session)
         self._trace_requests.on_disconnect(session)

@@ -125,7 +125,7 @@ class Server:
                 session.send_goodbye("role", f"your role is {access.role} now, not {session.role}: connect again")
 
     async def close(self, message: str) -> None:
-        """Stop accepting clients, send a goodbye to all, and wait briefly for them to read it."""
+        """Stop accepting clients, send `message` to all of them as a goodbye, and wait briefly for them to read it."""
         for listener in self._private_listeners:
             listener.close()
         self.close_shared_socket()
@@ -171,7 +171,8 @@ class Server:
             self._close_connection(writer)
 
     async def _handshake(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> _AdmittedClient | None:
-        """Return the client and its greeting, or None after telling it why it may not connect."""
+        """Read a client's greeting and check its access. Return the admitted client, or None after sending a refusal or
+        answering a version-independent request."""
         # Read before anything is refused: what lies unread when we close would cost the other side our answer.
         frame = b""
         try:
@@ -200,7 +201,7 @@ class Server:
     def _answer_versionless_request(
         self, asked: greeting.Who | greeting.End, peer: Peer, access: GrantedAccess
     ) -> greeting.Engine:
-        """Answer a program of any protocol version."""
+        """Answer a version query or a stop request, which a client of any protocol version may send."""
         refused = ""
         if isinstance(asked, greeting.End):
             user = access.user or clean_line(asked.user, 64)
@@ -211,7 +212,7 @@ class Server:
         return greeting.Engine(__version__, wire.PROTOCOL, os.getpid(), refused)
 
     async def _admit_or_refuse(self, peer: Peer) -> tuple[wire.Goodbye | None, GrantedAccess | None]:
-        """Return what a peer may do, or why it may not connect."""
+        """Return (None, the granted access) if `peer` may connect, else (a goodbye with the reason, None)."""
         try:
             access = await self._gatekeeper.admit(peer)
         except AccessRefusedError as error:
@@ -234,7 +235,7 @@ class Server:
 
 
 def _parse_hello(frame: bytes) -> tuple[wire.Goodbye | None, wire.Hello | None]:
-    """Return the greeting in `frame`, or why the client cannot be served."""
+    """Return (None, the greeting) if `frame` holds a compatible greeting, else (a goodbye with the reason, None)."""
     try:
         hello = wire.HELLO.decode(frame)
     except wire.UNREADABLE as error:
@@ -248,7 +249,8 @@ def _parse_hello(frame: bytes) -> tuple[wire.Goodbye | None, wire.Hello | None]:
 
 
 def _parse_versionless_request(frame: bytes) -> greeting.Who | greeting.End | None:
-    """Return the request of a program of any protocol version, None for another frame."""
+    """Parse `frame` as a version query or a stop request, which every protocol version understands. Return None for any
+    other frame."""
     try:
         return greeting.ASKED.decode(frame)
     except wire.UNREADABLE:

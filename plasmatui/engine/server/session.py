@@ -40,7 +40,7 @@ class Handler(Protocol):
         """Release everything that a disconnected client held."""
 
     def stop_engine(self, user: str, origin: Origin, *, force: bool) -> str:
-        """Start the shutdown of the engine. Return why it cannot stop, "" on success."""
+        """Start the shutdown of the engine. Return the reason if that is refused, else an empty string."""
 
 
 def _may_choose_nix_path(peer: Peer) -> bool:
@@ -142,7 +142,8 @@ class Session:
                 raise result
 
     def _report_protocol_error(self, reading: asyncio.Task[None]) -> bool:
-        """Tell a client that broke the protocol why it is disconnected. Return whether it can still be reached."""
+        """If the task `reading` ended with a protocol error, queue a goodbye that explains it. Return whether one was
+        queued."""
         if reading.done() and not reading.cancelled():
             error = reading.exception()
             if isinstance(error, ProtocolError):
@@ -211,7 +212,7 @@ class ProtocolError(Exception):
 
 
 async def read_frame(reader: asyncio.StreamReader) -> bytes:
-    """Read the next frame without its length.
+    """Read the next length-prefixed frame, and return its payload.
 
     Raises:
         EOFError: the client is gone.

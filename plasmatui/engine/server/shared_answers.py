@@ -30,7 +30,8 @@ class CachedAnswer(Generic[T]):
         self._computed_at = float("-inf")
 
     async def get(self, *, fresh: bool = False) -> T:
-        """Return the answer. With `fresh`, start a new computation.
+        """Return the cached answer, and compute it first if it is missing or too old, or if `fresh` is set. A running
+        computation is shared.
 
         Raises:
             ProblemError: the time limit is exceeded, or raised by `work`.

@@ -1,4 +1,4 @@
-"""Socket for other users of this machine, open while the inventory names some."""
+"""The socket for other Unix users of this host. It is open while the inventory has `policy.access`."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class SharedSocket:
         return self._lock is not None
 
     async def apply_access_policy(self, access: Access | None) -> None:
-        """Listen for other users if there is an `access`, else stop.
+        """Open the socket for other users, or close it if `access` is None.
 
         Raises:
             EngineStartError: the shared socket cannot be created, or another engine has it.
@@ -53,7 +53,8 @@ class SharedSocket:
             ) from None
 
     def _publish_links(self) -> None:
-        """Tell other users the socket's name: they cannot derive it from a link that has moved."""
+        """Publish the inventory's symlink record beside the shared socket, because other users cannot derive the
+        socket's name from a symlink that has been redirected."""
         if (linked := self._paths.linked()) is not None:
             symlinks.write(linked, self._paths.shared.parent, 0o644)
 
@@ -73,7 +74,8 @@ class SharedSocket:
                     lost = False
 
     def release_lock(self) -> None:
-        """Release the socket for another engine. The server closes it."""
+        """Release the lock on the shared socket, so that another engine can take it. The socket itself is closed by the
+        server."""
         if self._lock is not None:
             self._lock.release()
             self._lock = None

@@ -12,14 +12,14 @@ from plasmatui.model.words import OperationState
 
 
 def boots_at(boots: tuple[BootTimeline, ...], at: float) -> tuple[BootTimeline, ...]:
-    """Return the boots (newest first) that had begun, as they were then."""
+    """Return the `boots` that had begun by the Unix time `at`, as they were at that time, newest first."""
     begun = [boot for boot in boots if (begin := _begin_time_of(boot)) is not None and begin <= at]
     return tuple(boot_at(boot, at) for boot in begun)
 
 
 def boot_at(boot: BootTimeline, at: float) -> BootTimeline:
-    """Return a boot as it was then: stages that had begun, findings that had been raised. Bytes and percent of a
-    running stage are not stored."""
+    """Return `boot` as it was at the Unix time `at`, without later stages and findings. A running stage has no bytes or
+    percentage, because those are not stored."""
     known = [place for place, span in enumerate(boot.stages) if span.begin is not None and span.begin <= at]
     spans = boot.stages[: known[-1] + 1] if known else ()
     stages = tuple(_span_at(span, at) for span in spans if span.begin is None or span.begin <= at)
@@ -53,12 +53,13 @@ def _span_at(span: StageSpan, at: float) -> StageSpan:
 
 
 def operations_at(records: tuple[OperationRecord, ...], at: float) -> tuple[OperationRecord, ...]:
-    """Return the operations that had begun, as they were then."""
+    """Return the operations that had begun by the Unix time `at`, as they were at that time."""
     return tuple(operation_at(record, at) for record in records if record.begin <= at)
 
 
 def operation_at(record: OperationRecord, at: float) -> OperationRecord:
-    """Return an operation as it was then: steps that had begun. Wait reasons and progress are not stored."""
+    """Return an operation as it was at the Unix time `at`, without later steps. Wait reasons and progress are missing,
+    because they are not stored."""
     if record.state.ended and record.end and record.end <= at:
         return record
     nodes = tuple(_node_record_at(node, at) for node in record.nodes)
@@ -66,7 +67,8 @@ def operation_at(record: OperationRecord, at: float) -> OperationRecord:
 
 
 def _node_record_at(node: NodeRecord, at: float) -> NodeRecord:
-    """Return a node's part. It ended with its last step; without steps its end is unknown."""
+    """Return one node's record in an operation as it was at the Unix time `at`. The node counts as ended once its last
+    step had ended, and as waiting if no step had begun."""
     steps = tuple(_step_at(step, at) for step in node.steps if step.begin <= at)
     later = len(steps) < len(node.steps) or any(step.end == 0.0 or step.end > at for step in node.steps)
     if steps and not later:

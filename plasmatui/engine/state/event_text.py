@@ -42,7 +42,8 @@ from plasmatui.text import clean_line
 
 
 def describe_event(before: NodeState, event: Event) -> str:
-    """Return one clean line for `event`, given the state before it, "" if it is not worth a line."""
+    """Return a sanitised line of text for `event`, given the node's state `before` it. Return "" if the event is not
+    worth showing."""
     payload = event.payload
     match payload:
         case PowerSeen():
@@ -127,7 +128,8 @@ def describe_boot_override(boot: BootDevice | None) -> str:
 
 
 def _describe_operation_state(number: int, record: NodeRecord) -> str:
-    """Describe a node's state in an operation: "done in operation 7: off -> on". Other nodes may continue."""
+    """Describe one node's state in an operation: "done in operation 7: off -> on". The operation may still run on other
+    nodes."""
     if not record.state.ended:
         return f"operation {number} started"
     change = f"{record.before} -> {record.after}" if record.before and record.after else record.after
@@ -137,7 +139,8 @@ def _describe_operation_state(number: int, record: NodeRecord) -> str:
 
 
 def _describe_bmc_change(before: BmcState, after: BmcState) -> str:
-    """Describe important BMC events: reached, lost, refused. Retries are in the state, not in the list."""
+    """Describe a change of a BMC's connection, such as reached, lost or refused. Return "" for retries and other minor
+    changes."""
     same = before.status == after.status and before.finding == after.finding
     if same or after.status in (BmcStatus.UNKNOWN, BmcStatus.NONE, BmcStatus.CONNECTING):
         return ""
@@ -175,7 +178,7 @@ def _describe_boot_device_change(before: NodeState, payload: BootDeviceSeen) -> 
 
 
 def _describe_stage_change(before: StageState | None, after: StageState | None) -> str:
-    """Describe a stage that begins, fails or ends a boot. Percentages are in the state, not in the list."""
+    """Describe a boot stage that begins, fails or ends the boot. Return "" for mere progress within a stage."""
     if after is None:
         return ""
     if before is not None and (before.stage, before.state, before.outcome) == (
@@ -204,6 +207,7 @@ def _describe_cordon_change(state: NodeState, after: WorkloadFacts) -> str:
 
 
 def _finding_signature(finding: Finding) -> tuple[object, ...]:
-    """Return what makes a finding worth another line: other parts, or a part in another state."""
+    """Return the values whose change makes a finding worth a new event line: its id, its parts and their severity
+    levels."""
     levels = [part.level for part in finding.subjects] if finding.parts else []
     return finding.id, finding.parts, levels

@@ -1,4 +1,4 @@
-"""Pair the journal's events of findings into faults with a beginning and an end."""
+"""Builds the fault history, by pairing the journal's events that raise and clear each finding."""
 
 from __future__ import annotations
 

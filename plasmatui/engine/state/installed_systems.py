@@ -1,4 +1,4 @@
-"""Keeps the fact that a machine holds a system, `NodeState.holds_system`.
+"""Tracks whether each machine has an installed system (`NodeState.holds_system`).
 
 A login to the system, an answer of its services or an installation sets the fact. Only a wipe clears it. A login also
 shows which of its generations boots.
@@ -23,7 +23,7 @@ from plasmatui.operations.runner.node_in_use import NEVER_INSTALLED_STATES
 from plasmatui.operations.update.generation_marks import note_booted_system
 
 HOLDS_SYSTEM_KEY_PREFIX: Final = "system:"
-"""Journal key prefix, before a node's name."""
+"""Journal key prefix for whether a node has an installed system, followed by the node's name."""
 
 _DECODER: Final = msgspec.msgpack.Decoder(SystemHeld)
 
@@ -48,14 +48,16 @@ class InstalledSystems:
         store.on_holds_system_changed = self._save_and_share
 
     def restore(self) -> None:
-        """Restore the fact of each node: at the start, after the lifecycles, and when the inventory has changed."""
+        """Restore each node's `holds_system` from the journal. Called at engine start, after the lifecycles are
+        restored, and when the inventory has changed."""
         stored = self._memory.read(HOLDS_SYSTEM_KEY_PREFIX, _DECODER, SystemHeld(holds=True))
         for node, state in list(self._store.states.items()):
             fact = stored.get(node, SystemHeld(self._was_found_running(state)))
             self._store.apply_event(node, "journal", fact)
 
     def _was_found_running(self, state: NodeState) -> bool:
-        """Read what versions up to 0.7.0 have stored. Their entries outlast a wipe, which only the lifecycle shows."""
+        """Whether the records of versions up to 0.7.0 show a login or a service answer for a node that plasmatui never
+        installed. Those records outlast a wipe, which only the lifecycle shows."""
         has_answered = any(self._memory.get(prefix + state.name) for prefix in (LOGGED_IN_KEY_PREFIX, ANSWERED))
         return has_answered and state.lifecycle in NEVER_INSTALLED_STATES
 

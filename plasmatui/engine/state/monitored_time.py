@@ -1,4 +1,5 @@
-"""Remember when the nodes were monitored, so that a quiet night can be told from one without monitoring."""
+"""Records the periods in which the nodes were monitored, so that a time without faults can be told from a time without
+monitoring."""
 
 from __future__ import annotations
 
@@ -35,7 +36,7 @@ class MonitoredTime:
         self._periods: list[_Period] = []
 
     async def run(self) -> None:
-        """Keep the record until cancelled."""
+        """Record the periods of monitoring and save them to the journal, until cancelled."""
         self._periods = self._memory.read_one(MONITORED_PERIODS_KEY, _DECODER.decode, list[_Period]()) or []
         self._extend_current_period()
         saved_at = time.monotonic()
@@ -51,7 +52,8 @@ class MonitoredTime:
             self._save()
 
     def unmonitored_seconds_since(self, since: float) -> float:
-        """Return the seconds without monitoring after a Unix time. Those before the oldest record are not counted."""
+        """Return the seconds without monitoring since the Unix time `since`. Time before the oldest recorded period is
+        not counted."""
         if not self._periods:
             return 0.0
         now = time.time()

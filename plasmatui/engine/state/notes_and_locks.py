@@ -29,7 +29,8 @@ from plasmatui.units import first_few
 LOCK_KEY_PREFIX = "lock:"
 NOTES_KEY_PREFIX = "notes:"
 UNSHARED_LOCK_KEY_PREFIX = "unshared-lock:"
-"""Journal key prefixes, before a node's name. The last marks a lock that other engines may not know yet."""
+"""Journal key prefixes, each followed by a node's name: for its lock, its notes, and a lock change that other engines
+may not know yet."""
 
 MAX_TEXT_CHARS = 500
 """Most characters of a note, and of the reason of a lock."""
@@ -78,13 +79,14 @@ class NotesAndLocks:
         self._expire_locks()
 
     def resend_unshared_locks(self) -> None:
-        """Pass on the locks that the previous engine could not. Call it before other engines' locks are read."""
+        """Queue the lock changes that the previous engine could not write to the shared store. Call this before other
+        engines' locks are read."""
         for node, changed in self._memory.under(UNSHARED_LOCK_KEY_PREFIX).items():
             if changed:
                 self.coordinator.facts.tell(f"lock/{node}", changed)
 
     def clear_unshared_markers(self) -> None:
-        """Note in the journal which locks have reached the shared store since."""
+        """Remove the journal's markers of the lock changes that have now reached the shared store."""
         for node in self._memory.under(UNSHARED_LOCK_KEY_PREFIX):
             if not self._is_lock_unshared(node):
                 self._memory.put(UNSHARED_LOCK_KEY_PREFIX + node, b"")
@@ -103,11 +105,13 @@ class NotesAndLocks:
         return lock if lock is not None and (not lock.until or lock.until > time.time()) else None
 
     def describe_foreign_locks(self, nodes: Iterable[str], origin: Origin) -> str:
-        """Return which of `nodes` other people than `origin` have locked, who and why, "" if none."""
+        """Describe the locks that users other than `origin` hold on `nodes`, with owner and reason. Return "" if there
+        are none."""
         return self._describe_locks(nodes, lambda lock: not is_own_lock(lock, origin))
 
     def add_locks_to_plan(self, plan: Plan, session: Session, *, to_start: bool) -> Plan:
-        """Return the plan with all locks on its nodes. See `PlanOrder` for `to_start`."""
+        """Return `plan` with a description of the locks on its nodes. With `to_start`, also audit a refusal if another
+        user holds one (see `PlanOrder`)."""
         nodes, origin = tuple(node.node for node in plan.nodes), session.id.origin
         locked = self.describe_foreign_locks(nodes, origin)
         if locked and to_start:
@@ -124,7 +128,7 @@ class NotesAndLocks:
             self._store.audit(session.id.user, node, text, f"refused: {locked}", origin=session.id.origin)
 
     def refuse_if_locked(self, session: Session, nodes: tuple[str, ...], *, break_lock: bool = False) -> None:
-        """Check whether a user may act on `nodes`.
+        """Audit a refusal and raise an error if another user has locked one of `nodes`, unless `break_lock` is set.
 
         Raises:
             ProblemError: "locked": another user has locked one of them, and no admin breaks the lock.
@@ -140,14 +144,15 @@ class NotesAndLocks:
             raise ProblemError("locked", f"{locked}. Whoever locked it can run `plasmatui unlock`. {may}")
 
     async def refresh_from_other_engines(self) -> None:
-        """Read the current locks of other hosts. If they cannot be reached, the known ones apply."""
+        """Read other engines' current locks and notes from the shared store. If it is unreachable, the known ones stay
+        in effect."""
         if not self.coordinator.problem:
             with contextlib.suppress(CoordinationError):
                 await self.coordinator.refresh()
 
     async def _share_change(self, kind: str, node: str, payload: LockChanged | NotesChanged) -> bool:
-        """Share a change with the other engines first. Return whether none of them changed the same entry at the
-        same time.
+        """Write a lock or notes change to the shared store, before it is applied locally. Return False if another
+        engine changed the same entry at the same time.
 
         Raises:
             ProblemError: "refused": the other engines cannot be reached.
@@ -253,8 +258,8 @@ class NotesAndLocks:
             self._audit(session, node, f"take the node from {taken}{''.join(notes)}", "held", "free")
 
     async def _set_and_share_lock(self, node: str, lock: NodeLock | None, by: str) -> None:
-        """Set or remove a lock, here and for the other engines. A lock must not depend on the shared store: it is
-        passed on later. Ending one that others know does."""
+        """Set a node's lock, or remove it if `lock` is None, locally and in the shared store. If the store is
+        unreachable, a new lock is shared later, but removing an already shared lock fails."""
         changed = LockChanged(lock, by)
         later = self._is_lock_unshared(node) or (lock is not None and bool(self.coordinator.problem))
         try:
@@ -314,7 +319,8 @@ def _describe_running_operation(number: int, order: str, finishes: bool, nodes: 
 
 
 def is_own_lock(lock: NodeLock, origin: Origin) -> bool:
-    """Whether the same person set a lock: the same account, and the same login behind sudo as far as both are known."""
+    """Whether `origin` is the user who set `lock`: the same account, and the same login behind sudo if both logins are
+    known."""
     return lock.uid == origin.uid and (lock.login == origin.login or None in (lock.login, origin.login))
 
 

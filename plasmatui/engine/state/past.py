@@ -44,7 +44,7 @@ class ReplayedState:
 
 
 def replay_events(known: ReplayedState, events: tuple[tuple[int, Event | None], ...]) -> None:
-    """Apply events, oldest first."""
+    """Apply the journal's `events`, given oldest first, to `known` in place."""
     for _, event in events:
         if event is None:
             continue
@@ -64,7 +64,8 @@ def replay_events(known: ReplayedState, events: tuple[tuple[int, Event | None], 
 
 
 class PastRequests:
-    """Answers `AskPast`, `AskFaultHistory`, `ConsoleAt` and `AskTimelineAt`."""
+    """Answers clients' requests about an earlier time: `AskPast`, `AskFaultHistory`, `ConsoleAt` and
+    `AskTimelineAt`."""
 
     def __init__(
         self, store: Store, journal: PastJournal, boots: BootTracker, consoles: ConsoleHub, monitored: MonitoredTime

@@ -47,7 +47,7 @@ MIN_CLOCK_SETBACK = 5.0
 """Seconds by which a new reading must seem older than the last before the clock counts as set back."""
 
 _TRANSIENT_EVENT_KINDS = ("bmc", "console", "health")
-"""Kinds of events that a routine one outdates."""
+"""Kinds of events that a later routine event may replace as a node's last event."""
 
 _UNREACHABLE_BMC_STATUSES = (BmcStatus.NONE, BmcStatus.WAITING, BmcStatus.REFUSED)
 
@@ -69,8 +69,9 @@ def reduce(state: NodeState, event: Event) -> NodeState:
 
 
 def persistent_node_state(state: NodeState) -> tuple[object, ...]:
-    """Return the part of a state that the journal stores. It omits counts, percentages, retry times and running tries,
-    which change all the time. Equal states stay equal under the same event."""
+    """Return the values of a node's state whose change is written to the journal. Counts, percentages, retry times and
+    connection attempts are omitted, because they change all the time. States with equal values still have equal values
+    after the same event."""
     bmc, console, stage = state.bmc, state.console, state.stage
     return (
         state.power,
@@ -221,7 +222,8 @@ def _apply_console_state(state: NodeState, payload: ConsoleChanged, event: Event
 def _swap_status_finding(
     findings: tuple[Finding, ...], old: str, new: str, message: str, timestamp: float
 ) -> tuple[Finding, ...]:
-    """Update the findings that explain the state of the BMC or console."""
+    """Return `findings` with the `old` finding about a BMC's or console's status replaced by the `new` one. Both are
+    finding ids, or empty."""
     if old and old != new:
         findings = _without_finding(findings, old)
     kind = FINDINGS.get(new)
@@ -232,8 +234,8 @@ def _swap_status_finding(
 
 
 def _with_finding(findings: tuple[Finding, ...], finding: Finding) -> tuple[Finding, ...]:
-    """Replace an earlier finding of the same id and keep its start time. Sorted by id, so that the order on the
-    screen is stable."""
+    """Return `findings` with `finding` added. If it replaces one with the same id, it keeps that one's start time. The
+    result is sorted by id, for a stable order on the screen."""
     for earlier in findings:
         if earlier.id == finding.id:
             finding = msgspec.structs.replace(finding, since=earlier.since)

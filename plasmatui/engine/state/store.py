@@ -1,4 +1,5 @@
-"""The only place where state changes: events in, change sets out, at most ten per second."""
+"""The engine's central state store. All state changes go through it as events, and it sends them to clients as change
+sets, at most ten per second."""
 
 from __future__ import annotations
 
@@ -45,7 +46,7 @@ CHANGE_SET_INTERVAL = 0.1
 """Seconds between two change sets."""
 
 MAX_AUDIT_CHARS = 8192
-"""Characters of the commands that one step has sent."""
+"""Most characters in the text of an audit line. It must hold all the commands that one step has sent."""
 
 EVENTS_BETWEEN_SNAPSHOTS = 10_000
 """Journal events between two full copies of all states. This limits the events to replay for a moment in the past,
@@ -57,7 +58,7 @@ Subscriber = Callable[[wire.Changes, bytes], None]
 
 
 class Store:
-    """Current state, and subscribers to its changes.
+    """Holds the current state of nodes, operations and services, and publishes its changes to subscribers.
 
     Args:
         on_event_line: called with each event that has a line or changes stored state, for the journal.
@@ -119,7 +120,7 @@ class Store:
         self._flushed_at = 0.0
 
     def restore_history(self, events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> None:
-        """Restore events from before this engine process, oldest first."""
+        """Restore the events, given oldest first, and the operations from before this engine process."""
         for line in events:
             self.events.append(line)
             state = self.states.get(line.node)
@@ -144,15 +145,16 @@ class Store:
     # --- in -------------------------------------------------------------------------------------------------------
 
     def apply_event(self, node: str, source: str, payload: Payload) -> None:
-        """Apply an event that is observed now."""
+        """Wrap `payload` in an event with the current time, and apply it to the node's state."""
         self.apply(Event(node, source, payload, time.time(), time.monotonic()))
 
     def publish_note(self, text: str, node: str = "") -> None:
-        """Publish a line for users that changes no state."""
+        """Publish a message in the event list, optionally about a `node`."""
         self.apply_event(node, "engine", Note(text))
 
     def apply(self, event: Event) -> None:
-        """Apply an event. For nodes that are not in the inventory, only publish it."""
+        """Apply an event to its node's state, write it to the journal if needed, and queue it for clients. An event for
+        a node outside the inventory changes no state."""
         before = self.states.get(event.node)
         if before is not None:
             self.on_event(before, event)
@@ -225,8 +227,8 @@ class Store:
         return line
 
     def update_operation(self, record: OperationRecord) -> OperationRecord:
-        """Add an operation, or update its header and the rows that `record` has. Return the header, which gets its
-        tally at the end."""
+        """Add an operation, or update its header and the node rows in `record`. Return the header, which includes the
+        tally of results once the operation has ended."""
         number = record.number
         record = replace(record, size=record.size or len(record.nodes))
         self.operations.put(header := replace(record, nodes=()))
@@ -281,7 +283,7 @@ class Store:
         self._schedule_flush()
 
     def add_foreign_audit_line(self, line: AuditLine) -> None:
-        """Add an audit line of another engine, with a number of this one."""
+        """Add an audit line from another engine to this engine's audit log, under the next local line number."""
         line = replace(line, number=self._next_audit_number)
         self._next_audit_number += 1
         self._unsent_changes.audit.append(line)
@@ -289,7 +291,8 @@ class Store:
         self._schedule_flush()
 
     def set_notice(self, key: str, text: str) -> None:
-        """Set the notice `key` ("journal", "inventory 3"), or remove it with ""."""
+        """Show `text` to all clients as a standing notice under `key`, such as "journal" or "inventory 3". An empty
+        `text` removes the notice."""
         text = clean_line(text, own=True)
         if self.notices.get(key, "") == text:
             return
@@ -320,7 +323,7 @@ class Store:
             self._schedule_flush()
 
     def update_timeline(self, timeline: BootTimeline) -> None:
-        """Update a boot."""
+        """Queue a changed boot timeline for the clients. The store does not keep it."""
         self._unsent_changes.timelines[timeline.node, timeline.number] = timeline
         self._schedule_flush()
 
@@ -351,11 +354,12 @@ class Store:
             self._schedule_flush()
 
     def set_health_check_state(self, look: HealthLook) -> None:
-        """Update how and when services were checked."""
+        """Publish the status of the service checks: whether they are active, their last time, their interval and their
+        trends."""
         self._set_check_state(replace(look, unread=self.health_check_state.unread))
 
     def set_unread_systems(self, nodes: tuple[str, ...]) -> None:
-        """Update which nodes await their first reading."""
+        """Publish the nodes that this engine has not read over SSH yet."""
         self._set_check_state(replace(self.health_check_state, unread=nodes))
 
     def _set_check_state(self, look: HealthLook) -> None:

@@ -1,5 +1,5 @@
-"""Decide which engine gets a console. A BMC has only one session for it: the engine whose operation works on the
-node comes first, then an engine with a reader."""
+"""Decides which engine gets a node's console, because a BMC allows only one console session. The engine with an
+operation on the node has priority, then an engine with a reader."""
 
 from __future__ import annotations
 
@@ -42,7 +42,8 @@ class TeamConsoles:
         self._last_tried_at: dict[str, float] = {}
 
     def take_needed_consoles(self) -> None:
-        """Take the consoles needed here. Called about once a second."""
+        """Start taking over the consoles that this engine needs and another engine holds. Called about once a
+        second."""
         others = self._coordinator.engines
         if not others or self._coordinator.problem:
             return

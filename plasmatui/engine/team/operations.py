@@ -12,7 +12,8 @@ from plasmatui.text import clean_line
 
 MAX_SHARED_OPERATIONS: Final = 20
 MAX_COMMAND_CHARS: Final = 300
-"""Characters of a command: a long node set would be written to the shared store again and again."""
+"""Most characters of an operation's command line that are shared. A long node set would otherwise be written to the
+shared store again and again."""
 
 
 def summarize_newest_operations(records: Iterable[OperationRecord]) -> tuple[OperationSummary, ...]:

@@ -13,7 +13,8 @@ from plasmatui.model.event import AuditLine, LifecycleChanged, LockChanged, Note
 from plasmatui.model.words import ConsoleStatus
 
 LAST_AUDIT_LINE_KEY_PREFIX = "audit-heard:"
-"""Journal key prefix, before an engine's id: number of the last line received from it."""
+"""Journal key prefix, followed by another engine's id. The value is the number of the last audit line received from
+it."""
 
 PAYLOAD_TYPE_BY_KIND: dict[str, type[LockChanged | NotesChanged | LifecycleChanged | StageSeen | SystemHeld]] = {
     "lock": LockChanged,
@@ -22,7 +23,7 @@ PAYLOAD_TYPE_BY_KIND: dict[str, type[LockChanged | NotesChanged | LifecycleChang
     "stage": StageSeen,
     "system": SystemHeld,
 }
-"""Names of shared facts between engines. The journal stores them as `NAME:NODE`."""
+"""The payload type of each kind of fact that engines share. The journal stores a fact as `KIND:NODE`."""
 
 
 class SharedFacts(Listener):
@@ -68,7 +69,8 @@ class SharedFacts(Listener):
             self.is_applying_remote_fact = False
 
     def share_stage(self, node: str, payload: StageSeen, facts: Facts) -> None:
-        """Share a boot stage. The engine with the console sees most stages."""
+        """Share a node's changed boot stage with the other engines, but only if this engine has its console and
+        therefore sees most stages."""
         stage = payload.stage
         known = () if stage is None else (stage.stage, stage.state, stage.outcome)
         if (
@@ -84,7 +86,8 @@ class SharedFacts(Listener):
         return self._store.states[node].console.status is ConsoleStatus.OPEN
 
     def share_unknown_facts(self, facts: Facts) -> None:
-        """Share facts that no other engine knows yet, after this one ran alone."""
+        """Share the locks, notes, lifecycles and installed systems that the shared store does not have yet, as after
+        this engine ran alone."""
         for node, state in self._store.states.items():
             known: dict[str, LockChanged | NotesChanged] = {"lock": LockChanged(state.lock)} if state.lock else {}
             if state.notes:

@@ -1,1 +1,2 @@
-"""Keeps the trace of exchanges, and hands it out without secrets."""
+"""Keeps the trace of requests to nodes, BMCs and programs with their answers ("exchanges"), and serves it with secrets
+masked."""

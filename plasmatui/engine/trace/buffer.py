@@ -9,7 +9,7 @@ from typing import Final
 from plasmatui.trace.recording import Record
 
 MAX_ANSWERS_PER_REQUEST: Final = 3
-"""Different answers that are kept for one request."""
+"""Most different answers that are kept for one repeated request."""
 
 MAX_BYTES_PER_NODE: Final = 1_000_000
 _RECORD_OVERHEAD_BYTES: Final = 600
@@ -20,7 +20,8 @@ _RequestKey = tuple[str, str, bytes, int, str]
 
 
 class ExchangeBuffer:
-    """Holds at most `capacity` bytes. A repetition with the same answer is only counted."""
+    """Keeps recent traced exchanges in at most `capacity` bytes. A repeated request with the same answer only
+    increments a counter."""
 
     def __init__(self, capacity: int) -> None:
         self.total_bytes = 0
@@ -53,7 +54,8 @@ class ExchangeBuffer:
         return [record for requests in chosen for answers in requests.values() for record in answers]
 
     def _make_room(self) -> None:
-        """Trim the largest nodes to one size. A tenth is freed at once, so that this rarely runs."""
+        """Drop the oldest records of the nodes that use the most memory, down to a common size. A tenth of the capacity
+        is freed at once, so that this rarely runs."""
         room = self._capacity * 9 // 10
         nodes = sorted(self._bytes_by_node, key=self._bytes_by_node.__getitem__)
         for index, node in enumerate(nodes):

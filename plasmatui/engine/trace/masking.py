@@ -1,4 +1,5 @@
-"""Masks exchanges before they are shown or stored. JSON stays valid, so that a test can replay it."""
+"""Masks the secrets in traced exchanges before they are shown or stored. JSON stays valid, so that a test can replay
+it."""
 
 from __future__ import annotations
 
@@ -16,10 +17,11 @@ from plasmatui.trace.private import SECRET_NAME, withhold
 from plasmatui.trace.recording import MAX_ERRORS, MAX_OUTPUT, Record
 
 _CUT_MARGIN_CHARS: Final = 512
-"""Characters that are dropped beside a cut, where half of a secret would not be recognised."""
+"""Characters that are dropped next to the point where output was truncated, because a partial secret there would not be
+recognised."""
 
 _JSON_PROPERTY_RE: Final = re.compile(r'("([^"\\]{1,80})"\s*:\s*\[?\s*")((?:[^"\\]|\\.)+)')
-"""The name and the text of a property, in JSON that is damaged or cut off."""
+"""Matches the name and the string value of a property, in JSON that is damaged or truncated."""
 
 _PATTERN_ONLY_REDACTOR: Final = Redactor(None)
 

@@ -1,4 +1,5 @@
-"""Stores what `trace/private.py` remembers. Known secrets are masked, as in the journal beside it."""
+"""Saves and loads the private texts that `trace/private.py` withholds from traces and bundles, such as the user's own
+commands. Known secrets are masked in the file, as in the journal."""
 
 from __future__ import annotations
 
@@ -25,7 +26,8 @@ _DECODER: Final = msgspec.json.Decoder(_StoredQuotations)
 
 
 def load_quotations(state: Path) -> float:
-    """Remember the stored quotations. Return the time since which they are complete: now, if there are none."""
+    """Load the saved private texts, and register them to be withheld. Return the Unix time since which the list is
+    complete, or the current time if there is no readable file."""
     try:
         stored = _DECODER.decode((state / QUOTATIONS_FILE).read_bytes())
     except (OSError, msgspec.MsgspecError, UnicodeError):
@@ -35,8 +37,8 @@ def load_quotations(state: Path) -> float:
 
 
 def save_quotations(state: Path, since: float) -> None:
-    """Write the quotations to their file. Raises OSError. It then removes the file, since a stale one would claim to be
-    complete."""
+    """Write the private texts to their file. On failure, remove the file and raise OSError, because a stale file would
+    claim to be complete."""
     path = state / QUOTATIONS_FILE
     stored = tuple(
         Quotation(_masked_for_storage(each.before), _masked_for_storage(each.text)) for each in private.quotations()

@@ -23,16 +23,18 @@ from plasmatui.trace.recording import MONITORING, Record
 log = logging.getLogger(__name__)
 
 POLL_BUFFER_BYTES, COMMAND_BUFFER_BYTES, PROBLEM_BUFFER_BYTES = 5_000_000, 5_000_000, 2_000_000
-"""Bytes for what monitoring asks, for what people and operations ask, and for what was not answered or understood."""
+"""Buffer sizes in bytes: for monitoring polls, for requests of users and operations, and for requests that were not
+answered or not understood."""
 
 REJECTED_POLL_BUFFER_BYTES: Final = 1_000_000
-"""Bytes for polls that were answered with an error status. Many of those are routine too."""
+"""Buffer size in bytes for polls that were answered with an error status. Many of those are routine too."""
 
 MAX_BYTES_SAVED_AT_STOP: Final = 1_000_000
-"""Bytes that are masked and written at a stop, which must not take long."""
+"""Most bytes of exchanges that are masked and saved when the engine stops, which must not take long."""
 
 MAX_ATTEMPT_SECONDS, MAX_ATTEMPT_RECORDS = 30.0, 6
-"""How much of what preceded a failure belongs to it: a login takes up to four requests, and its limit is 30 s."""
+"""Limits on the exchanges before a failure that count as the same attempt, in seconds and in number. A login takes up
+to four requests, and times out after 30 s."""
 
 
 class RecentExchanges:
@@ -71,7 +73,8 @@ class RecentExchanges:
         self._save_quotations()
 
     async def close(self) -> None:
-        """Store all but the routine polls: an idle engine stops by itself, often before anybody makes a bundle."""
+        """Stop recording, and save the buffered exchanges except routine polls to disk. An idle engine often stops
+        before anybody makes a bundle."""
         recording.unsubscribe(self._on_record)
         private.unsubscribe(self._on_quotations_changed)
         await asyncio.sleep(0)  # lets a save begin that `_on_quotations_changed` has asked for
@@ -85,7 +88,7 @@ class RecentExchanges:
         await self.flush()
 
     def records(self, nodes: Collection[str]) -> list[Record]:
-        """Return what is in memory about these nodes, the oldest first."""
+        """Return the buffered exchanges of `nodes`, oldest first."""
         buffers = (self._poll_buffer, self._rejected_poll_buffer, self._command_buffer, self._problem_buffer)
         # An answer that was not understood is also there without that remark.
         unique = {(each.node, each.request, each.begin): each for one in buffers for each in one.records(nodes)}
@@ -100,7 +103,8 @@ class RecentExchanges:
         return [each for each in found[-MAX_ATTEMPT_RECORDS:] if each.end >= found[-1].end - MAX_ATTEMPT_SECONDS]
 
     def on_row(self, number: int, row: NodeRecord) -> None:
-        """Store the exchanges of a step that has just failed. They include the polls, since many steps wait for one."""
+        """If the node's step has just failed, save its exchanges to disk in the background. They include monitoring
+        polls, since many steps wait for one."""
         key = (number, row.node)
         step = row.steps[-1] if row.steps else None
         stored_until = self._stored_until.get(key, 0.0)

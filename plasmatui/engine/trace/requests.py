@@ -1,4 +1,5 @@
-"""Serves `-v`: pushes to a client the exchanges that it causes, and those behind the failures that it is told of."""
+"""Implements `-v`: sends a client the traced exchanges that its requests cause, and the earlier exchanges that explain
+failures reported to it."""
 
 from __future__ import annotations
 
@@ -22,7 +23,7 @@ _MONITORING_REQUESTS: Final = (wire.LookHealth, wire.LookSystems)
 
 _WHOLE_NODE_REQUESTS: Final = (*_MONITORING_REQUESTS, AskChecks)
 _REQUESTS_INVOLVING_BMCS: Final = (*_WHOLE_NODE_REQUESTS, wire.Query, wire.PlanOrder, wire.ConsoleOpen)
-"""The answers to these requests repeat a failure that the engine remembers, instead of trying again."""
+"""Requests whose answers may repeat a BMC failure that the engine remembers, instead of trying the BMC again."""
 
 _BMC_PROTOCOLS: Final = frozenset({"ipmi", "redfish"})
 _POWER_PROGRAM_PROTOCOLS: Final = frozenset({"local"})
@@ -46,7 +47,8 @@ class _TraceFollower:
             self._send(record, is_earlier=False)
 
     def send_earlier_attempt(self, records: list[Record]) -> None:
-        """Send the exchanges of a failed attempt, unless the client has seen this or a later one."""
+        """Send the exchanges of an earlier failed attempt, unless the client has already received an exchange for the
+        same node and protocol."""
         if not any((each.node, each.protocol) in self._sent_node_protocols for each in records):
             for record in records:
                 self._send(record, is_earlier=True)
@@ -81,7 +83,8 @@ class TraceRequests:
     async def run_attributed_to_client(
         self, session: Session, body: wire.RequestBody, answer: Awaitable[wire.ReplyBody]
     ) -> wire.ReplyBody:
-        """Await the answer to any request, and attribute its exchanges to the client."""
+        """Await `answer`, the handler of a client's request, and attribute the exchanges that it causes to that client.
+        A client that follows the trace also gets the earlier failures that the answer repeats."""
         with recording.caused_by(Cause(client=session.id.number)):
             follower = self._followers.get(session.id.number)
             if follower is None:
@@ -100,8 +103,8 @@ class TraceRequests:
         return reply
 
     def _send_earlier_failures(self, follower: _TraceFollower, body: wire.RequestBody) -> None:
-        """Send the exchanges behind the failures that an answer repeats. No request is sent for this: another login
-        with a refused password could lock the account."""
+        """Send the buffered exchanges behind the failures that the answer to `body` repeats. Nothing is retried for
+        this, because another login with a refused password could lock the account."""
         if not isinstance(body, _REQUESTS_INVOLVING_BMCS):
             return
         states = self._store.states
