@@ -20,13 +20,13 @@ class FinalState(Enum):
 
     IN_SERVICE = "in-service"
     OUT_OF_SERVICE = "out"
-    """It is drained, or nothing has waited for its services."""
+    """The node is drained, or the operation does not wait for its services to come back."""
 
     POWERED_OFF = "off"
 
 
 class CheckedPlans(NamedTuple):
-    """The plan of each node, and the notes that concern them all."""
+    """The plan of each node, and the notes that apply to all nodes."""
 
     plans: tuple[NodePlan, ...]
     notes: tuple[str, ...]
@@ -102,12 +102,14 @@ class OperationKind:
 
     @property
     def is_rollout(self) -> bool:
-        """Whether it changes or reboots running systems in turn, so that a node may be reached long after its plan."""
+        """Whether the operation changes or reboots running systems in waves, so that a node's turn may come long after
+        its plan was made."""
         return self.depends_on_running_system and self.waves is not None
 
 
 KINDS_BY_ORDER_TYPE: dict[type, OperationKind] = {}
-"""How each type of operation is run, once its module is imported: see `operations/kind_registry.py`."""
+"""The `OperationKind` of each order type. A type is added when its module is imported; see
+`operations/kind_registry.py`."""
 
 NodeCoroutine = TypeVar("NodeCoroutine", bound=Callable[..., Awaitable[None]])
 Properties = ParamSpec("Properties")
@@ -121,7 +123,8 @@ class _Decorator(Protocol):
 def _make_decorator(
     make: Callable[Concatenate[Any, StepPlanner, Properties], OperationKind],
 ) -> Callable[Concatenate[type[Order], StepPlanner, Properties], _Decorator]:
-    """Return `implements`. Made this way, its keywords are the fields of `OperationKind`, with their types."""
+    """Return the `implements` decorator. It is built this way so that type checkers see the fields of `OperationKind`
+    as its keyword arguments."""
 
     def implements(
         order: type[Order], steps: StepPlanner, /, *args: Properties.args, **more: Properties.kwargs

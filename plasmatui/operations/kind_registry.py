@@ -21,7 +21,7 @@ def _operation_modules() -> tuple[str, ...]:
 
 
 def kind_of_order_type(order: type[Order]) -> OperationKind:
-    """Return how operations of a type are planned and run. The module that does it is imported when it is first needed.
+    """Return the `OperationKind` of an order type. The module that implements it is imported on first use.
 
     Raises:
         LookupError: the type is declared but no module implements it.
@@ -51,8 +51,8 @@ def confirmation_level_of(order: Order) -> int:
 
 
 def order_of(record: OperationRecord) -> Order:
-    """Return the order of an operation that this version can continue. The engine withholds all others when it
-    starts."""
+    """Return the order of an operation's record, which must be of a type that this version knows. The engine does not
+    resume operations of unknown types."""
     assert not isinstance(record.order, UnknownOrder)
     return record.order
 

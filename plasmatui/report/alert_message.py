@@ -1,4 +1,4 @@
-"""The text that the hook `notify` gets.
+"""Formats the alert messages that the `notify` hook receives.
 
 No line begins with text from outside, because some versions of `mail` run a line that begins with a tilde.
 """
@@ -34,7 +34,7 @@ MAX_LINE_BYTES: Final = 900
 
 
 class AlertSubject(NamedTuple):
-    """What a message is about. `id` is that of a finding, or the state of an `operation`."""
+    """Identifies what an alert is about. `id` is a finding's id or, if `operation` is set, that operation's state."""
 
     node: str
     id: str
@@ -43,7 +43,8 @@ class AlertSubject(NamedTuple):
 
 
 class FaultEnding(Enum):
-    """Why a fault is no longer reported: the first word of its paragraph, and an explanation."""
+    """Why a fault is no longer reported. Each value has the keyword that begins its paragraph in the alert, and an
+    explanation."""
 
     RESOLVED = ("RESOLVED", "")
     SILENCED = ("SILENCED", "It has not been repaired, but is now listed in the node's `ignore_sensors`.")
@@ -51,7 +52,7 @@ class FaultEnding(Enum):
     NODE_REMOVED = ("REMOVED", "The node is no longer in the inventory.")
     OUT_OF_SERVICE = ("CLOSED", "No recovery was observed. The node is now off, or out of service.")
     NEEDS_NO_MESSAGE = ("", "")
-    """The end of an event, or of a problem with an operation that a person has dealt with. It needs no message."""
+    """No message is sent: a one-time event has expired, or a person has dealt with an operation's problem."""
 
 
 def format_alert_message(cluster: str, now: float, lines: Iterable[str]) -> bytes:
@@ -70,7 +71,8 @@ def _wrap_long_line(line: str) -> str:
 def problem_lines(
     faults: Mapping[AlertSubject, Fault], now: float, situation: NextStepAdvisor | None = None
 ) -> Iterator[str]:
-    """Yield a paragraph for each kind of fault, the worst first. With a `situation`, each has its next step."""
+    """Yield an alert's lines for `faults`: one paragraph for each kind of fault, the worst first. If `situation` is
+    given, each paragraph includes the next steps."""
     alike: dict[tuple[tuple[bool, int, int], str, int, str], list[AlertSubject]] = {}
     for subject, fault in faults.items():
         alike.setdefault(
@@ -106,7 +108,8 @@ def problem_lines(
 
 
 def _failed_operation_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> FailedOperation | None:
-    """Return the operation of a paragraph, if it has failed and ended, and all its nodes are known."""
+    """Return the failed operation that `subjects` are about, or None unless it has ended and all their nodes are
+    known."""
     if not all(subject.id == "failed" and subject.node in situation.state_by_node for subject in subjects):
         return None
     return next((each for each in situation.failed_operations if each.number == subjects[0].operation), None)
@@ -126,8 +129,8 @@ def _is_advised_by_diagnosis(subjects: list[AlertSubject], situation: NextStepAd
 def _cross_reference_lines(
     subjects: list[AlertSubject], faults: Collection[AlertSubject], situation: NextStepAdvisor
 ) -> list[str]:
-    """Return the text for a failed operation if the same message reports the faults that have stopped all its nodes.
-    Otherwise return nothing, since each message must be complete by itself."""
+    """Return a line that refers a failed operation to its causes, if the same alert reports the faults that stopped all
+    its nodes. Otherwise return no lines, since each alert must be complete by itself."""
     failure = _failed_operation_of(subjects, situation)
     if failure is None:
         return []
@@ -170,7 +173,8 @@ def _next_steps(subjects: list[AlertSubject], situation: NextStepAdvisor) -> lis
 def ended_fault_lines(
     endings: Mapping[AlertSubject, FaultEnding], restarts: Mapping[AlertSubject, Fault]
 ) -> Iterator[str]:
-    """Yield a paragraph for each fault that has ended. `restarts`: the unclean restart of each outage that had one."""
+    """Yield an alert's paragraph for each fault that has ended. `restarts` maps an outage to its fault of an unclean
+    restart, if it had one."""
     alike: dict[tuple[str, str, tuple[str, str]], set[str]] = {}
     for subject, ending in endings.items():
         if ending is not FaultEnding.NEEDS_NO_MESSAGE:

@@ -1,4 +1,4 @@
-"""BIOS settings and firmware versions of many machines, folded so that the odd one stands out."""
+"""Compares BIOS settings and firmware versions across machines, grouped by value so that deviations stand out."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ _ALWAYS_SHOWN: Final = ("BIOS", "BMC", SECURE_BOOT)
 _PER_MACHINE_SETTING_RE: Final = re.compile(
     r"serial.?num|service.?tag|asset.?tag|uuid|guid|mac.?addr|server.?name|initiator.?name", re.I
 )
-"""Settings that name the machine. They differ on each."""
+"""Matches BIOS settings that identify a machine, such as its serial number, and so are expected to differ."""
 
 
 def group_nodes_by_value(values: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, list[str]]]:
-    """Return for each name the nodes by value, the most common value first."""
+    """Turn each node's settings into a mapping from setting name to value to nodes, with the most common value
+    first."""
     found = {}
     for name in sorted({name for own in values.values() for name in own}, key=str.lower):
         nodes: dict[str, list[str]] = {}
@@ -30,7 +31,8 @@ def group_nodes_by_value(values: Mapping[str, Mapping[str, str]]) -> dict[str, d
 
 
 def bios_lines(machines: Mapping[str, Bios], *, everything: bool = False) -> list[TextLine]:
-    """Return what differs between machines of the same model. `everything`: also what they share."""
+    """Return lines with the firmware versions and BIOS settings that differ between machines of the same model. With
+    `everything`, also list those that are equal."""
     models: dict[str, dict[str, Bios]] = {}
     for node, bios in machines.items():
         models.setdefault(bios.model or "unknown model", {})[node] = bios

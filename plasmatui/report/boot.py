@@ -38,7 +38,8 @@ def boot_headline(boot: BootTimeline, *, why: bool = True, words: bool = False) 
 
 
 def recorded_boot_headline(boot: BootTimeline, *, last: bool) -> list[TextPart]:
-    """Summarise a boot from files, where nothing runs any more. `last`: no other boot follows it."""
+    """Summarise in one line a boot that was reconstructed from log files, and so is no longer running. `last` means
+    that no other boot follows it."""
     parts = boot_headline(boot)
     if boot.outcome == "stopped" or not (boot.finished or boot.outcome == "running"):
         return parts
@@ -57,8 +58,8 @@ def boot_finding_lines(glyph: Glyphs, boot: BootTimeline, *, evidence: bool) -> 
 
 
 def stage_lines(glyph: Glyphs, now: float | None, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
-    """Return the stages of a boot. With `evidence`, add all log and console lines that prove them. `now`:
-    None for a boot from files, whose open stages have no duration."""
+    """Return a line for each stage of a boot. With `evidence`, add all log and console lines that prove them. `now` is
+    None for a boot from log files, whose unfinished stages then show no duration."""
     lines = []
     for span in boot.stages:
         if span.inferred and span.begin is None:
@@ -82,7 +83,8 @@ def stage_lines(glyph: Glyphs, now: float | None, boot: BootTimeline, *, evidenc
 
 @lru_cache(256)
 def _inferred_stage_line(glyph: Glyphs, span: StageSpan) -> TextLine:
-    """Return the line of a stage without a time. It is the same for many boots."""
+    """Return the line of a stage that was only inferred, and has no time. It is cached, since it is the same for many
+    boots."""
     return text_line(*_stage_parts(glyph, 0.0, span))
 
 
@@ -113,7 +115,8 @@ def _state_and_stage_columns(glyph: Glyphs, stage: Stage, state: str) -> tuple[T
 
 
 def stage_note_parts(span: StageSpan, late: str) -> list[TextPart]:
-    """Return what else is known about a stage. `late`: how much slower than usual it is."""
+    """Return the notes after a stage's duration: usual time, bytes transferred and retries. `late` is a text such as
+    `2.4x usual`, or ""."""
     parts: list[TextPart] = []
     if late:
         parts.append((f"  {late} ({units.duration(span.usual or 0)})", "role-warning"))

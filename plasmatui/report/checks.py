@@ -17,7 +17,7 @@ STATES_WORST_FIRST = (CheckState.FAILED, CheckState.UNKNOWN, CheckState.WARNING,
 _DETAIL_INDENT = " " * 6
 """Indent of lines below a check."""
 HANGING_INDENT = 13
-"""Width of the state before a check."""
+"""Width of the state column before a check's name, by which wrapped lines are indented."""
 
 
 def check_state_part(glyph: Glyphs, state: CheckState) -> TextPart:
@@ -27,8 +27,8 @@ def check_state_part(glyph: Glyphs, state: CheckState) -> TextPart:
 
 
 def check_result_lines(glyph: Glyphs, answer: CheckAnswer, age: str = "", *, key: str = "") -> list[TextLine]:
-    """Return a check with its result. Problems have additional lines for reason, nodes and remedy. `age`: age of
-    the answer, if relevant."""
+    """Return the lines for one check and its result. A problem gets additional lines for its reason, nodes and remedy.
+    `age` is an optional text that says how old the result is."""
     name: TextPart = (f"{answer.id}  ", "bold")
     head = [("   ", ""), check_state_part(glyph, answer.state), name, (answer.what, ""), (age, "role-muted")]
     if answer.state in (CheckState.OK, CheckState.SKIPPED):
@@ -50,7 +50,7 @@ def check_result_lines(glyph: Glyphs, answer: CheckAnswer, age: str = "", *, key
 def state_count_parts(
     glyph: Glyphs, answers: Iterable[CheckAnswer], states: Sequence[CheckState] = STATES_WORST_FIRST
 ) -> list[TextPart]:
-    """Return the number of answers of each kind."""
+    """Return text parts that count the check results in each state, such as `2 failed`."""
     counts = Counter(answer.state for answer in answers)
     return [
         (f"{glyph[glyphs.CHECK_SIGNS[state][0]]} {counts[state]} {state}  ", f"role-{glyphs.CHECK_SIGNS[state][1]}")
@@ -60,7 +60,7 @@ def state_count_parts(
 
 
 def checklist_lines(glyph: Glyphs, answers: Sequence[CheckAnswer]) -> list[TextLine]:
-    """Return all answers by group, problems first, then the number of each kind."""
+    """Return the results of all checks by group, problems first, followed by a line that counts them by state."""
     groups: dict[str, list[CheckAnswer]] = {}
     answers = [answer for answer in answers if answer.applies] or answers
     for answer in sorted(answers, key=lambda each: STATES_WORST_FIRST.index(each.state)):

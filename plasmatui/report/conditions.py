@@ -48,7 +48,7 @@ class Condition(StrEnum):
     UNKNOWN = "unknown"
 
     def label(self, nodes: int = 1) -> str:
-        """Return what follows a number of nodes: `down`, `need a part`."""
+        """Return the label to show after a count of `nodes`, such as `down` or `need a part`."""
         if self is Condition.NEEDS_PART:
             return "needs a part" if nodes == 1 else "need a part"
         if self is Condition.UNWATCHED:
@@ -88,7 +88,7 @@ _APPEARANCE_BY_CONDITION: Final = {
 """How each condition is shown. No two signs are equal, so that the grid can be read without colours."""
 BROKEN_CONDITIONS: Final = frozenset((Condition.DOWN, Condition.FAILED))
 IMPAIRED_CONDITIONS: Final = frozenset((Condition.NEEDS_PART, Condition.UNWATCHED))
-"""Errors that do not keep a node from its work."""
+"""Conditions of a node that has an error, but can still do its work."""
 URGENT_CONDITIONS: Final = BROKEN_CONDITIONS | IMPAIRED_CONDITIONS | {Condition.HELD, Condition.WARNING}
 CONDITION_BY_VERDICT: Final = {
     Verdict.DOWN: Condition.DOWN,
@@ -112,7 +112,7 @@ def style_of(condition: Condition) -> str:
 
 
 def colour_of(condition: Condition) -> str:
-    """Return the style of the words beside a sign."""
+    """Return a condition's colour style without bold, for the text beside its sign."""
     return style_of(condition).removeprefix("bold ")
 
 
@@ -131,8 +131,8 @@ def legend_lines(glyph: glyphs.Glyphs) -> list[TextLine]:
 
 
 class NodeActivity(msgspec.Struct, frozen=True):
-    """A node's part in its current or last operation. It has only what a cell or row shows, because the full record
-    changes whenever any of its nodes makes progress.
+    """What a node's current or last operation does on it. It has only the fields that a tile or row shows, because the
+    full record changes whenever any of the operation's nodes makes progress.
 
     Attributes:
         number, held, begin: fields of the operation.
@@ -151,7 +151,7 @@ class NodeActivity(msgspec.Struct, frozen=True):
 
 
 def activity_by_node(operations: Mapping[int, OperationRecord]) -> dict[str, NodeActivity]:
-    """Return what operations do on each node, or what has failed there last."""
+    """Return each node's activity: the operation that is running on it, or else its last one if that has failed."""
     parts: dict[str, list[tuple[OperationRecord, NodeRecord]]] = {}
     for _, record in sorted(operations.items()):
         for node in record.nodes:
@@ -163,8 +163,9 @@ def activity_by_node(operations: Mapping[int, OperationRecord]) -> dict[str, Nod
 def activity_of(
     parts: Sequence[tuple[OperationRecord, NodeRecord]], times: Mapping[int, Mapping[Phase, float]]
 ) -> NodeActivity | None:
-    """Return the activity of a node with these parts in operations, oldest first. An operation that works on it comes
-    before those that wait for it. `times`: those of each running operation."""
+    """Return a node's activity from its `parts` (operation and node record, oldest first), or None if the relevant one
+    is done or cancelled. A running operation is preferred to a queued one. `times` has the phase durations of each
+    running operation."""
     if not parts:
         return None
     record, node = parts[0]
@@ -186,8 +187,8 @@ def activity_of(
 
 
 def condition_of(state: NodeState, work: NodeActivity | None) -> Condition:
-    """Return the most important condition: a question, an outage, something that runs, a lesser fault, the normal
-    state."""
+    """Return the node's most important condition. The order is: held for an answer, down or failed, busy, a lesser
+    fault, the normal state."""
     if work is not None and (work.node.state is OperationState.HELD or work.held):
         return Condition.HELD
     judged = CONDITION_BY_VERDICT[judge(state).verdict]
@@ -212,8 +213,8 @@ def condition_of(state: NodeState, work: NodeActivity | None) -> Condition:
 
 
 def _is_boot_being_retried(state: NodeState, work: NodeActivity | None) -> bool:
-    """Return whether a boot has stopped before the operation began that will boot the node again. Its finding stays
-    until then, and a build comes first."""
+    """Whether the node's failed boot predates a running operation that will boot it again. The old finding stays until
+    that new boot, which may come after a long build."""
     stage = state.stage
     if work is None or work.node.state.ended or not (work.installs or work.boots):
         return False
@@ -246,10 +247,11 @@ def _idle_condition(state: NodeState) -> Condition:
 
 
 def is_unchecked_over_ssh(state: NodeState) -> bool:
-    """Whether a node was found running, and no login has read it yet. Its services say nothing of its disks."""
+    """Whether the node was found already running, and has not been read over SSH yet. Healthy services say nothing
+    about its disks."""
     return state.lifecycle is Lifecycle.ENROLLED and state.facts.system is None
 
 
 def runs_installer(state: NodeState) -> bool:
-    """Released programs import this name."""
+    """Return `state.runs_installer`. Kept because released versions import this name."""
     return state.runs_installer

@@ -17,7 +17,7 @@ STYLE_BY_DISK_CONDITION: Final = {
 
 
 def disk_line_parts(disk: DiskHealth) -> list[TextPart]:
-    """Return a line about one disk."""
+    """Return the text parts that describe one disk: device, model, serial number and health."""
     title = "  ".join(filter(None, (disk.device, disk.model, disk.serial)))
     return [(f"{title}  ", ""), (disk.summary, STYLE_BY_DISK_CONDITION[disk.condition])]
 

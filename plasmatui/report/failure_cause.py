@@ -1,5 +1,5 @@
-"""Decides who explains a failed operation. If a fault of the node made it fail, that fault gives the cause and the
-step, and the operation says only what became of it. Every view of an open failure asks this module."""
+"""Decides whether a fault of the node explains a failed operation. If so, views show the cause and next step of that
+fault, and say only how the operation ended. Every view of an open failure uses this module."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from plasmatui.model.retry_evidence import has_logged_in_since, was_skipped_for_
 from plasmatui.model.words import Power
 
 MAX_DETECTION_DELAY: Final = 45.0
-"""Seconds after a failure within which monitoring has asked the node's services again."""
+"""Maximum seconds after a failure until monitoring has checked the node's services again."""
 
 _UNREACHABLE_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
 
@@ -46,7 +46,8 @@ def finding_behind_failed_operation(state: NodeState, failure: FailedOperation) 
 
 
 def is_advised_by_diagnosis(state: NodeState, row: NodeRecord, end: float) -> bool:
-    """Whether the node's next step replaces the operation's remedy. It does so before monitoring has a finding."""
+    """Whether to show the next step from the node's diagnosis instead of the operation's remedy, because the machine
+    has been down since the failure. This holds even before monitoring has raised a finding."""
     is_silent = state.signs.is_silent and not state.signs.answers
     is_down = is_silent or state.power.value is Power.OFF
     return state.holds_system and is_down and _is_machine_still_lost(state, row, end)
@@ -69,12 +70,13 @@ def _outage_finding_at(state: NodeState, row: NodeRecord, end: float) -> Finding
 
 
 def operation_name(failure: FailedOperation) -> str:
-    """Return `reboot 4`, or `power on (4)`."""
+    """Return a failed operation's name with its number, such as `reboot 4` or `power on (4)`."""
     return f"{failure.words} ({failure.number})" if " " in failure.words else f"{failure.words} {failure.number}"
 
 
 def describe_aftermath(failure: FailedOperation, nodes: Collection[str], *, are_obvious: bool = False) -> str:
-    """Return what became of an operation on these nodes: `Reboot 4 stopped here; node[09-10] not started.`"""
+    """Describe how a failed operation ended on `nodes`: `Reboot 4 stopped here; node[09-10] not started.` With
+    `are_obvious`, the nodes are not named."""
     name = operation_name(failure)
     name = name[0].upper() + name[1:]
     if all(was_skipped_for_storage(failure, row) for row in failure.nodes if row.node in nodes):
@@ -91,7 +93,8 @@ def describe_aftermath(failure: FailedOperation, nodes: Collection[str], *, are_
 
 
 def aftermaths_of_finding(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[str]:
-    """Return what became of each operation that a node's finding with this id has made fail."""
+    """Return a sentence from `describe_aftermath` for each operation that failed because of the node's finding with the
+    id `finding`."""
     causes = ((failure, finding_behind_failed_operation(state, failure)) for failure in failed)
     explained = (failure for failure, cause in causes if cause is not None and cause.id == finding)
     return [describe_aftermath(failure, (state.name,), are_obvious=True) for failure in explained]

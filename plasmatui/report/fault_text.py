@@ -1,4 +1,5 @@
-"""A fault as fact, evidence and next step, each once. The node pane, dialogs, commands and alerts all use this.
+"""Splits a fault's text into fact, evidence and next step, so that nothing is said twice. The node pane, dialogs,
+commands and alerts all use this.
 
 A step is complete by itself, because JSON shows it alone. Its `Basis` says which finding or operation it quotes, so
 that `without_shown_facts` can leave out what a view has already shown.
@@ -27,7 +28,7 @@ from plasmatui.report.finding import SHORT_EVIDENCE_LINES, log_name_and_message
 
 @dataclass(frozen=True)
 class FaultText:
-    """The faults of one finding on one node.
+    """The text that describes the faults of one finding on one node.
 
     Attributes:
         fact: a few words, as on the node's tile.
@@ -43,7 +44,7 @@ class FaultText:
 
     @property
     def details(self) -> tuple[str, ...]:
-        """What follows the fact where there is no room for log lines."""
+        """The lines to show after the fact in a compact view: the cause if there is one, else the evidence."""
         return (self.cause,) if self.cause else self.evidence
 
 
@@ -106,7 +107,8 @@ def _evidence_lines(state: NodeState, fault: Fault, now: float, *, is_alone: boo
 
 
 def short_detail(state: NodeState, faults: Sequence[Fault]) -> str:
-    """Return the first detail for a single line, without the name and the path of a part that the fact has named."""
+    """Return the first detail of `faults`, for a one-line view. The part's name and path are omitted, since the fact
+    already names the part."""
     part = faults[0].part
     if part is not None and part.kind is PartKind.UNIT:
         return part.ending
@@ -126,7 +128,8 @@ def _why_off_lines(why_off: WhyOff | None) -> tuple[str, ...]:
 
 
 def without_shown_facts(step: NextStep, findings: Collection[str] = (), operations: Collection[int] = ()) -> NextStep:
-    """Return a step without what a view already shows of these findings and failed operations."""
+    """Return the next `step` without the facts and evidence that a view already shows for these `findings` and failed
+    `operations`."""
     if isinstance(step, Wait):
         return step
     basis = step.basis
@@ -140,7 +143,7 @@ def without_shown_facts(step: NextStep, findings: Collection[str] = (), operatio
 
 
 def shorten_evidence(evidence: Sequence[str]) -> tuple[str, ...]:
-    """Return the first few lines, and count the others."""
+    """Return the first few lines of `evidence`, and `and N more` for the rest."""
     if len(evidence) <= SHORT_EVIDENCE_LINES + 1:
         return tuple(evidence)
     return (*evidence[:SHORT_EVIDENCE_LINES], f"and {len(evidence) - SHORT_EVIDENCE_LINES} more")

@@ -49,7 +49,7 @@ _TEXT_BY_DEFECT: Final = {
     Defect.NO_INPUT_POWER: "has no input power",
     Defect.DISK_GONE: "disk gone",
 }
-"""The words for each defect. Those for a login stand alone. The others follow the name of their part."""
+"""The label for each defect. The labels of SSH defects stand alone, and the others follow the name of their part."""
 _WORD_BY_ARRAY_STATE: Final = {
     ArrayState.SUSPENDED: "suspended",
     ArrayState.STOPPED: "stopped",
@@ -63,7 +63,7 @@ _TEXT_BY_OFF_REASON: Final = {
     OffReason.OPEN_LID: "off, lid open",
     OffReason.MAINS: "AC lost",
 }
-"""The most dangerous reason comes first."""
+"""The label for each reason why a machine is off, the most dangerous first."""
 _ACRONYM_SPELLINGS: Final = {
     word.lower(): word for word in ("BMC", "DHCP", "HTTP", "iPXE", "MAC", "NIC", "NixOS", "SOL", "SSH", "TFTP", "TLS")
 }
@@ -72,7 +72,8 @@ _MAX_PART_NAME_CHARS: Final = 11
 
 
 def finding_title(finding: str) -> str:
-    """Return the title of a finding's id, such as `BMC password refused`. Without one, spell the id as words."""
+    """Return the title for a finding's id, such as `BMC password refused`. An id that is not in the catalogue is
+    spelled out as words."""
     kind = kind_of(finding)
     if kind is not None:
         return kind.title
@@ -139,7 +140,8 @@ def _named_part(fault: Fault) -> Part | None:
 
 
 def distinct_parts_of(faults: Sequence[Fault]) -> list[Part]:
-    """Return each part once. A dead disk stands for all its partitions, and for the arrays that miss it."""
+    """Return the parts that `faults` concern, each once. A dead disk is listed in place of its partitions, and of the
+    arrays that lack it."""
     parts = [part for part in map(_named_part, faults) if part is not None]
     arrays = {part.group for part in parts}
     distinct: dict[tuple[str, str], Part] = {}
@@ -155,17 +157,18 @@ def serials_of(faults: Sequence[Fault]) -> str:
 
 
 def are_crashed_checks(faults: Sequence[Fault]) -> bool:
-    """Whether these faults are bugs in our monitoring, and say nothing about the machine."""
+    """Whether all `faults` are crashes of plasmatui's own monitoring checks, which say nothing about the machine."""
     return all(each.part is not None and each.part.is_check for each in faults)
 
 
 def fits_on_tile(part: Part) -> bool:
-    """Whether `fault_label` calls a part by its name, and not only by its kind."""
+    """Whether a part's name is short enough for a node's tile. If not, `fault_label` shows the part's kind instead."""
     return len(part.short_name) <= _MAX_PART_NAME_CHARS
 
 
 def fault_label(state: NodeState, faults: Sequence[Fault]) -> str:
-    """Name the first of these faults in a few words, and count further parts: `down`, `PSU2 fault +1`."""
+    """Return a short label for the first of `faults`, with the number of further faulty parts: `down`, `PSU2 fault
+    +1`."""
     finding = faults[0].finding
     if finding.id in (NODE_DOWN, LOGIN_LOST):
         return _why_unreachable(state, faults[0]) or finding_title(finding.id)
@@ -195,7 +198,7 @@ def fault_label(state: NodeState, faults: Sequence[Fault]) -> str:
 
 
 def _why_unreachable(state: NodeState, fault: Fault) -> str:
-    """Return the title of what keeps a node from accepting a login, or "" if nothing shows a cause."""
+    """Return a short label for why the node accepts no SSH login, or "" if no cause is known."""
     signs = state.signs
     cause = diagnose(Evidence(signs=signs, accepts_login=False, waits_for_passphrase=signs.passphrase is not None))
     if cause is not None and (title := TREATMENTS[cause].title):
@@ -228,7 +231,8 @@ def _service_fault_label(state: NodeState, finding: Finding) -> str:
 
 
 def fault_headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], now: float) -> list[TextLine]:
-    """Return a line for each part of one finding, or one for the finding: what, its serial number, and since when."""
+    """Return the headlines for the `faults` of one finding: one for each faulty part, or else one for the finding. Each
+    has a title, the serial number if known, and when the fault began."""
     first = faults[0]
     is_silenced = first.finding.id == PART_SILENCED
     condition = CONDITION_BY_VERDICT[first.verdict]
@@ -271,7 +275,7 @@ def _part_title(part: Part) -> str:
 
 
 def explanation_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: bool = False) -> list[TextLine]:
-    """Return the lines below a headline: what was read, what that means, and what to do."""
+    """Return the lines below a fault's headline: its evidence, its cause and its remedy."""
     cause = text_line((f"   {finding.cause}", ""), hang=3)
     return [*_evidence_lines(glyph, finding, now, whole=whole), cause, *_remedy_lines(finding, whole=whole)]
 
@@ -279,7 +283,8 @@ def explanation_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: boo
 def standalone_finding_lines(
     glyph: Glyphs, finding: Finding, now: float, *, whole: bool = False, appearance: tuple[str, str] | None = None
 ) -> list[TextLine]:
-    """Return a finding that has no headline, such as that of a boot, with its cause first.
+    """Return the lines for a finding that is shown without a headline, such as that of a boot: its cause, evidence and
+    remedy.
 
     `whole`: with all of the evidence, and a link to the manual. `appearance`: sign and style, if not the severity's."""
     name, role = SEVERITY_SIGNS[finding.severity]
@@ -289,7 +294,8 @@ def standalone_finding_lines(
 
 
 def _evidence_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: bool) -> list[TextLine]:
-    """Return the evidence that is never cut: that of parts and services, and on request that from logs."""
+    """Return a finding's evidence as lines that wrap instead of being truncated. Evidence about parts and services is
+    always included, and evidence from logs only with `whole`."""
     if not whole and not finding.subjects:
         return []
     evidence = list(finding.evidence)
@@ -302,14 +308,15 @@ def _evidence_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: bool)
 
 
 def _is_consequence(finding: Finding) -> bool:
-    """Whether a boot's error only follows from another one. The diagnosis then reports it as information."""
+    """Whether a boot's finding only follows from another error, so that the diagnosis has lowered its severity from
+    error to info."""
     kind = kind_of(finding.id)
     return finding.severity is Severity.INFO and kind is not None and kind.severity is Severity.ERROR
 
 
 def _remedy_lines(finding: Finding, *, whole: bool) -> list[TextLine]:
-    """Return the remedy with the id that `explain` takes, and the gist of the log lines that `_evidence_lines`
-    omits."""
+    """Return a finding's remedy, with the id to pass to `plasmatui explain`. Unless `whole` is set, add a short form of
+    the log lines that `_evidence_lines` omits."""
     remedy = text_line(
         (f"   {REMEDY_LABEL}: ", "role-busy"), (finding.remedy, ""), (f" ({finding.id})", "role-muted"), hang=3
     )

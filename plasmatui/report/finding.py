@@ -1,4 +1,4 @@
-"""A finding as text lines: the cause, what to do, and the few words of evidence that matter, one below the other."""
+"""Formats a finding as text lines: its cause, its remedy, and its evidence in short form."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, text_line
 
 SHORT_EVIDENCE_LINES = 3
-"""Lines of evidence that are always shown, in short."""
+"""Number of evidence lines that the short form of a finding shows."""
 
 REMEDY_LABEL = "to fix"
 
 MIN_LABEL_WIDTH, MAX_LABEL_WIDTH = 10, 18
-"""Narrowest and widest column of the names before remedy and evidence."""
+"""Minimum and maximum width of the label column before a finding's remedy and evidence."""
 
 _LOCATION_PATTERN = r"(?:(console) )?(standard input|(?:/[^:]*/)?[^\s:/]+)(?::\d+)?: (?=\S)"
 _LOG_LEVEL_PATTERN = r"(?:\[\w+\] \d+#\d+: (?:\*\d+ )?|(?:FATAL|ERROR|WARN|INFO|DEBUG)\s+\[[^\]]*\] )"
@@ -29,7 +29,8 @@ _TRAILING_NOISE_PATTERN = r",? (?:client: .*|\(https?://ipxe\.org/\S+\))$"
 
 
 def log_name_and_message(evidence: str) -> tuple[str, str]:
-    """Return the name of the log, and the message without time, program and other fields of its format."""
+    """Split a line of `evidence` into the name of its log and its message, without timestamp, program name and other
+    fields of the log format."""
     from plasmatui.watch.parsers.access_forms import from_json
     from plasmatui.watch.parsers.base import parts_of
     from plasmatui.watch.parsers.prefix import PrefixReader
@@ -53,8 +54,8 @@ def _format_request(request: str, status: str, client: str) -> str:
 
 
 def short_evidence_lines(evidence: Sequence[str], width: int, indent: int = 3) -> list[TextLine]:
-    """Return the first lines of evidence in short, each in one line: the log's name in a column of `width`, and what it
-    says."""
+    """Return the first few lines of `evidence` in short form, each truncated to one row: the log's name in a column of
+    `width`, and then its message."""
     short = dict.fromkeys(map(log_name_and_message, evidence[:SHORT_EVIDENCE_LINES]))
     lead = " " * indent
     return [
@@ -63,7 +64,7 @@ def short_evidence_lines(evidence: Sequence[str], width: int, indent: int = 3) -
 
 
 def remedy_line(remedy: str, width: int, indent: int = 3) -> TextLine:
-    """Return what to do, below the cause."""
+    """Return the "to fix" line with a finding's `remedy`, with its label in a column of `width`."""
     return text_line((f"{' ' * indent}{REMEDY_LABEL:<{width}} ", "role-busy"), (remedy, ""), hang=indent + width + 1)
 
 
@@ -78,7 +79,8 @@ def with_nodes_in_remedy(finding: Finding, nodes: str) -> Finding:
 
 
 def finding_lines(glyph: Glyphs, finding: Finding, *, whole: bool = False) -> list[TextLine]:
-    """Return a finding with its remedy. `whole`: with the complete lines of evidence and a link to the explanation."""
+    """Return the lines for a finding: cause, remedy and short evidence. With `whole`, give the complete evidence, and
+    the command that explains the finding."""
     sign, role = glyphs.SEVERITY_SIGNS[finding.severity]
     title = f"{finding.id}:"
     width = label_column_width(

@@ -24,7 +24,7 @@ def sort_faulty_sensors_first(answer: wire.NodeAnswer) -> wire.NodeAnswer:
 
 
 def hardware_lines(glyph: Glyphs, answer: wire.NodeAnswer) -> list[TextLine]:
-    """Return sensors, event log or hardware inventory of a BMC."""
+    """Format a BMC's `answer` as text lines: its sensors, event log or hardware inventory."""
     if answer.problem is not None:
         return [text_line((f"{glyph['error']} {answer.problem.message}", "role-error"))]
     lines: list[TextLine] = []

@@ -38,7 +38,7 @@ MAX_CLOCK_SKEW = 5.0
 """Tolerated clock difference in seconds."""
 
 MAX_USAGE_LINES = 10
-"""Nodes whose usage `health --systems` lists."""
+"""Maximum number of nodes whose resource usage `health --systems` lists, the busiest first."""
 
 GLYPH_BY_ROLE = {"ok": "ok", "warning": "warning", "error": "error", "unknown": "unknown", "muted": "none"}
 
@@ -47,7 +47,8 @@ _JOINED_STATES = ("joined", "voter")
 
 
 def short_finding_word(finding: str) -> str:
-    """Return a word for a node's finding that is not about its services or its boot, and "" for others."""
+    """Return a one-word label for a finding about the machine, its certificates or its clock. Return "" for other
+    findings, such as those about services or boots."""
     return _SHORT_WORD_BY_FINDING.get(finding) or machine_word(finding)
 
 
@@ -84,7 +85,8 @@ def describe_stopped_boot(state: NodeState) -> str:
 
 
 def certificate_expiry_and_role(services: NodeServices, now: float) -> tuple[str, str]:
-    """Return when the first certificate of a node expires, and its colour."""
+    """Return the days until the node's earliest certificate expiry, such as `12d`, or "expired" or "untrusted", and the
+    colour role for that text."""
     if any(each.finding == "certificate-expired" for each in services.services):
         return "expired", "error"
     if any(each.finding == "certificate-untrusted" for each in services.services):
@@ -100,7 +102,7 @@ def certificate_expiry_and_role(services: NodeServices, now: float) -> tuple[str
 
 
 def clock_skew_and_role(services: NodeServices) -> tuple[str, str]:
-    """Return the difference of a node's clock, and its colour."""
+    """Return the node's clock skew as text, or "ok" if it is small, and the colour role for that text."""
     if services.skew is None:
         return "-", "muted"
     if abs(services.skew) <= MAX_CLOCK_SKEW:
@@ -143,9 +145,9 @@ def raft_group_lines(
     *,
     members: bool = True,
 ) -> list[TextLine]:
-    """Return each group with leader and margin, worst first. Below it are its problems and the result of the last
-    replication check (time and outcome). `members`: add the time of the last change, the leader and the
-    unhealthy members to the line of the group, for wide screens."""
+    """Return a line for each raft group with its leader and quorum margin, worst first. Below each come its problems
+    and its last replication check. With `members`, meant for wide screens, the group's line also has the time of its
+    last change and its unhealthy members."""
     lines: list[TextLine] = []
     name = max((len(group.name) for group in groups), default=0)
     for group in sorted(groups, key=lambda each: SORT_KEY_BY_HEALTH[each.health]):
@@ -226,8 +228,8 @@ def replication_line(glyph: Glyphs, at: float, found: Replication) -> TextLine:
 
 
 def system_status_parts(glyph: Glyphs, seen: NodeSystem) -> list[TextPart]:
-    """Return a node's running and next system, the one declared in the flake, its first boot, failed units, and its
-    usage."""
+    """Return the text parts for a node's system status: the running and the next system, whether the flake declares
+    another, the joins of its first boot, failed units, and resource usage."""
     if seen.problem:
         return [(f" system {glyph['unknown']} {glyph.to_displayable(seen.problem)}", "role-unknown")]
     text, colour = system_state_and_role(seen)
@@ -270,7 +272,8 @@ def _join_part(glyph: Glyphs, join: JoinSeen) -> TextPart:
 
 
 def system_status_lines(glyph: Glyphs, systems: Iterable[NodeSystem]) -> list[TextLine]:
-    """Return the systems of nodes. Nodes with the same text share a line. Then comes the usage of the busiest."""
+    """Return the system status of each node, with one line for all nodes that have the same text. The resource usage of
+    the busiest nodes follows."""
     alike: dict[tuple[TextPart, ...], list[str]] = {}
     usages: list[tuple[NodeSystem, NodeUsage]] = []
     for each in systems:

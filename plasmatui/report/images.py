@@ -22,7 +22,8 @@ class ImageVersionCells(NamedTuple):
 
 
 def image_version_cells(version: ImageVersion, now: float) -> ImageVersionCells:
-    """Describe a version. An unknown size or age is "?", an unknown revision "-"."""
+    """Return the table cells for one version of a netboot image. An unknown size or age is "?", and an unknown revision
+    is "-"."""
     sizes = {file.name: units.size(file.size) for file in version.files}
     return ImageVersionCells(
         active="active" if version.active else "-",

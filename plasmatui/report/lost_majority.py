@@ -1,4 +1,5 @@
-"""A lost majority as one problem. Its voters' outages are its cause, and their unhealthy services are its effect."""
+"""Lists a lost raft majority as one problem, in place of the voters' outages that cause it and the unhealthy services
+that follow from it."""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ from plasmatui.report.problems import ListedProblem, ProblemSource, list_problem
 
 QUORUM_LOST: Final = "quorum-lost"
 CONSEQUENT_FINDINGS: Final = frozenset((QUORUM_LOST, "quorum-at-risk", "service-unhealthy"))
-"""What a voter reports because the majority is lost, although nothing is wrong with its machine."""
+"""Findings that a voter has only because the majority is lost, although nothing is wrong with its machine."""
 
 
 def list_site_problems(
@@ -40,7 +41,8 @@ def list_site_problems(
 
 
 def lost_majority_problem(states: Mapping[str, NodeState], groups: Sequence[GroupState]) -> ListedProblem | None:
-    """Return the problem, whose nodes are all voters. None if no majority is lost."""
+    """Return the single problem for a lost raft majority, with all voters as its nodes, or None if no majority is
+    lost."""
     findings = {
         name: found for name, state in states.items() if state.findings and (found := state.finding(QUORUM_LOST))
     }
@@ -64,7 +66,8 @@ def lost_majority_problem(states: Mapping[str, NodeState], groups: Sequence[Grou
 
 
 def with_unrelated_faults_only(state: NodeState) -> NodeState:
-    """Return a voter with only those faults that have nothing to do with the lost majority, such as a dead fan."""
+    """Return a voter's state with only the findings that have nothing to do with the lost majority, such as a dead
+    fan."""
     unrelated = (Verdict.NEEDS_PART, Verdict.UNWATCHED, Verdict.WARNING)
     kept = {fault.finding.id for fault in faults_to_show(state) if fault.verdict in unrelated} - CONSEQUENT_FINDINGS
     return replace(state, findings=tuple(finding for finding in state.findings if finding.id in kept))

@@ -12,7 +12,8 @@ from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 
 
 def merge_steps(steps: Iterable[NextStep | None]) -> list[NextStep]:
-    """Return these steps in their order, with one step for all nodes that need the same."""
+    """Merge next steps that differ only in their nodes into one step for all those nodes. The order is kept, and None
+    is dropped."""
     alike: dict[object, list[NextStep]] = {}
     for step in steps:
         if step is not None:
@@ -21,7 +22,8 @@ def merge_steps(steps: Iterable[NextStep | None]) -> list[NextStep]:
 
 
 def without_nodes(step: NextStep) -> NextStep:
-    """Return what a step has in common with the same step for another node."""
+    """Return `step` with its node's name and evidence removed, as a key that is equal for the same step on other
+    nodes."""
     if isinstance(step, Run):
         return Run(step.name, options=step.options)
     if isinstance(step, Wait) or len(step.nodes) != 1:

@@ -30,7 +30,8 @@ def describe_next_step(step: NextStep) -> str:
 
 
 def next_step_json(step: NextStep | None, complete: Callable[[str], str] = str) -> dict[str, Any] | None:
-    """Return a step in its form for JSON. `complete` adds the global options in use to the commands in a text."""
+    """Return a next step as a dict for JSON output. `complete` is a function that adds the user's global options to the
+    commands in a text."""
     if step is None:
         return None
     text = complete(describe_next_step(step))

@@ -1,4 +1,5 @@
-"""Derives the next step: a node's diagnosis has a treatment, unless that was tried, or something blocks it.
+"""Derives the next step to recommend for a node: the treatment for its diagnosis, unless that was already tried or
+something blocks it.
 
 No step wipes a system, and none disrupts a node that serves in order to help another.
 """
@@ -68,13 +69,14 @@ from plasmatui.report.repair_steps import command_at_most_once, manual_step_for_
 from plasmatui.report.switch_ports import describe_last_known_ports
 
 READING_AFTER_ELECTION_DELAY: Final = 20.0
-"""Seconds after a change of a raft group within which monitoring has read its members again."""
+"""Maximum seconds after a change in a raft group until monitoring has checked its members again."""
 
 NEXT_READING_DELAY: Final = 45.0
-"""Seconds after a repair or a boot within which monitoring has read the node again."""
+"""Maximum seconds after a repair or a boot until monitoring has checked the node again."""
 
 PLANNER_ANSWER_TIMEOUT: Final = 30.0
-"""Seconds within which the guards have answered, even if they must wait for an unresponsive cluster."""
+"""Maximum seconds until the planner has checked a suggested command, even if its guards must wait for an unresponsive
+cluster."""
 
 _CHECK_FIRST_ADVICE: Final = "Check that it is safe to continue."
 _VERDICTS_WORST_FIRST: Final = tuple(Verdict)
@@ -83,7 +85,7 @@ _REPAIR_ORDERS: Final = frozenset(each.command for each in TREATMENTS.values() i
 
 @dataclass(frozen=True)
 class NextStepAdvisor:
-    """Derives next steps, and holds all that they depend on.
+    """Recommends the next step for each node, from a snapshot of the nodes, raft groups and operations.
 
     Attributes:
         running_operations: the operations that have not ended, by number.
@@ -102,8 +104,8 @@ class NextStepAdvisor:
     skips_planner_check: bool = False
 
     def next_step(self, node: str, finding: str = "") -> NextStep | None:
-        """Return what helps a node now, or None if nothing is wrong with it. `finding`: the id of one of its faults,
-        which need not be its worst."""
+        """Return the recommended next step for a node, or None if nothing is wrong with it. If `finding` is given,
+        return the step for the fault with that id instead of the worst one."""
         state = self.state_by_node.get(node)
         if state is None:
             return None
@@ -112,7 +114,8 @@ class NextStepAdvisor:
         return step if is_checked else self._apply_planner_checks(step)
 
     def step_after_operation(self, operation: int) -> NextStep | None:
-        """Return what follows an operation that has failed or waits for a person, from where its nodes are now."""
+        """Return the recommended next step for an operation that is running, held or has failed, based on the current
+        state of its nodes."""
         if operation in self.running_operations:
             return self._step_by_running_operation[operation]
         failure = next((each for each in self.failed_operations if each.number == operation), None)
@@ -129,8 +132,8 @@ class NextStepAdvisor:
         return merge_steps(steps)
 
     def candidate_commands(self) -> list[Run]:
-        """Return every command that a node's step or one of its findings would show if the planner accepted it, and
-        the repairs and retries that follow work by hand."""
+        """Return all commands that might be recommended, so that the planner can check them in advance. This includes
+        the repairs and retries that follow a manual step."""
         unchecked = NextStepAdvisor(
             self.state_by_node,
             self.raft_groups,
@@ -172,8 +175,8 @@ class NextStepAdvisor:
         return step if step is not None or state.operation else self._step_for_faults(state, faults)
 
     def _step_for_finding(self, state: NodeState, id_: str) -> NextStep | None:
-        """Return the step for one finding of a node. A part and a warning have a step of their own. Any other fault may
-        be the effect of the node's diagnosis."""
+        """Return the next step for one finding of a node. A faulty part or a warning has its own step. Any other fault
+        may be a symptom, so the step for the node's diagnosis is preferred."""
         faults = [each for each in judge(state).faults if each.finding.id == id_]
         if not faults:
             return None
@@ -219,7 +222,8 @@ class NextStepAdvisor:
         return diagnose(evidence_of(state, self.raft_groups, self.now, is_rented=self._is_rented(state.name)))
 
     def _needs_help_while_drained(self, state: NodeState, cause: Cause) -> bool:
-        """A drained node may be off, or in pieces. But an operation that has failed on it was meant to use it."""
+        """Whether a drained node needs a next step for `cause`. It may be off or dismantled on purpose, so being down
+        counts only if an operation has failed on it."""
         if cause is Cause.POSSIBLE_RESCUE or TREATMENTS[cause].findings:
             return True
         is_down = cause.precedes(Cause.LOST_STORAGE) or cause is Cause.LOGIN
@@ -227,7 +231,8 @@ class NextStepAdvisor:
         return is_down and state.name in self._last_failure_by_node and not may_be_off_on_purpose
 
     def _step_while_busy(self, state: NodeState, cause: Cause | None = None) -> NextStep | None:
-        """Return the step for a node on which something is under way, or None."""
+        """Return the next step, usually a wait, while an operation, a boot or a new check of the node is under way.
+        Otherwise return None."""
         if (state.operation, state.name) in self._occupied_nodes:
             return self._step_by_running_operation[state.operation]
         if cause is not None and cause.precedes(Cause.POWER):  # nothing that is under way would end it
@@ -250,7 +255,8 @@ class NextStepAdvisor:
     def _step_until_next_reading(
         self, state: NodeState, changes: Iterable[float], elections: Iterable[float] = ()
     ) -> Wait | None:
-        """Return the wait for the reading that monitoring has announced, or that follows these Unix seconds."""
+        """Return a step that waits for monitoring's next check of the node, or None if no check is due. One is due if
+        monitoring has announced it, or shortly after `changes` and `elections` (Unix seconds)."""
         ends = [end_of_wait(since, NEXT_READING_DELAY, self.now) for since in changes]
         ends += [end_of_wait(since, READING_AFTER_ELECTION_DELAY, self.now) for since in elections]
         if state.signs.awaits_reading:
@@ -312,7 +318,8 @@ class NextStepAdvisor:
         return {}
 
     def _retry_if_all_ready(self, retry: Run) -> NextStep:
-        """A node has one step. So a retry is proposed only if none of its nodes needs something else first."""
+        """Return the `retry` command only if none of its nodes needs another step first, since each node has only one
+        next step. Otherwise return a wait or a manual step."""
         nodes = self._known_nodes_of(retry)
         own_steps = {node: self._step_for_node(self.state_by_node[node]) for node in nodes}
         others = {node: step for node, step in own_steps.items() if step is not None and step != retry}
@@ -326,7 +333,8 @@ class NextStepAdvisor:
         return self._with_hazards(_as_manual_step(retry, doubt, recipe_after_failure(failure), ready or nodes), retry)
 
     def _command_if_accepted(self, step: Run) -> NextStep:
-        """Return a command only if the planner accepts it for all its nodes, and no hazard blocks it."""
+        """Return the command `step` if the planner accepts it for all its nodes and no hazard blocks it. Otherwise
+        return a wait, a manual step that says why not, or a step for another voter."""
         nodes = self._known_nodes_of(step)
         for node in nodes:
             if (lock := self.state_by_node[node].lock) is not None:
@@ -356,15 +364,16 @@ class NextStepAdvisor:
         return _add_hazard_warnings(replace(doubted, basis=failure_evidence_of(nodes[0], failure)), hazards)
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
-        """Add the hazards of a command to a step. The step of a failed `--run` command says already that it has failed,
-        and that of a node that is off says why."""
+        """Add the hazards of `command` to `step` as warnings. Leave out those that the step already explains: a failed
+        `--run` command, or why the node is off."""
         explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN) else None
         return _add_hazard_warnings(
             step, [each for each in self._hazards_of_command(command) if each.recipe != explained]
         )
 
     def _hazards_of_command(self, command: Run) -> list[Hazard]:
-        """Return the hazards of a command. Without an answer from the planner, it may have any effect."""
+        """Return the hazards of running `command` on its nodes. Until the planner has reported the command's effects,
+        all effects are assumed."""
         found: list[Hazard] = []
         for node in self._known_nodes_of(command):
             check = self._plan_check_of(node, command) or PlanCheck(command.without_nodes)
@@ -401,8 +410,9 @@ class NextStepAdvisor:
         return min(merge_steps(steps), key=_effort_rank, default=None)
 
     def _step_for_other_voters(self, node: str) -> NextStep | None:
-        """Return a step that soon brings another voter back, if the planner accepts its command, or the wait for one.
-        A node that still votes also waits for other work by hand."""
+        """Return the easiest step that brings back a missing voter other than `node`: a command that the planner
+        accepts, or a wait. If `node` itself still votes, a manual step also qualifies. None if there is no such
+        step."""
         steps = (self._step_for_missing_voter(other) for other in self._missing_voters if other != node)
         kinds = Wait if node in self._missing_voters else Wait | ByHand
         helpful = (step for step in steps if isinstance(step, kinds) or self._is_accepted(_power_on_or_same(step)))
@@ -449,7 +459,7 @@ class NextStepAdvisor:
         return by_hand if stopped is None else command_at_most_once(state, BootOrder(), by_hand)
 
     def _step_for_operations(self, state: NodeState) -> NextStep | None:
-        """Return the step for a node without a fault, where an operation has failed or is held."""
+        """Return the next step for a node that has no fault, but on which an operation has failed or is held."""
         node = state.name
         if (step := self._step_by_running_operation.get(state.operation)) is not None:
             return None if isinstance(step, Wait) else step
@@ -481,7 +491,8 @@ class NextStepAdvisor:
 
     @cached_property
     def _occupied_nodes(self) -> set[tuple[int, str]]:
-        """Each operation with the nodes that it works on or holds. One that only waits for its turn can be repaired."""
+        """The pairs (operation number, node) in which the operation is working on the node or is held. Nodes that only
+        wait for their turn are left out, since they can be repaired meanwhile."""
         records = self.running_operations.values()
         return {(each.number, row.node) for each in records for row in each.nodes if each.held or not is_queued(row)}
 
@@ -496,7 +507,8 @@ class NextStepAdvisor:
 
 
 def _follow_up_repair(step: NextStep | None) -> Run | None:
-    """Return the command that follows work by hand, if it is a retry or that of a treatment, without an override."""
+    """Return the command that follows a manual `step`, if it is a retry or a standard repair and has no override
+    option. Otherwise return None."""
     then = step.then if isinstance(step, ByHand) else None
     if then is not None and then.retry_of:
         return then if then.options == (str(then.retry_of),) else None
@@ -511,13 +523,13 @@ def _power_on_or_same(step: NextStep | None) -> NextStep | None:
 
 
 def _as_manual_step(command: Run, doubt: str, recipe: Recipe, nodes: tuple[str, ...]) -> ByHand:
-    """Return a command as work by hand, since a person must decide about it."""
+    """Turn `command` into a manual step: the user must first check `doubt`, and may then run the command."""
     return ByHand(doubt, recipe, nodes, then=replace(command, why=""), fact=command.why, basis=command.basis)
 
 
 def _add_hazard_warnings(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
-    """Add hazards to a step. A plan does not warn that a node was taken out of service, so that hazard becomes a
-    note."""
+    """Return `step` with `hazards` added as warnings. The hazard that a node was taken out of service becomes a note
+    instead, because plans do not warn about it either."""
     notes = (each.text for each in hazards if each.kind is HazardKind.TAKEN_OUT)
     in_plan = (each.text for each in hazards if each.kind is not HazardKind.TAKEN_OUT)
     return replace(step, notes=(*step.notes, *notes), hazards=(*step.hazards, *in_plan))
@@ -531,9 +543,9 @@ def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
 
 
 def _effort_rank(step: NextStep) -> int:
-    """Return the sort key of a step for a missing voter. A voter that is already coming back is waited for only if no
-    other needs a command. Of the work by hand, a voter that is only off comes before one that hangs, and that before a
-    dead one."""
+    """Return the sort key of a step for a missing voter, lowest effort first: a command, then a wait for a voter that
+    is already coming back, then manual work. In manual work, a voter that is only off comes before a hung one, and that
+    before a dead one."""
     if isinstance(step, Run):
         return 0 if step.order == POWER_ON else 1
     if isinstance(step, Wait):

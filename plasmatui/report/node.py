@@ -14,7 +14,8 @@ from plasmatui.report.overdue import describe_if_slow
 from plasmatui.report.systems import describe_load, nixpkgs_date, raft_role_of, revision_of
 
 NODE_TABLE_HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "LOAD", "FINDINGS", "DETAIL")
-"""Columns of `plasmatui nodes`. The table of the Nodes view has the same; the longest text comes last here."""
+"""Columns of `plasmatui nodes`. The Nodes view has the same columns, but here the one with the longest text comes
+last."""
 
 
 def node_table_row(
@@ -42,7 +43,8 @@ def system_label(state: NodeState) -> str:
 
 
 def _system_label_with_date(state: NodeState) -> str:
-    """Add the date to a revision. A version has it already."""
+    """Return `system_label`, with the date of nixpkgs added if the label is a git revision. A NixOS version already
+    contains the date."""
     date = nixpkgs_date(state)
     has_revision = state.facts.system is not None and state.facts.system.revision
     return f"{system_label(state)} ({date})" if date and has_revision else system_label(state)

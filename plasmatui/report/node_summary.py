@@ -196,7 +196,8 @@ def _status_while_busy(condition: Condition, state: NodeState, now: float, work:
 def _elapsed_and_progress(
     stage: StageState | None, now: float, work: NodeActivity | None
 ) -> tuple[float, str, float | None, Overdue | None]:
-    """Return the seconds so far, what follows them in words, the progress, and the phase that is overdue."""
+    """Return the elapsed seconds, the text to show after them (such as `, 2m left`), the progress from 0 to 1, and the
+    overdue phase if there is one."""
     if work is not None and work.node.phases:
         found = estimate((work.node,), now, others=work.times)
         progress = _boot_progress(stage) if work.boots and stage is not None else found.fraction
@@ -212,7 +213,8 @@ def _elapsed_and_progress(
 
 
 def _boot_progress(stage: StageState) -> float | None:
-    """Return the share of a boot's stages that come before this one, and of its transfer."""
+    """Return a boot's progress from 0 to 1, from the position of its current stage and the percentage of that stage's
+    transfer."""
     for stages in _BOOT_STAGE_SEQUENCES:
         if stage.stage in stages:
             return (stages.index(stage.stage) + min(99.0, stage.percent or 0.0) / 100) / len(stages)
@@ -238,13 +240,13 @@ def _describe_transfer(stage: StageState, now: float) -> str:
 
 
 def last_event_text(state: NodeState) -> str:
-    """Return a node's last event for a place that names the node already."""
+    """Return the text of a node's last event without the node's name, for places that already show the name."""
     return without_node(clean_line(state.last_event, 240), state.name).replace(f": {state.name}: ", ": ", 1)
 
 
 def _status_when_idle(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *, failed: bool) -> NodeStatus:
-    """Return the status of a node without findings or running work. Only unusual values are coloured. `failed`: its
-    last operation has failed."""
+    """Return the status of a node without findings or running work. Only unusual values are coloured. `failed` means
+    that its last operation has failed."""
     kind = state.last_event_kind
     repeats = kind in _REDUNDANT_EVENT_KINDS or (kind == "power" and not state.power.by)
     is_mere_reading = kind == "bootdev" and state.boot_verified is None

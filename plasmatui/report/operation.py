@@ -26,7 +26,7 @@ from plasmatui.report.overdue import describe_if_slow, is_late
 _STORE_PATH_RE = re.compile(r"'?/nix/store/[0-9a-z]{32}-([^'\s]+)'?")
 
 SHORT_LIST_STEPS = 4
-"""Steps of a working node in a short list."""
+"""Number of a running node's most recent steps that the short list of steps shows."""
 
 TIMEOUT_WARNING_FRACTION = 0.25
 """Fraction of its time limit after which a running step shows when it will time out."""
@@ -83,13 +83,14 @@ def is_queued(node: NodeRecord) -> bool:
 
 
 def displayed_state(node: NodeRecord) -> OperationState:
-    """Return a node's state for people. Its row is `running` from its preparation on, also before its turn."""
+    """Return the state to show for a node: `waiting` while it is queued, although its record says `running` from its
+    preparation on."""
     return OperationState.WAITING if node.state is OperationState.RUNNING and is_queued(node) else node.state
 
 
 def is_visible_on_console(step: StepRecord) -> bool:
-    """Return whether the machine's console shows what happens in a step: it boots, or runs an installer of its own,
-    which wipes and installs in one step."""
+    """Whether the machine's console shows the progress of `step`. That holds for power and boot steps, and for an
+    unattended installer, which wipes and installs in one step."""
     own_installer = step.phase is Phase.INSTALL and step.effect is Effect.DESTROYS
     return own_installer or step.phase in (Phase.POWER, Phase.BOOT, Phase.REBOOT)
 
@@ -103,7 +104,8 @@ def representative_node(record: OperationRecord) -> NodeRecord | None:
 
 
 def timeout_warning(step: StepRecord, now: float) -> str:
-    """Return when a running step will time out, if it takes longer than usual or has used much of its time."""
+    """Return `times out in ...` for a running step that is slower than usual or has used much of its timeout, else
+    ""."""
     spent = now - step.begin
     if spent >= step.limit:  # held for an answer, or about to end
         return ""
@@ -157,7 +159,8 @@ def failure_reason(node: NodeRecord) -> str:
 
 
 def group_by_failure_reason(nodes: Iterable[NodeRecord]) -> list[tuple[str, list[str]]]:
-    """Return each reason for which nodes failed, with these nodes. A reason that several share names none of them."""
+    """Group failed nodes by their reason, and return (reason, node names) pairs. The text of a shared reason contains
+    no node's name."""
     groups = group_messages((node.node, failure_reason(node) or node.error) for node in nodes)
     return [(group.text, group.nodes) for group in groups]
 
@@ -170,8 +173,8 @@ def question_text(node: NodeRecord) -> str:
 def step_record_lines(
     glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bool = False
 ) -> list[TextLine]:
-    """Return the steps of a node: result, duration and usual duration, progress, last output, exact command.
-    `short`: without the commands of finished steps, and while the node is at work only the last steps."""
+    """Return the lines for a node's steps: result, duration and usual duration, progress, last output, and exact
+    command. With `short`, omit the commands of finished steps, and show only the last steps of a running node."""
     lines = []
     shown = node.steps
     if short and not node.state.ended and len(shown) > SHORT_LIST_STEPS + 1:
@@ -211,7 +214,7 @@ def without_store_paths(text: str) -> str:
 
 
 def step_time_parts(now: float, step: StepRecord) -> list[TextPart]:
-    """Return how long a step took, beside its usual time and, if that is near, its timeout."""
+    """Return the text parts for a step's duration and its usual duration, with a warning if it may soon time out."""
     spent = max(0.0, (step.end or now) - step.begin)
     if step.result is not None and spent < 0.05:
         return []
@@ -226,8 +229,8 @@ def step_time_parts(now: float, step: StepRecord) -> list[TextPart]:
 
 
 def remedy_and_evidence_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent: int) -> list[TextLine]:
-    """Return what to do about a failed node and the log lines that show the cause, except what its message already
-    contains."""
+    """Return the lines with a failed node's remedy and evidence. Evidence that its message already contains is left
+    out."""
     lines = []
     if node.state is OperationState.FAILED and (text := node_remedy(record, node)):
         lines.append(_indented_line(indent, f"{glyph['arrow']} {text}", "role-busy"))

@@ -1,4 +1,4 @@
-"""The next step for what operations leave behind: a hold, a question, a failure."""
+"""Recommends the next step for an operation that is held, waits for an answer, or has failed."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _FIX_CAUSE_ADVICE = "Fix the cause."
 
 
 def command_step(order: Order, node: str, why: str = "") -> Run:
-    """Return the command that starts an operation on a node."""
+    """Return a next step that recommends running `order` on `node`."""
     name, options = _command_name_and_options(order)
     return Run(name, (node,), options, why, order=order)
 
@@ -52,8 +52,8 @@ def failed_by_power_loss(node: str, failure: FailedOperation) -> bool:
 
 
 def step_while_running(record: OperationRecord) -> NextStep:
-    """Return the step for an operation that has not ended. A hold is a person's decision, even if the engine has made
-    it for them."""
+    """Return the next step for an unfinished operation: answer its question, release its hold, or wait. Releasing is
+    always a manual step, even if the engine set the hold."""
     number = str(record.number)
     asking = next(filter(awaits_answer, record.nodes), None)
     if asking is not None:
@@ -113,8 +113,8 @@ def recipe_after_failure(failure: FailedOperation) -> Recipe:
 def after_failure(
     state: NodeState, failure: FailedOperation, recipe: Recipe, states: Mapping[str, NodeState] | None = None
 ) -> NextStep:
-    """Return the retry of a failed operation if there is evidence for it, or else what a person must decide. `states`
-    is ignored, and kept for programs of version 0.10.0."""
+    """Return the next step after a failed operation: a retry if it stopped halfway and its cause is gone, else a manual
+    step. `states` is ignored, and kept for programs of version 0.10.0."""
     if not has_stopped_halfway(state, failure):
         return _step_before_repeating(state, failure, recipe)
     if not is_cause_gone(state, failure):
@@ -141,7 +141,8 @@ def _manual_step_then_retry(
 
 
 def _step_before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
-    """Say what a retry would do a second time."""
+    """Return the manual step for a failed operation that did not stop halfway. It says what a retry would do a second
+    time."""
     node = state.name
     if_needed = "Retry only if you still need the operation."
     if failure.changes_system and failure.has_turned_back(node):
@@ -161,8 +162,8 @@ def _step_before_repeating(state: NodeState, failure: FailedOperation, recipe: R
 
 
 def step_after_rollback(node: str, failure: FailedOperation) -> ByHand:
-    """Return the step after a rollback. Such an operation has not stopped halfway, and a retry would activate what it
-    has rejected."""
+    """Return the manual step for a node whose change was rolled back. It offers no retry, which would activate the
+    rejected system again."""
     if node in failure.went_back:
         if failed_by_power_loss(node, failure):
             return _manual_step(node, failure, "Check its power before the next update.", FAILED_UPDATE)
@@ -175,8 +176,8 @@ def _not_reached_notes(failure: FailedOperation) -> tuple[str, ...]:
 
 
 def _step_after_failed_checks(node: str, failure: FailedOperation) -> ByHand:
-    """Return the step for a node that failed only after its reboot or command had finished. Nothing is half done on
-    this node. What has failed its checks once may well do so after each boot."""
+    """Return the next step for a node that failed only in the checks after its reboot or command. Nothing is half done
+    on it, and the checks may well fail again after each boot."""
     done, again = ("command", "run the command") if failure.runs_command else ("reboot", "reboot it")
     notes = (f"{node} failed only after its {done} had finished.", *_not_reached_notes(failure))
     step = _manual_step(node, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)

@@ -13,7 +13,8 @@ from plasmatui.report.switch_ports import describe_common_switches
 def describe_common_factors(
     unreachable: Sequence[NodeState], states: Mapping[str, NodeState], nodes: Mapping[str, Node]
 ) -> str:
-    """Return sentences that say where to look."""
+    """Describe what the `unreachable` nodes have in common, such as a rack, network or switch, to suggest where the
+    fault is."""
     entries = [nodes[state.name] for state in unreachable if state.name in nodes]
     shared = [*_shared_rack(entries), *_shared_network(entries)]
     sentences = [f"They share {' and '.join(shared)}."] if shared else []
@@ -35,7 +36,8 @@ def _shared_rack(entries: Sequence[Node]) -> list[str]:
 
 
 def _shared_network(entries: Sequence[Node]) -> list[str]:
-    """Clients do not know the inventory's networks, so this names the /24 or /64 that all addresses are in."""
+    """Return a phrase for the /24 or /64 network that all these nodes' addresses are in, if there is one. Clients do
+    not know the inventory's real networks."""
     try:
         addresses = [ipaddress.ip_address(node.production_ip or node.provisioning_ip) for node in entries]
     except ValueError:

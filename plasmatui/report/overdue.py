@@ -1,17 +1,17 @@
-"""Detect what takes longer than usual."""
+"""Detects and describes stages and steps that take longer than usual."""
 
 from __future__ import annotations
 
 from plasmatui.model.node import StageState
 
 SLOW_FACTOR = 1.5
-"""What takes this many times its usual duration is reported as slow."""
+"""A stage or step is reported as slow if it takes at least this many times its usual duration."""
 
 MIN_LATE_SECONDS = 10.0
-"""Seconds by which it must be late, too. Shorter delays are noise."""
+"""Minimum seconds over its usual duration before a stage or step is reported as slow. Shorter delays are noise."""
 
 MAX_SHOWN_FACTOR = 100
-"""Largest multiple that is shown exactly."""
+"""From this multiple of the usual duration on, the text is `over 100x usual` instead of the exact number."""
 
 
 def ratio_to_usual(stage: StageState, now: float) -> float | None:
@@ -22,7 +22,8 @@ def ratio_to_usual(stage: StageState, now: float) -> float | None:
 
 
 def format_ratio(ratio: float) -> str:
-    """Return `2.4x usual`. Of a stage that usually takes no time, the exact number says nothing."""
+    """Format `ratio` as `2.4x usual`. A huge ratio is capped, since it only means that the stage usually takes no
+    time."""
     return f"{ratio:.1f}x usual" if ratio < MAX_SHOWN_FACTOR else f"over {MAX_SHOWN_FACTOR}x usual"
 
 

@@ -1,4 +1,4 @@
-"""A pending plan in words."""
+"""Describes a plan that is being prepared or waits for confirmation: its title and its status."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from plasmatui.model.progress import rounded_time
 from plasmatui.report.operation import order_words, without_store_paths
 
 MAX_NODE_SET_CHARS = 24
-"""Characters of a node set from which on its nodes are counted."""
+"""A node set of this many characters or more is shown as a count, such as `12 nodes`."""
 
 
 def pending_plan_title(pending: PendingPlan) -> str:
-    """Return `update node[01-12]`."""
+    """Return a pending plan's title, such as `update node[01-12]`."""
     nodes = pending.request.nodes
     names = folded if len(folded := fold(nodes)) < MAX_NODE_SET_CHARS or not nodes[1:] else f"{len(nodes)} nodes"
     return f"{order_words(pending.request.order)} {names}"
 
 
 def pending_plan_status(pending: PendingPlan, now: float) -> str:
-    """Return what follows the title: `is ready: 12 reboots, about 1h`."""
+    """Return the status text that follows a pending plan's title, such as `is ready: 12 reboots, about 1h`."""
     if not pending.end:
         progress = without_store_paths(pending.progress)
         return f"is being prepared, for {units.age(now - pending.begin)}{': ' * bool(progress)}{progress}"

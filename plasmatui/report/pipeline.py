@@ -1,4 +1,5 @@
-"""An operation as a pipeline: nodes by phases, each cell with its state and time. Nodes that are alike share a row."""
+"""Shows an operation's progress as a table, with a row per node and a column per phase. Each cell has a state and a
+time. Nodes in the same state may share a row."""
 
 from __future__ import annotations
 
@@ -22,17 +23,18 @@ from plasmatui.report.overdue import SLOW_FACTOR, describe_if_slow, is_late
 
 _SORT_KEY_BY_STATE: Final = {OperationState.HELD: 0, OperationState.FAILED: 1}
 _MAX_NAME_WIDTH: Final = 24
-"""Most cells for the nodes of a row. A longer set is counted."""
+"""Maximum width of the column with the node names. A node set that is too long is shown as a count."""
 _TIME_CELL_WIDTH: Final = 8
-"""Cells of a sign with the longest usual time, `~ 12m05s`."""
+"""Width of a phase's cell: enough for a glyph and the longest usual time, such as `~ 12m05s`."""
 _MIN_NOTE_WIDTH: Final = 24
-"""Fewest cells that are worth a note beside the phases."""
+"""Minimum free width beside the phase columns for a row's note to be shown there."""
 _MIN_OUTLIER_SECONDS: Final = 5.0
 """Seconds by which a node must exceed the median of a phase before it is named as the slowest."""
 
 
 class PipelineRow(msgspec.Struct, frozen=True):
-    """Nodes that share a line. `group` names what makes nodes alike, even if the row has only one of them."""
+    """The nodes in one row of the table. `group` is the key of their shared state, and is set even if the row has only
+    one node."""
 
     nodes: tuple[NodeRecord, ...]
     group: str
@@ -58,14 +60,16 @@ def phase_columns(nodes: Sequence[NodeRecord]) -> list[Phase]:
 
 
 def current_phase(node: NodeRecord) -> Phase | None:
-    """Return the phase that failed, else the one that a node is in. None once it is done, and before it begins."""
+    """Return the node's failed phase if it has one, else its running phase. Return None before it starts and after it
+    has ended."""
     failed = next((each.phase for each in node.phases if each.state is PhaseState.FAILED), None)
     return failed or (node.steps[-1].phase if node.steps and node.phases and not node.state.ended else None)
 
 
 def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collection[str] = ()) -> list[PipelineRow]:
-    """Return held and failed nodes first, then the others in the order of their turns. As many groups of equal nodes
-    as needed share a row to fit into `max_lines` lines, the calmest first. `opened`: groups that never do."""
+    """Arrange nodes into table rows: held and failed nodes first, then the others by wave. Nodes in the same state are
+    collapsed into one row as needed to fit `max_lines`, the least urgent first. The groups in `opened` are never
+    collapsed."""
     groups: dict[str, list[NodeRecord]] = {}
     canary = canary_of(nodes)
     for node in nodes:
@@ -95,7 +99,8 @@ def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collect
 
 
 def _split_by_wave(nodes: list[NodeRecord], spare: int) -> Iterable[list[NodeRecord]]:
-    """Split off as many waves as there are `spare` rows: the last that have ended, or the next to come."""
+    """Split a collapsed group of nodes so that up to `spare` waves get their own rows: the latest waves if the nodes
+    are done, else the next ones."""
     apart = sorted({node.wave for node in nodes}, reverse=nodes[0].state is OperationState.DONE)[:spare]
     parts: dict[int | None, list[NodeRecord]] = {}
     for node in nodes:
@@ -127,8 +132,8 @@ def pipeline_lines(
     indent: int = 0,
     notes: bool = True,
 ) -> list[TextLine]:
-    """Return the titles of the phases, and a line for each row. `chosen`: the cell to mark. `notes`: add what each
-    does, or how it ended."""
+    """Return the table's lines: the phase titles, and a line for each row in `shown`. `chosen` is the cell to
+    highlight. With `notes`, each row also says what its nodes are doing, or how they ended."""
     phases, canary = phase_columns(record.nodes), canary_of(record.nodes)
     several = any(node.wave > 1 for node in record.nodes)
     waves = [_wave_label(row, canary) if several else "" for row in shown]
@@ -171,7 +176,8 @@ def pipeline_lines(
 
 
 def _column_widths(phases: Sequence[Phase], total_width: int) -> list[int]:
-    """Return the cells of each column with its gap: enough for any time, and if possible for a note beside them."""
+    """Return the width of each phase column, including its gap. If `total_width` allows, the columns fit any time, and
+    leave room for a note beside them."""
     for time, gap, note in (
         (_TIME_CELL_WIDTH, 2, _MIN_NOTE_WIDTH),
         (_TIME_CELL_WIDTH - 1, 1, _MIN_NOTE_WIDTH),
@@ -203,7 +209,8 @@ def _node_sign(node: NodeRecord) -> tuple[str, str]:
 
 
 def _phase_cell(glyph: Glyphs, row: PipelineRow, phase: Phase, now: float, cells: int) -> TextPart:
-    """Return sign and time: of several nodes the median, and the longest while they are in the phase."""
+    """Return a table cell with a phase's glyph and duration. For several nodes, the duration is the longest while the
+    phase runs, and the median afterwards."""
     found = [each for node in row.nodes for each in node.phases if each.phase is phase]
     if not found:
         return ("", "")
@@ -228,7 +235,8 @@ def _format_seconds(seconds: float) -> str:
 
 
 def _row_note(glyph: Glyphs, row: PipelineRow) -> list[TextPart]:
-    """Return what the first node of a row asks, why it failed, what it does, or what has become of it."""
+    """Return the note for a row, from its first node: its question, the reason for its failure, its result, or its
+    current step."""
     node, count = row.nodes[0], len(row.nodes)
     many: TextPart = (f"{count} nodes  " if count > 1 and row.name != f"{count} nodes" else "", "role-muted")
     if report.awaits_answer(node):
@@ -267,7 +275,7 @@ def phase_strip_parts(glyph: Glyphs, node: NodeRecord, now: float) -> list[TextP
 
 
 def progress_and_time_left(record: OperationRecord, now: float) -> tuple[float | None, str]:
-    """Return the progress of a running operation, and `describe_time_left`."""
+    """Return a running operation's progress from 0 to 1, and the text of `describe_time_left`."""
     found = estimate(record.nodes, now, record.pace)
     return found.fraction, describe_time_left(record, found)
 
@@ -282,7 +290,8 @@ def describe_time_left(record: OperationRecord, found: Estimate) -> str:
 
 
 def time_chart_lines(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[TextLine]:
-    """Return where the time of a node went, on a time axis. Of several nodes it is the median, beside the slowest."""
+    """Return a Gantt chart of the time that each phase took. For several nodes, it shows the median, and names the
+    slowest node if that stands out."""
     times: dict[Phase, list[tuple[PhaseRecord, str]]] = {phase: [] for phase in phase_columns(nodes)}
     for node in nodes:
         for each in node.phases:

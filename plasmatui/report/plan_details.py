@@ -26,27 +26,28 @@ from plasmatui.report.plan_steps import describe_pace
 LABEL_WIDTH = 9
 """Width of the first column."""
 MAX_LISTED_DISKS = 4
-"""More disks are only counted in the summary."""
+"""Maximum number of wiped disks that a plan's summary lists one by one. With more, it shows only their count."""
 MAX_SIMILAR_LINES = 2
-"""Lines of one kind that the summary has each by itself."""
+"""Maximum number of similar lines that a plan's summary shows one by one. With more, it shows the first and a count."""
 MAX_NODE_SET_CHARS = 32
-"""Characters of a node set from which on the summary counts its nodes."""
+"""In a plan's summary, a node set of this many characters or more is shown as a count."""
 MAX_ROWS_PER_LABEL = 5
-"""Lines under one label of a short plan."""
+"""Maximum number of lines under one label in the short form of a plan."""
 MAX_DETAIL_LINES = 15
-"""Lines that a short plan has for packages and units."""
+"""Maximum number of lines about packages and units in the short form of a plan."""
 _VARYING_WORD_RE = re.compile(r"\S*\d\S*")
-"""What differs between lines of one kind: names, numbers and addresses."""
+"""Matches words that contain a digit, such as node names, numbers and addresses. Lines that differ only in these count
+as similar."""
 Row = list[TextPart]
 NodeTexts = list[tuple[str, str]]
-"""Nodes, each with a text about it."""
+"""Pairs of a node's name and a text about that node."""
 NodeDescriber = Callable[[str], list[TextPart]]
-"""Describes a node as it is now."""
+"""A function that takes a node's name, and returns text parts for its current state."""
 
 
 def plan_overview_lines(glyph: Glyphs, plan: Plan, describe_node: NodeDescriber | None = None) -> list[TextLine]:
-    """Return the labelled rows on which a person decides about a plan. What will happen comes before what is only good
-    to know. Nodes for which a line is the same share it."""
+    """Return a plan's overview as labelled rows, such as "Erases", "Reboots" and "Quorum". The effects come before
+    background information. Nodes with the same text share a line."""
     taking = [node for node in plan.nodes if not node.skipped]
     alone, count = len(plan.nodes) == 1, len(taking)
     summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
@@ -83,8 +84,8 @@ def plan_overview_lines(glyph: Glyphs, plan: Plan, describe_node: NodeDescriber 
 
 
 def lines_beyond_summary(plan: Plan, *, whole: bool) -> list[TextLine]:
-    """Return the rows that say something which `plan_summary_lines` does not. Unless the `whole` plan is wanted, these
-    are only what a person checks before confirming: the units, the flake, and the machine that is wiped."""
+    """Return the labelled rows that add to `plan_summary_lines`. Without `whole`, return only those that a person
+    checks before confirming: restarted units, the flake, and the machine that is wiped."""
     taking = [node for node in plan.nodes if not node.skipped]
     guards: list[Row] = [[(note, "")] for note in plan.routine]
     if not whole:
@@ -131,7 +132,8 @@ def _truncate_rows(rows: list[Row], max_rows: int) -> list[Row]:
 
 
 def detail_lines(plan: Plan, *, short: bool = False) -> list[TextLine]:
-    """Return what the rows of the decision sum up: each package, each VM. `short`: similar lines are only counted."""
+    """Return a plan's "Details" section, which lists each package and VM that the overview only counts. With `short`,
+    similar lines are collapsed into a count."""
     everybody = len(plan.nodes)
     of_sets, own = _shared_and_own_details(plan)
     if not short:
@@ -144,7 +146,8 @@ def detail_lines(plan: Plan, *, short: bool = False) -> list[TextLine]:
 
 
 def _shared_and_own_details(plan: Plan) -> tuple[NodeTexts, NodeTexts]:
-    """Return the details that nodes may share, for each of those nodes, and then all others."""
+    """Return two lists of (node, text): the details that several nodes may share, repeated for each of them, and the
+    details of single nodes."""
     of_sets: NodeTexts = []
     own: NodeTexts = []
     for node in plan.nodes:
@@ -163,7 +166,7 @@ def labelled_lines(sections: dict[str, list[Row]]) -> list[TextLine]:
 
 
 def target_node_lines(names: Sequence[str], describe_node: NodeDescriber) -> list[TextLine]:
-    """Return the nodes of an operation that has no plan yet."""
+    """Return the "Nodes" section for an operation whose plan is not ready yet."""
     return labelled_lines({"Nodes" if names[1:] else "Node": _node_rows(names, describe_node)})
 
 
@@ -183,7 +186,8 @@ def _power_describer(taking: list[NodePlan]) -> NodeDescriber:
 
 
 def interrupted_node_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
-    """Name the running machines if others in the plan are off, because they are easily overlooked."""
+    """Return a warning that names the powered-on nodes which the plan interrupts, if it does not interrupt all its
+    nodes. Among nodes that are off, these are easily overlooked."""
     on = (node for node in taking if node.summary is not None and node.summary.power is Power.ON)
     hit = [node.node for node in on if any(step.disruptive for step in node.steps)]
     if not 0 < len(hit) < len(taking):
@@ -201,7 +205,8 @@ def _texts_by_node(taking: list[NodePlan], describe: Callable[[Consequences], st
 
 
 def _sentence_rows(texts: NodeTexts, style: str, everybody: int, *, whole: bool) -> list[Row]:
-    """Give each text its nodes as the subject. Unless all are wanted `whole`, similar texts are left out."""
+    """Turn each text into a sentence with its nodes as the subject, such as `Each node will reboot.` Without `whole`,
+    similar texts are collapsed into a count."""
 
     def subject(names: Collection[str], _: int | None) -> TextPart:
         if len(names) == everybody:
@@ -217,8 +222,8 @@ def _sentence_rows(texts: NodeTexts, style: str, everybody: int, *, whole: bool)
 
 
 def data_loss_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    """Return what the operation says about the data, and the steps that destroy data on disks that the plan cannot
-    name."""
+    """Return the warnings about data loss: the order's own warning, and each step that destroys data on disks that the
+    plan cannot name."""
     steps = ((node.node, step) for node in taking if not node.disks for step in node.steps if step.destroys)
     rows = rows_by_similar_text(
         [(name, f"{step.text}. This destroys data.") for name, step in steps], "bold role-error", len(taking)
@@ -234,8 +239,8 @@ def reboot_rows(glyph: Glyphs, taking: list[NodePlan], *, whole: bool) -> list[R
 
 
 def _describe_reboot(glyph: Glyphs, known: Consequences) -> str:
-    """Return the end of a sentence on whether a node reboots. That a node does not reboot is worth a sentence only if
-    it gets another system."""
+    """Return the rest of a sentence that says whether a node reboots, such as `will reboot.` A node that does not
+    reboot gets a sentence only if its system changes."""
     if known.unchanged:
         return "has nothing to change."
     parts = ", ".join(describe_boot_change(glyph, change) for change in known.boot_changes)
@@ -278,7 +283,7 @@ def _describe_changes(known: Consequences) -> str:
 
 
 def rollback_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
-    """Return what becomes of a node whose new system is bad. `whole`: also how."""
+    """Return the rows that say whether nodes roll back if their new system is unhealthy. With `whole`, also say how."""
     changing = [node for node in taking if not node.consequences.unchanged]
     rolling = any(node.consequences.waves > 1 for node in taking)
 
@@ -299,7 +304,7 @@ def rollback_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
 
 
 def _sum_work(work: Iterable[Work]) -> list[Work]:
-    """Add up work of the same kind."""
+    """Add up the counts of workloads with the same noun, such as VMs or pods, and merge their destinations."""
     counts, targets = Counter[str](), dict[str, set[str]]()
     for each in work:
         counts[each.noun] += each.count
@@ -308,7 +313,8 @@ def _sum_work(work: Iterable[Work]) -> list[Work]:
 
 
 def describe_moves(taking: list[NodePlan], *, whole: bool) -> str:
-    """Return the work that the drains of a plan move. `whole`: also where to."""
+    """Return a sentence that counts the VMs, pods and jobs that a plan's drains move, or "". With `whole`, also name
+    the destination nodes."""
     moved = _sum_work(work for node in taking for work in node.consequences.moves)
     if not moved:
         return ""
@@ -320,7 +326,8 @@ def describe_moves(taking: list[NodePlan], *, whole: bool) -> str:
 
 
 def loss_rows(taking: list[NodePlan], *, without: LossKind) -> list[Row]:
-    """Return what the nodes lose, with work of one kind added up."""
+    """Return a row for each thing that the nodes lose, except losses of the kind `without`. Workloads of the same kind
+    are added up."""
     summaries = ((node.node, node.summary) for node in taking if node.summary is not None)
     losses = [(name, loss) for name, each in summaries for loss in each.losses if loss.kind is not without]
     totals = {work.noun: work for work in _sum_work(loss.work for _, loss in losses if loss.work is not None)}
@@ -340,7 +347,8 @@ def _common_texts_first(found: dict[str, dict[str, None]], everybody: int) -> li
 
 
 def rows_by_text(texts: Iterable[tuple[str, str]], style: str, node_count: int | None) -> list[Row]:
-    """Return each text once, with the nodes that it is about unless their number is `node_count`."""
+    """Return a row for each distinct text, prefixed with the nodes that it applies to. The prefix is omitted if it
+    applies to all `node_count` nodes."""
     return [
         [("" if len(names) == node_count else f"{fold(names)}  ", "bold"), (text, style)]
         for text, names in _nodes_by_text(texts).items()
@@ -368,8 +376,8 @@ def rows_by_similar_text(
     node_count: int | None,
     who: Callable[[Collection[str], int | None], TextPart] = _nodes_prefix,
 ) -> list[Row]:
-    """Return each text once, as `rows_by_text` does, but only the first of many that differ only in names and numbers.
-    A rare one is never left out."""
+    """Return rows as `rows_by_text` does, but collapse many texts that differ only in names and numbers into the first
+    one and a count. A rare text is always shown."""
     kinds: dict[str, NodeTexts] = {}
     for group in group_messages(texts):
         kinds.setdefault(_VARYING_WORD_RE.sub("", group.pattern), []).extend(group.messages)
@@ -385,13 +393,13 @@ def rows_by_similar_text(
 
 
 def wiped_disk_rows(taking: list[NodePlan], *, alone: bool, whole: bool) -> list[Row]:
-    """Return the disks that are wiped. Many are only counted, unless the `whole` list is wanted."""
+    """Return a row for each disk that is wiped. Many disks on several nodes are only counted, unless `whole` is set."""
     disks = [_disk_row(node.node, disk, alone=alone, whole=whole) for node in taking for disk in node.disks]
     return disks if whole or alone or len(disks) <= MAX_LISTED_DISKS else [_disk_count_row(taking)]
 
 
 def layout_rows(taking: list[NodePlan]) -> list[Row]:
-    """Return what an installation makes of the disks."""
+    """Return the rows that say which disk layout each node gets, and whether it is encrypted."""
     return _sentence_rows(_texts_by_node(taking, _describe_layout), "", len(taking), whole=True)
 
 
@@ -440,8 +448,8 @@ def _disk_count_row(taking: list[NodePlan]) -> Row:
 
 
 def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    """Return the rows about quorum. It is safe only if no node would be refused. The refusal of the whole plan takes
-    the place of the question."""
+    """Return a plan's "Quorum" rows: the guards' notes, after either the refused nodes or `Quorum is safe.` A refusal
+    of the whole plan is not among them, because it is shown in place of the confirmation prompt."""
     rows: list[Row] = [[(note, "")] for note in plan.judged]
     if plan.refused or plan.verdict.refused:
         return [*refused_rows(glyph, plan), *rows]
@@ -473,7 +481,7 @@ def refused_rows(glyph: Glyphs, plan: Plan) -> list[Row]:
 
 
 def describe_duration(whole: Estimate) -> str:
-    """Return `About 12m`, "" if it is not known."""
+    """Return a plan's estimated duration, such as `About 12m`, or "" if it is unknown."""
     return f"About {rounded_time(whole.total)}{' (not measured yet)' * whole.guessed}" if whole.total else ""
 
 
@@ -494,7 +502,8 @@ def _duration_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
 
 
 def larger_batch_hint(plan: Plan) -> str:
-    """Return how long a long rollout would take with a larger batch, or ""."""
+    """Return a sentence that says how long the rollout would take with a larger `--batch`, or "" if the plan suggests
+    none."""
     batch, seconds = plan.larger_batch or (0, 0.0)
     return f"With --batch {batch}, it takes about {rounded_time(seconds)}." if batch else ""
 

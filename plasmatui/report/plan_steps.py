@@ -1,4 +1,4 @@
-"""The steps of a plan as text lines, with every command. `plan_details` has what they add up to."""
+"""Formats the steps of a plan as text lines, with their commands. `plan_details` describes their combined effects."""
 
 from __future__ import annotations
 
@@ -44,11 +44,12 @@ def inventory_diff_lines(plan: Plan) -> list[TextLine]:
 
 
 MIN_LINES_FOR_GROUPING = 4
-"""Lines of steps of a node from which on the same steps of several nodes are listed once."""
+"""If a node's steps take at least this many lines, identical steps of several nodes are listed only once."""
 
 
 def groups_worth_folding(plan: Plan) -> dict[tuple[str, ...], NodePlan]:
-    """Return groups of nodes with the same steps, and the first node of each. Empty if listing them all is short."""
+    """Group nodes that have identical steps, and map each group's names to the plan of its first node. Return {} if
+    grouping would save little or nothing."""
     taking = [node for node in plan.nodes if not node.skipped]
     groups = _group_by_steps(plan)
     if len(groups) == len(taking) or max(len(node.steps) for node in taking) * 2 < MIN_LINES_FOR_GROUPING:
@@ -74,8 +75,8 @@ def full_step_lines(plan: Plan) -> list[TextLine]:
 
 
 def node_step_lines(node: NodePlan, *, whole: bool = False) -> list[TextLine]:
-    """Return the steps of a node with the exact commands. `whole`: add the limit, the condition and the
-    verification of each step."""
+    """Return the lines for a node's steps, with their exact commands. With `whole`, add each step's timeout,
+    precondition and verification."""
     lines = []
     case = ""
     for number, step in enumerate(node.steps, 1):

@@ -1,5 +1,5 @@
-"""A plan in a few lines: one sentence, and then only what is unusual. Dialogs and `--plan` begin with these lines. What
-destroys data is always among them. `plan_details` words each fact, for these lines and for the details."""
+"""Summarises a plan in a few lines: one sentence, and then only what is unusual. Data loss is always included. Dialogs
+and `--plan` begin with these lines. The wording of each fact comes from `plan_details`."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _POWER_VERBS = {
     PowerAction.RESET: "Reset",
 }
 _MAX_NODE_SET_CHARS = 60
-"""Characters of a node set from which on the sentence only counts its nodes."""
+"""In the summary's first sentence, a node set of this many characters or more is shown only as a count."""
 
 
 def plan_summary_lines(
@@ -50,9 +50,9 @@ def plan_summary_lines(
     node_notes: bool = True,
     whole: bool = False,
 ) -> list[TextLine]:
-    """Return the summary of a plan. The number of its lines does not grow with that of the nodes, unless `every_disk`
-    is named, or `every_reason` for which a node is skipped. Without `node_notes`, the caller offers these elsewhere.
-    `whole`: the other lines leave out no node and no part of a sentence."""
+    """Return the summary of a plan, whose length does not grow with the number of nodes. `every_disk` lists all wiped
+    disks, and `every_reason` all reasons for skipping a node. With `whole`, the other lines are not shortened either.
+    Without `node_notes`, the notes about single nodes are left to the caller."""
     taking = [node for node in plan.nodes if not node.skipped]
     flake = flake_of(plan.order)
     rows: list[Row] = [
@@ -168,7 +168,8 @@ def _with_reboot_uncertain(node: NodePlan) -> NodePlan:
 
 
 def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    """Say that quorum is safe only if a voter is concerned, and nothing is refused."""
+    """Return the row `Quorum is safe.` if the plan includes a voter and the guards refuse nothing. It also names the
+    raft leaders."""
     if not plan_details.has_voter(taking) or plan.refused or plan.verdict.refused:
         return []
     leaders = [node.node for node in taking if node.node in getattr(plan.order, "leaders", ())]

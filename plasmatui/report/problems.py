@@ -57,7 +57,8 @@ from plasmatui.report.operation import (
 _QUORUM_FINDINGS = ("quorum-lost", "quorum-at-risk")
 
 MAX_NODES_TO_SPLIT = 100
-"""A problem with more nodes is not split by step, because deriving all their steps after each change delays keys."""
+"""A problem with more nodes than this is not split by next step, because deriving all their steps after each change
+would make the TUI slow to respond to keys."""
 
 
 class ProblemSource(Enum):
@@ -72,7 +73,8 @@ class ProblemSource(Enum):
 
 
 class ListedProblem(msgspec.Struct, frozen=True):
-    """One entry of the list.
+    """One entry in the list of problems: a fault of nodes, a raft group at risk, an operation that needs attention, or
+    a notice.
 
     Attributes:
         key: distinguishes it from all others, for as long as it lasts.
@@ -99,18 +101,20 @@ class ListedProblem(msgspec.Struct, frozen=True):
 
     @property
     def fact(self) -> str:
-        """What is wrong with its subject: `backup.service failed`. Every list of problems has these words."""
+        """A short text that says what is wrong, such as `backup.service failed`. Every list of problems shows this
+        text."""
         return " ".join(filter(None, (self.state, self.scope or self.serials))) or self.finding.cause
 
     @property
     def condition(self) -> Condition | None:
-        """The condition of its nodes, if that says more than the severity."""
+        """The condition of the problem's nodes if they are down, need a part or are partly monitored. Otherwise None,
+        since the severity says enough."""
         if self.verdict in (Verdict.DOWN, Verdict.NEEDS_PART, Verdict.UNWATCHED):
             return CONDITION_BY_VERDICT[self.verdict]
         return None
 
     def sign_and_style(self, glyph: glyphs.Glyphs) -> tuple[str, str]:
-        """Return its sign and its style."""
+        """Return the glyph and the colour style to show for this problem."""
         if self.condition is not None:
             return sign_of(self.condition, glyph), colour_of(self.condition)
         if self.finding.severity is Severity.WARNING:
@@ -214,8 +218,8 @@ def _cached_problems_of_node(
     units_down: UnitsDown,
     signs: LifeSigns,
 ) -> tuple[ListedProblem, ...]:
-    """Return the problems of a node from a cache. The screen makes the list again after each change, and judging 1000
-    unreachable nodes each time would delay keys."""
+    """Return a node's problems, cached by the parts of its state that they depend on. The TUI rebuilds the list after
+    each change, and judging 1000 unreachable nodes each time would make it slow to respond to keys."""
     bmc, console = links
     state = NodeState(
         name,
@@ -271,7 +275,8 @@ def _problems_of_nodes(states: Iterable[NodeState]) -> list[ListedProblem]:
 
 
 def _problems_of_raft_groups(groups: Iterable[GroupState], states: Mapping[str, NodeState]) -> Iterator[ListedProblem]:
-    """Return what no node has a finding for. That a voter is away on purpose is no problem while its group works."""
+    """Yield a problem for each raft group that has lost its majority or is at risk. Used only if no node has a finding
+    for that. Voters that are out of service on purpose are no problem while their group works."""
     for group in groups:
         if not (group.lost or group.at_risk):
             continue
@@ -310,7 +315,8 @@ def _end_time_of(row: NodeRecord, otherwise: float) -> float:
 
 
 def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str, NodeState]) -> Iterator[ListedProblem]:
-    """An operation is listed only with those nodes whose own faults do not explain its failure."""
+    """Yield a problem for a failed operation, with only the nodes whose own faults do not explain the failure. Yield
+    nothing if there are no such nodes."""
     known = (row for row in failure.nodes if row.node in states)
     rows = [row for row in known if finding_behind_failed_operation(states[row.node], failure) is None]
     if not rows:

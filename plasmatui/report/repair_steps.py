@@ -1,4 +1,5 @@
-"""Turns the treatment of a cause, or a finding without one, into a step for one node. Nothing is proposed twice."""
+"""Builds the next step for one node, from the treatment for its diagnosis or from a finding. A command that was already
+tried is not recommended again."""
 
 from __future__ import annotations
 
@@ -50,7 +51,7 @@ from plasmatui.report.switch_ports import describe_last_known_ports
 from plasmatui.units import first_few
 
 MAX_REPAIRS_PER_DAY: Final = 3
-"""A fault that was repaired so often within a day goes to a person when it returns."""
+"""If a fault returns after this many repairs within a day, a manual step is recommended instead of the same command."""
 
 _FIX_CAUSE_ADVICE: Final = "Fix the cause."
 _POSSIBLE_CABLE_CAUSES: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
@@ -120,7 +121,7 @@ def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
 
 
 def _evidence_for_cause(state: NodeState, cause: Cause, treatment: Treatment) -> Basis:
-    """Return the finding that shows a cause, with its evidence."""
+    """Return the `Basis` for a diagnosed `cause`: the id of the finding that shows it, and that finding's evidence."""
     why_off = state.why_off
     if why_off is not None and cause in (Cause.POWER, Cause.MAINS_LOST):
         return Basis(bmc_lines(why_off), POWER_LOST)
@@ -139,7 +140,8 @@ def _evidence_for_cause(state: NodeState, cause: Cause, treatment: Treatment) ->
 
 
 def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:
-    """Return a cause's work by hand with the part that a finding names, or None."""
+    """Return the manual step `by_hand`, made more specific with the failed workloads or the boot's finding, or None if
+    neither applies."""
     if cause is Cause.WORKLOAD:
         return replace(by_hand, parts=tuple(sorted(failed_workloads(state))))
     if cause not in (Cause.BOOT, Cause.BOOT_STALLED) or (stopped := boot_fault(state)) is None:
@@ -153,7 +155,8 @@ def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) ->
 def _step_refined_by_failure(
     cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool
 ) -> ByHand | None:
-    """Return a cause's work by hand with what a failed operation knows of it, or None."""
+    """Return the manual step `by_hand`, adapted to the failed operation that led to `cause`, or None if that adds
+    nothing."""
     (node,) = by_hand.nodes
     if cause is Cause.INSTALLER and failure.wipes:
         step = replace(
@@ -174,7 +177,8 @@ def _step_refined_by_failure(
 
 
 def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: ByHand) -> ByHand:
-    """Return the work for a node that is out of service, after a failure whose cause may still be there."""
+    """Return the manual step to do before undraining a node that a failed operation left out of service, since the
+    failure's cause may still exist."""
     node = state.name
     step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(node, failure))
     if error_id_on_node(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
@@ -189,7 +193,8 @@ def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: By
 
 
 def _command_unless_tried(state: NodeState, cause: Cause, treatment: Treatment, by_hand: ByHand) -> NextStep:
-    """Return the cause's command, unless it was tried, or the cause keeps returning. Then a person must look."""
+    """Return the treatment's command as the next step. Return the manual step `by_hand` instead if there is no clear
+    command, if it was already tried, or if the cause keeps returning."""
     if treatment.command is None:
         return by_hand
     command = command_step(treatment.command, state.name)
@@ -226,7 +231,8 @@ def _manual_step_for_cause(state: NodeState, cause: Cause, treatment: Treatment)
 
 
 def step_for_faults(state: NodeState, faults: Sequence[Fault], *, was_rolled_back: bool) -> NextStep:
-    """Return the step for the first of these faults, which have no diagnosis, from its row in `REMEDIES`."""
+    """Return the next step for the first of `faults`, which have no diagnosis. `REMEDIES` has the command for its
+    finding, if there is one."""
     finding = faults[0].finding
     by_hand = manual_step_for_finding(state, faults)
     command = REMEDIES.get(finding.id)
@@ -238,14 +244,15 @@ def step_for_faults(state: NodeState, faults: Sequence[Fault], *, was_rolled_bac
 
 
 def command_at_most_once(state: NodeState, order: Order, by_hand: ByHand) -> NextStep:
-    """Return a command for a fault without a diagnosis. After one try, a person must look."""
+    """Return `order` as the next step for a fault without a diagnosis. If it has already been tried without success,
+    return the manual step `by_hand`, with `order` to follow."""
     if any(each.words == order.brief() and not each.succeeded for each in state.attempts):
         return replace(by_hand, then=command_step(order, state.name))
     return replace(command_step(order, state.name, by_hand.fact), basis=by_hand.basis)
 
 
 def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:
-    """Return the work for the first of these faults, with all parts that have the same."""
+    """Return the manual step for the first of `faults`. It names all parts that have the same finding."""
     id_ = faults[0].finding.id
     alike = [each for each in faults if each.finding.id == id_]
     text = build_fault_text(state, alike)

@@ -1,4 +1,4 @@
-"""Switch ports in words and as JSON."""
+"""Describes the network switch ports that nodes are connected to, in words and as JSON."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _MAC_RE: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
 
 def describe_port(port: SwitchPort) -> str:
-    """Return "port Ethernet7 of leaf1"."""
+    """Describe a network switch port, such as "port Ethernet7 of leaf1"."""
     return f"port {_port_name(port)} of {_switch_name(port)}"
 
 
@@ -36,7 +36,8 @@ def ports_json(state: NodeState) -> list[dict[str, Any]]:
 
 
 def describe_last_known_ports(state: NodeState) -> str:
-    """Return a sentence with the ports of a node that does not answer, "" if none is known."""
+    """Return a sentence that names the switch ports to which an unreachable node was last connected, or "" if none is
+    known."""
     named = [f"{describe_port(each)} ({_quote_if_unsafe(each.interface)})" for each in state.facts.switch_ports]
     return f"It was last connected to {units.first_few(named, MAX_LISTED_NAMES)}." if named else ""
 
@@ -74,8 +75,8 @@ def _port_name(port: SwitchPort) -> str:
 
 
 def _quote_if_unsafe(text: str) -> str:
-    """Return a text in quotes unless it is a plain name. A neighbour's text must not read as a sentence or a command of
-    ours."""
+    """Return `text` in quotes, with unusual characters replaced, unless it is a plain name. Text from an LLDP neighbour
+    must not look like one of our sentences or commands."""
     if re.fullmatch(r"[\w.:/-]+", text, flags=re.ASCII):
         return text
     return '"' + re.sub(r"[^\w .:/()#@+,-]", "?", text) + '"'

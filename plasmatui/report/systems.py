@@ -1,4 +1,4 @@
-"""What nodes run and what they are to the cluster, in a few words."""
+"""Short labels for a node's system revision, raft role and workloads."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ _SHORT_REVISION_CHARS = 7
 
 
 def revision_of(state: NodeState) -> str:
-    """Return what distinguishes a node's system from others: the revision of its configuration, else its version. "" if
-    it is not known."""
+    """Return a short label for a node's system: the git revision of its configuration, else its version. Return "" if
+    it is unknown."""
     system = state.facts.system
     if system is None:
         return ""
@@ -36,14 +36,14 @@ def nixpkgs_date(state: NodeState) -> datetime.date | None:
 
 
 def count_revisions(states: Iterable[NodeState]) -> list[tuple[str, int]]:
-    """Return the revisions of NixOS with their numbers of nodes, the most common first."""
+    """Return each NixOS revision with the number of nodes that run it, the most common first."""
     systems = (state for state in states if state.facts.system and state.facts.system.kind is SystemKind.NIXOS)
     return most_common(Counter(filter(None, map(revision_of, systems))))
 
 
 def most_common(counts: Counter[str]) -> list[tuple[str, int]]:
-    """Return the counts, the most common first. Unlike that of `Counter`, this order does not depend on which was
-    counted first."""
+    """Return the positive counts, the highest first. Unlike `Counter.most_common`, ties are sorted by name, not by
+    which was counted first."""
     return sorted((+counts).items(), key=lambda pair: (-pair[1], pair[0]))
 
 
@@ -63,5 +63,5 @@ def raft_role_of(node: Node, groups: Iterable[GroupState]) -> str:
 
 
 def describe_load(state: NodeState) -> str:
-    """Return what runs on a node: `3 VMs, 12 pods`."""
+    """Return the counts of a node's workloads, such as `3 VMs, 12 pods`."""
     return ", ".join(each.load for each in state.facts.workloads if each.load)

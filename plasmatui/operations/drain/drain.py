@@ -1,4 +1,5 @@
-"""Takes a node out of service and back: its workloads, then its services in order, each verified in the cluster."""
+"""Drains and undrains a node: moves its workloads away and stops its services in order, or the reverse. Each change is
+verified in the cluster."""
 
 from __future__ import annotations
 
@@ -44,15 +45,15 @@ if TYPE_CHECKING:
 
 QUERY_TIMEOUT = 60.0
 SERVICE_STEP_TIMEOUT = 300.0
-"""Seconds for one service to stop or start, as seen in the cluster."""
+"""Seconds that one service gets to stop or start, including the wait until the cluster confirms that."""
 
 SYSTEMCTL_TIMEOUT = 180.0
 CLUSTER_CONFIRM_TIMEOUT = 250.0
-"""Seconds until the cluster shows a change."""
+"""Seconds to wait until the cluster confirms that a service has stopped or started."""
 
 LEADER_ELECTION_TIMEOUT = 60.0
-"""Seconds for a raft group to elect a new leader after one of its members was stopped. By default one round of
-Consul's takes 5 to 10 (raft_multiplier)."""
+"""Seconds for a raft group to elect a new leader after one of its members was stopped. By default, one election round
+of Consul takes 5 to 10 s (raft_multiplier)."""
 
 MAX_CHECKS_WITHOUT_MAJORITY = 3
 """Number of consecutive checks that find a group without a majority before the stopped member is started again."""
@@ -67,7 +68,8 @@ CORDONED_FLAG = "cordoned"
 
 
 def plan_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return a step that checks whether the node is already drained, then those of `drain_steps`."""
+    """Return a step that checks whether the node is already drained, followed by `drain_steps`. A node that is off is
+    only cordoned."""
     from plasmatui.cluster.services import stop_steps
 
     if node in order.off:
@@ -80,7 +82,7 @@ def plan_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, ..
 
 
 def drain_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps for workloads and services."""
+    """Return the steps that move the node's workloads away and stop its services."""
     from plasmatui.cluster.services import start_steps, stop_steps
 
     services = services_of(node, site)
@@ -101,7 +103,7 @@ def stop_service_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 def undrain_steps(order: UndrainOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps for services and workloads."""
+    """Return the steps that start the node's services and uncordon it."""
     from plasmatui.cluster.services import start_steps
 
     starts = start_steps(services_of(node, site), site.inventory())
@@ -110,8 +112,7 @@ def undrain_steps(order: UndrainOrder, node: str, site: SiteAccess) -> tuple[Ste
 
 
 def _plan_undrain_steps(order: UndrainOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps of `undrain_steps`, after a check that the system is running if no other step would contact
-    it."""
+    """Return `undrain_steps`. If none of them would contact the node, first add a check that its system is running."""
     found = undrain_steps(order, node, site)
     is_asked = node in order.off or any(step.effect is Effect.STARTS_SERVICE for step in found)
     if is_asked or not site.state(node).holds_system:
@@ -169,7 +170,7 @@ async def complete_plans(
 
 
 async def with_drain_preview(plans: tuple[NodePlan, ...], site: SiteAccess) -> tuple[NodePlan, ...]:
-    """Add to the plans what runs on the node and where it would go, or that it is already drained."""
+    """Add to each plan the node's workloads and where a drain would move them, or a note that it is already drained."""
     return (await _preview_drains(plans, await _find_drained_nodes([plan.node for plan in plans], site), site))[0]
 
 
@@ -181,7 +182,7 @@ async def _find_drained_nodes(nodes: list[str], site: SiteAccess) -> frozenset[s
 async def _preview_drains(
     plans: tuple[NodePlan, ...], stopped: frozenset[str], site: SiteAccess
 ) -> tuple[tuple[NodePlan, ...], frozenset[str]]:
-    """Return the plans with their drains, and those of the `stopped` nodes that are empty, too."""
+    """Return the plans with a preview of each drain, and the `stopped` nodes that are also cordoned and empty."""
     nodes = [plan.node for plan in plans]
     facts = await site.workloads.facts_of(nodes)
     vms = await site.workloads.placements([node for node in nodes if node not in stopped], frozenset(nodes))
@@ -195,8 +196,8 @@ async def _preview_drains(
 
 
 def _is_cordoned_and_empty(node: str, facts: tuple[WorkloadFacts, ...], site: SiteAccess) -> bool:
-    """Whether every workload in which somebody may have put the node back shows it cordoned and empty. Hooks show
-    nothing."""
+    """Whether the node is cordoned and empty in every workload in which somebody could have uncordoned it. Drain hooks
+    report no state, so they do not count."""
     return sum(each.cordoned and each.count == 0 for each in facts) == len(cordon_steps(node, site, again=True))
 
 
@@ -267,7 +268,8 @@ async def take_out_of_service(work: NodeWork) -> None:
 
 
 async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
-    """Stop all services of the node's profile. `restores`: the node was drained before this operation started them."""
+    """Stop all services of the node's profile. Set `restores` if this restores an earlier state: the node was drained
+    until this operation started its services."""
     from plasmatui.cluster.services import stop_steps
 
     for step in stop_steps(services_of(work.node, work.site), work.site.inventory()):
@@ -336,7 +338,8 @@ async def _stop_service(work: NodeWork, step: ServiceStep) -> None:
 
 
 async def transfer_etcd_leadership(work: NodeWork, service: str) -> None:
-    """Hand the leadership of an etcd to another voter, if the node has it. That spares an election."""
+    """Transfer the leadership of the etcd `service` to another voter, if this node is the leader. That avoids an
+    election."""
     from plasmatui.cluster.etcd import changes
     from plasmatui.cluster.members import read_group
 
@@ -363,8 +366,8 @@ async def _start_service(work: NodeWork, step: ServiceStep) -> None:
 
 
 async def _run_systemctl(work: NodeWork, verb: str, step: ServiceStep) -> bool:
-    """Stop or start a service's unit. Return False if the node has no such unit and the cluster does not depend on
-    the service: its unit may have another name than the service."""
+    """Stop or start a service's unit, and return True. If the node has no such unit and the cluster does not depend on
+    the service, record a warning and return False: the unit may be named differently from the service."""
     try:
         await run_with_retries(system_host(work), ("systemctl", verb, step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)
     except CommandFailedError as error:

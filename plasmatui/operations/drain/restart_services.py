@@ -44,7 +44,7 @@ async def restart_services_on_failure(work: NodeWork) -> AsyncIterator[None]:
     again, and add the node's state to the error.
 
     Raises:
-        NodeFailedError, NodeLeftError: those of the enclosed steps.
+        NodeFailedError, NodeCancelledError: the errors of the enclosed steps.
     """
     try:
         if work.history.was_started_earlier(START_AGAIN_STEP):
@@ -60,8 +60,8 @@ async def restart_services_on_failure(work: NodeWork) -> AsyncIterator[None]:
 
 
 async def _restart_and_describe(work: NodeWork) -> str:
-    """Start what was stopped. Return the node's state as the end of a sentence, or "" if nothing had been done to
-    it."""
+    """Start the services that this operation stopped. Return text about the node's state to append to an error message,
+    or "" if the node was not changed."""
     if not work.history.has_begun_drain() and not work.history.stopped_services():
         return ""
     if work.machine_faults and not work.history.stopped_services():  # nothing runs on it, and `undrain` cannot help yet

@@ -45,18 +45,19 @@ HANDOVER_FIRST_TEXT = "it will transfer leadership first"
 HANDOVER_TIMEOUT = 60.0
 
 DRAINED_FLAG = "drained"
-"""Flag of a drained node while an operation works on it. It outlives a restart of the engine, and a failure."""
+"""Flag that marks a node as drained while an operation works on it. It survives an engine restart and a failure of the
+operation."""
 
 DRAINING_FLAG = "draining"
-"""Flag of a node whose drain has failed or was cancelled, while an operation works on it. It was meant to be out of
-service, and stays so."""
+"""Flag that marks a node with a failed or cancelled drain while an operation works on it. The node was meant to be out
+of service, so the operation leaves it out of service."""
 
 R = TypeVar("R", UpdateOrder, RebootOrder, RollbackOrder)
 
 
 class MaintenanceOptions(Protocol):
-    """How a node leaves service. With `drain`, its work is moved away first. With `any_time`, no maintenance window is
-    waited for."""
+    """Options for taking a node out of service. With `drain`, its workloads are moved away first. With `any_time`, the
+    operation does not wait for a maintenance window."""
 
     @property
     def drain(self) -> bool: ...
@@ -68,9 +69,10 @@ class MaintenanceOptions(Protocol):
 def plan_rolling_waves(
     order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str, ...], site: SiteAccess
 ) -> Waves:
-    """Group nodes into waves; see `rollout.group_into_waves`. Nodes that a rollback found unhealthy go first: their
-    voters together with one other, since a group may need several back before any is healthy, and then the rest at
-    once. Empty nodes do not wait for busy ones. The engine's own host goes last: its change may restart the engine."""
+    """Group nodes into waves; see `rollout.group_into_waves`. In a rollback, unhealthy nodes go first: all unhealthy
+    voters and one non-voter, since a raft group may need several members back before any is healthy, and then the other
+    unhealthy nodes at once. Idle nodes go before busy ones. The engine's own host goes last, because changing it may
+    restart the engine."""
     known = site.inventory().nodes
     last = tuple(filter(site.identities.is_own_host, nodes))
     nodes = tuple(node for node in nodes if node not in last)
@@ -86,14 +88,15 @@ def plan_rolling_waves(
 
 
 def may_keep_services_stopped(order: UpdateOrder | RebootOrder | RollbackOrder, node: str, site: SiteAccess) -> bool:
-    """Whether the node is drained, and may get a command without a reboot. It is no canary then, since it does not show
-    what the command does to the services."""
+    """Whether `reboot --run --if-needed` may run its command on this drained node without a reboot, so that its
+    services stay stopped. Such a node cannot be the canary, since it does not show how the command affects the
+    services."""
     return isinstance(order, RebootOrder) and bool(order.run) and order.if_needed and was_drained_by_user(node, site)
 
 
 def is_canary(work: NodeWork, untried: Collection[str] = ()) -> bool:
-    """Whether the node is the first of its profile that this operation changes: other profiles run other units.
-    Ask at its turn. `untried`: nodes before it that do not count."""
+    """Whether the node is the first of its profile that this operation changes. Each profile needs its own canary,
+    because it runs other units. Call this at the node's turn. Earlier nodes in `untried` do not count."""
     known = work.site.inventory().nodes
     before = (node for node in work.turns.nodes_before(work.node) if node not in untried)
     return all(node not in known or known[node].profile != known[work.node].profile for node in before)
@@ -109,7 +112,7 @@ def _was_draining(node: str, site: SiteAccess) -> bool:
 
 
 def _etcds_it_may_lead(node: str, site: SiteAccess) -> list[str]:
-    """Return the etcds that a node may lead."""
+    """Return the etcd services in which the node is a voter, and so could be the leader."""
     inventory = site.inventory()
     names = (name for name in services_of(node, site) if name in inventory.services and inventory.nodes[node].voter)
     return [name for name in names if inventory.services[name].kind == "etcd"]
@@ -118,8 +121,8 @@ def _etcds_it_may_lead(node: str, site: SiteAccess) -> list[str]:
 async def with_waves_and_drains(
     order: R, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[R, tuple[NodePlan, ...]]:
-    """Return the order with the current raft leaders and the busy nodes, and plans that show each node's turn, the
-    leaders, and what its drain would do."""
+    """Return the order with the current raft leaders and busy nodes filled in, and the plans with each node's wave, its
+    leader role, and a preview of its drain."""
     from plasmatui.cluster.members import read_groups
 
     groups = await read_groups(site.cluster())
@@ -141,7 +144,8 @@ async def _annotate_plans(
     facts: dict[str, tuple[WorkloadFacts, ...]],
     site: SiteAccess,
 ) -> tuple[NodePlan, ...]:
-    """Return the plans with their turns and drains. `facts` has the nodes that are drained."""
+    """Return the plans with each node's wave and a preview of its drain. `facts` has the workload facts of the nodes
+    that will be drained."""
     found = {plan.node: plan for plan in plans}
     for number, wave in enumerate(turns, 1):
         vms = await site.workloads.placements(
@@ -167,14 +171,15 @@ def _window_precondition(order: MaintenanceOptions, site: SiteAccess) -> str:
 
 
 def wait_turn_step(order: MaintenanceOptions, site: SiteAccess, ready: str) -> Step:
-    """Return the step that waits for the node's turn. `ready`: what must be done on all nodes first."""
+    """Return the step that waits for the node's turn. `ready` describes what all nodes must finish first, for the
+    step's text."""
     only = _window_precondition(order, site)
     text = f"Wait for its turn: {ready}, and the nodes before it are healthy"
     return Step("wait-turn", text, "-", TURN_TIMEOUT, precondition=only, effect=Effect.QUEUES)
 
 
 def leave_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps that empty the node, and hand its leadership over."""
+    """Return the steps that move the node's workloads away and transfer its etcd leadership."""
     found = list(cordon_steps(node, site, again=was_drained_by_user(node, site)) if order.drain else ())
     if found and (only := _window_precondition(order, site)):
         found.append(
@@ -205,7 +210,8 @@ def leave_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) 
 
 
 def return_to_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps that leave the node as it was found: in service again, or drained."""
+    """Return the steps that restore the node's earlier state: they uncordon it, or stop its services again if a user
+    had drained it."""
     if was_drained_by_user(node, site):
         return stop_service_steps(node, site)
     return uncordon_steps(node, site) if order.drain and not _was_draining(node, site) else ()
@@ -214,14 +220,15 @@ def return_to_service_steps(order: MaintenanceOptions, node: str, site: SiteAcce
 async def run_wait_turn_step(
     work: NodeWork, order: MaintenanceOptions, done_so_far: str, *, had_turn: bool = False
 ) -> None:
-    """Run `wait_turn_step`.
+    """Wait for the node's turn and for a maintenance window, and then check its plan and hazards again. This runs
+    `wait_turn_step`.
 
     Args:
         done_so_far: what had been done on the node, for the message if its turn never comes.
         had_turn: its turn came before the engine restarted.
 
     Raises:
-        NodeLeftError: a node before it did not finish.
+        NodeCancelledError: a node before it did not finish.
         NodeFailedError: as `HazardCheck.check_before_step`.
     """
     work.turns.mark_ready(work.node)
@@ -243,7 +250,7 @@ async def _wait_for_turn_and_window(work: NodeWork, order: MaintenanceOptions) -
 
 
 async def _wait_for_window(work: NodeWork, order: MaintenanceOptions) -> str:
-    """Wait for a maintenance window. Return "", or why nothing more starts."""
+    """Wait until a maintenance window is open. Return the reason if the rollout has stopped, else an empty string."""
     while not order.any_time and not work.turns.stop_reason:
         windows = work.site.inventory().policy.windows
         if may_disturb(windows, time.time()):
@@ -329,7 +336,7 @@ async def _ask_to_skip_drain(work: NodeWork, error: NodeFailedError) -> bool:
 
 
 async def leave_service(work: NodeWork, order: MaintenanceOptions) -> None:
-    """Run `leave_service_steps`."""
+    """Drain the node if `order` asks for that, and transfer its etcd leadership. This runs `leave_service_steps`."""
     if order.drain:
         await cordon_and_empty(
             work, work.turns.wave_of(work.node), is_already_drained=was_drained_by_user(work.node, work.site)
@@ -345,7 +352,8 @@ async def leave_service(work: NodeWork, order: MaintenanceOptions) -> None:
 
 
 async def return_to_service(work: NodeWork) -> None:
-    """Run `return_to_service_steps`."""
+    """Put the node back into service, unless it was drained or draining before the operation. This runs
+    `return_to_service_steps`."""
     if was_drained_by_user(work.node, work.site):
         try:
             if work.committed:  # a boot and an activation start all services

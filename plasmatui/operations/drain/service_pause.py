@@ -30,8 +30,8 @@ again."""
 
 
 async def stop_service(work: NodeWork, service: Service, last_check: Callable[[], Awaitable[None]]) -> None:
-    """Run the step `stop-NAME`, after a last check by `last_check`. The guard is asked for each service, because
-    another service of the node may have just restarted.
+    """Await `last_check`, and then stop the service, as the step `stop-NAME`. The guard is asked for each service,
+    because another service of the node may have just restarted.
 
     Raises: as `NodeWork.run_change_step`.
     """
@@ -51,7 +51,7 @@ async def stop_service(work: NodeWork, service: Service, last_check: Callable[[]
 
 
 async def copy_while_majority_holds(work: NodeWork, service: Service, copying: CancellableCopy) -> None:
-    """Copy the data of a stopped service, as long as its raft group keeps its majority.
+    """Copy the data of a stopped service. Abort the copy if the service's raft group loses its majority.
 
     Raises: as `CancellableCopy.run`.
     """
@@ -80,7 +80,8 @@ async def _abort_if_majority_lost(work: NodeWork, group: str, copying: Cancellab
 
 
 async def start_service(work: NodeWork, service: Service, between: Callable[[], Awaitable[None]] | None = None) -> None:
-    """Run the steps `start-NAME`, those of `between`, and `see-NAME`. They cannot be cancelled.
+    """Start the service, await `between` if it is given, and wait until the service is healthy. These steps
+    (`start-NAME`, `see-NAME`) cannot be cancelled.
 
     Raises:
         NodeFailedError: "service-unhealthy": the service does not become healthy again.

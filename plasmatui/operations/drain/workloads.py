@@ -1,4 +1,5 @@
-"""The one loop that empties a node and returns it to service, for every operation and every workload."""
+"""Cordons a node and waits until its VMs, pods and jobs are gone, and later uncordons it. All operations use this for
+every kind of workload."""
 
 from __future__ import annotations
 
@@ -29,14 +30,16 @@ VM_SERVICE: Final = "plasmavmc"
 
 MIN_POLL_INTERVAL: Final = 1.0
 MAX_POLL_INTERVAL: Final = 15.0
-"""Most seconds between two rounds. The interval grows while nothing moves: a job may run for days."""
+"""Maximum seconds between two polls of a drain. The interval grows while there is no progress, because a job may run
+for days."""
 
 CLUSTER_OUTAGE_TIMEOUT: Final = 300.0
-"""Seconds for which a cluster may fail to answer: its only API server may be the node that reboots."""
+"""Seconds to keep retrying a cluster that does not answer. Its only API server may be on the node that reboots."""
 
 
 class ReadyWhenDrained(msgspec.Struct):
-    """A drain found the node empty and ready. `boot`: as in `WorkloadFacts`."""
+    """Records that the cluster reported the node as ready when its drain finished. `boot` identifies the node's boot at
+    that time, as in `WorkloadFacts`."""
 
     boot: str
 
@@ -65,12 +68,12 @@ async def cordon_and_empty(
     Args:
         together: nodes that are drained at the same time.
         is_already_drained: see `Workloads.of`.
-        off: it runs nothing, so no VM is moved. Nor is it waited for: only a running node can confirm that its pods
+        off: the node is off, so no VM is moved, and there is no wait: only a running node can confirm that its pods
             have ended.
         on_start: called when the guard has let a step pass.
 
     Raises:
-        NodeFailedError, NodeLeftError: the node stays cordoned.
+        NodeFailedError, NodeCancelledError: the node stays cordoned.
     """
     loop = _WorkloadStepRunner(work, together, off=off)
     for workload in work.site.workloads.of(work.node, loop.drain, again=is_already_drained):
@@ -86,7 +89,8 @@ async def cordon_and_empty(
 
 
 async def uncordon_workloads(work: NodeWork, *, everywhere: bool = False) -> None:
-    """Undo the cordons of this operation, or with `everywhere` all of ours. Other people's stay, and are named."""
+    """Undo the cordons that this operation has set, or with `everywhere` all that plasmatui has set. A cordon that
+    somebody else has set stays, and is reported in the node's record."""
     loop = _WorkloadStepRunner(work, frozenset())
     for workload in reversed(work.site.workloads.of(work.node, loop.drain)):
         out, back = workload.steps(work.node)
@@ -150,8 +154,8 @@ class _WorkloadStepRunner:
             work.update_record(message=f"it stays out of {workload.name}: {facts.state}")
 
     async def _wait_until_registered(self, workload: Workload, before: str, end: float) -> None:
-        """Wait until the cluster has seen the new boot. Until then its "ready" is that of the old one, and Slurm would
-        set a node DOWN that was resumed before it registered."""
+        """Wait until the cluster reports the node as ready in another boot than `before`. Until then, "ready" refers to
+        the old boot, and Slurm would set the node DOWN if it were resumed before it has registered."""
         while (facts := await self._read_facts_with_retries(workload)) is not None:
             if facts.ready and not (before and facts.boot == before):
                 return
@@ -164,8 +168,8 @@ class _WorkloadStepRunner:
     async def _apply_and_read_facts(
         self, workload: Workload | None, change: Callable[[str], Awaitable[tuple[str, ...]]]
     ) -> WorkloadFacts | None:
-        """Make a change, and return the facts in `workload` after it. Most rounds of a drain change nothing, and then
-        read the cluster only once."""
+        """Call `change` for the node, and return its facts in `workload` afterwards. Most polls of a drain change
+        nothing, and then the cluster is read only once."""
 
         async def attempt() -> tuple[tuple[str, ...], WorkloadFacts | None]:
             with snapshot():

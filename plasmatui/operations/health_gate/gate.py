@@ -1,5 +1,5 @@
-"""Health gate of a changed or rebooted node: its boot has finished, its services run, no unit crashes, it has kept
-its storage, and it stays so for a set time."""
+"""The health gate: waits until a changed or rebooted node is healthy. Its boot must finish, its services must run, no
+unit may crash, and no storage may be missing, all for a set time."""
 
 from __future__ import annotations
 
@@ -46,23 +46,23 @@ from plasmatui.trace.recording import withheld
 
 MIN_SAMPLE_INTERVAL: Final = 0.5
 MAX_SAMPLE_INTERVAL: Final = 3.0
-"""Most seconds between two samples. The interval grows during a long wait; a restart in between shows in the unit's
-counter."""
+"""Maximum seconds between two health samples. The interval grows during a long wait; a restart between samples still
+shows in the unit's restart counter."""
 
 UNITS_READ_INTERVAL: Final = 30.0
-"""Seconds between two readings of units that are all fine. Each is an SSH command, and a failure or a restart in
-between still shows in the next. The sample that decides always has a new one."""
+"""Seconds between two readings of the systemd units while all are healthy. Each reading is an SSH command, and a
+failure or restart in between still shows in the next one. The deciding sample always reads the units again."""
 
 MIN_PASSING_SAMPLES: Final = 4
 """Number of consecutive samples that must pass: a service that crashes on start looks healthy for a moment."""
 
 DEFAULT_SOAK_SECONDS: Final = 45
-"""Seconds that a canary must stay healthy by default: longer than the RestartSec=30s of NixOS's etcd, so that a unit
-that crashes late is seen to come round again."""
+"""Seconds that a canary must stay healthy by default. This is longer than the RestartSec=30s of NixOS's etcd, so that
+the restart of a unit that crashes late is seen."""
 
 BOOT_JOBS_TIMEOUT: Final = 600.0
-"""Seconds for the jobs of a boot after sshd answers. systemd gives each 90 s (DefaultTimeoutStartSec), and
-systemd-networkd-wait-online takes 120 s; several may follow each other."""
+"""Seconds to wait for systemd's remaining boot jobs after sshd answers. systemd gives each 90 s
+(DefaultTimeoutStartSec), and systemd-networkd-wait-online takes 120 s; several may follow each other."""
 
 MAX_BASELINE_SAMPLES: Final = 3
 QUERY_TIMEOUT: Final = 60.0
@@ -76,7 +76,8 @@ ProblemFinder = Callable[[HealthSample, HealthBaseline], list[HealthProblem]]
 
 
 def soak_seconds_of(soak: int, settle: int) -> int:
-    """Return the seconds that a canary must stay healthy, from an operation's options."""
+    """Return the seconds that a canary must stay healthy: `soak` if it is set, else the default, but at most
+    `settle`."""
     return soak or min(DEFAULT_SOAK_SECONDS, settle)
 
 
@@ -102,8 +103,8 @@ def health_gate_step(id_: str, site: SiteAccess, settle: int, soak: int, *, case
 
 
 async def read_health_sample(node: str, site: SiteAccess, units: UnitsSnapshot | None = None) -> HealthSample:
-    """Read a node's services and raft groups, and at the same time its units unless they are given. Raises
-    `CommandError` if SSH does not answer."""
+    """Read a node's service health, raft groups and systemd units concurrently. If `units` is given, use it instead of
+    reading the units. Raises `CommandError` if SSH does not answer."""
     from plasmatui.cluster.health import HealthChecks
     from plasmatui.cluster.members import read_groups
     from plasmatui.workloads.health import health_of
@@ -131,8 +132,8 @@ async def read_health_sample(node: str, site: SiteAccess, units: UnitsSnapshot |
 
 
 async def record_baseline_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> HealthBaseline:
-    """Record the node's health before it is disrupted. A restarted engine reads it back. `ignored` has the operation's
-    patterns of units, besides the inventory's."""
+    """Record and return the node's health before it is disrupted. After an engine restart, return the recorded value.
+    `ignored` has patterns of units to ignore, in addition to the inventory's."""
 
     async def read() -> HealthBaseline | str:
         await require_earlier_command_ended(work)
@@ -170,8 +171,8 @@ class UnhealthyError(NodeFailedError):
 
 
 async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[str]]) -> str:
-    """Run a health gate as a step of `NodeWork.run_read_step`, whose errors have no `faults`. If the gate raises
-    `UnhealthyError`, this does too."""
+    """Run `gate` as a read step, and return its result. Any failure is raised as `UnhealthyError` with the gate's
+    `faults`, which `NodeWork.run_read_step` alone would drop."""
     faults = GateFaults()
 
     async def attempt() -> str:
@@ -190,12 +191,12 @@ async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[
 
 
 class _RestartTracker:
-    """Finds units that are restarted between two samples, so that no sample shows them down: those that crash, and
-    those that were steady before the change, however their runs end.
+    """Detects units that restart between two health samples, so that no sample shows them down. It reports units that
+    crash, and units that ran steadily before the change and now restart for any reason.
 
     Attributes:
         has_seen_restart: such a unit has been restarted since the change.
-        is_undecided: a steady unit has had a short run, and its present one has yet to last longer.
+        is_undecided: a formerly steady unit has restarted quickly, and its current run is still too short to judge.
     """
 
     def __init__(self, work: NodeWork, before: HealthBaseline) -> None:
@@ -241,7 +242,7 @@ async def wait_for_healthy_node(
     *,
     offers_ignore: bool = True,
 ) -> str:
-    """Wait until the node is healthy and has stayed so. Return what was seen, in words.
+    """Wait until the node is healthy and has stayed healthy for `soak` seconds. Return a summary of its health.
 
     Args:
         subject: the system and the boot that are judged.
@@ -321,8 +322,8 @@ async def wait_for_healthy_node(
 
 
 async def find_lost_storage(work: NodeWork, before: HealthBaseline, units: UnitsSnapshot) -> list[HealthProblem]:
-    """Return the file systems, arrays and pools that the node had before, and should still have. systemd leaves a mount
-    with `nofail` inactive when its disk is missing, so no unit shows that."""
+    """Return a problem for each file system, array or pool that the node had `before` and is missing now. systemd
+    leaves a `nofail` mount inactive when its disk is missing, so no failed unit shows that."""
     if before.storage == Holdings():
         return []
     try:
@@ -342,13 +343,13 @@ async def find_lost_storage(work: NodeWork, before: HealthBaseline, units: Units
 async def _find_confirmed_lost_storage(
     work: NodeWork, before: HealthBaseline, units: UnitsSnapshot
 ) -> list[HealthProblem]:
-    """Return the storage that is known to be lost. A pool's unit fails without its disks or its key, and is then only
-    the symptom."""
+    """Return the problems of storage that is certainly missing, without SSH errors. A pool's import unit fails if its
+    disks or key are missing, and is then only a symptom."""
     return [each for each in await find_lost_storage(work, before, units) if each.id == STORAGE_MISSING]
 
 
 def _are_units_settled(sample: HealthSample, before: HealthBaseline) -> bool:
-    """Whether nothing is to be waited for among the units."""
+    """Whether systemd has finished booting, all service units are active, and no unit has an unexcused failure."""
     units = sample.units
     wrong = not all(
         map(
@@ -362,7 +363,8 @@ def _are_units_settled(sample: HealthSample, before: HealthBaseline) -> bool:
 
 
 async def _run_user_checks(work: NodeWork) -> str:
-    """Run the inventory's own checks, on the node and on this host. Return why one failed, or ""."""
+    """Run the inventory's `policy.check` on the node, and its health hooks on this host. Return the reason if one
+    fails, else an empty string."""
     check = work.site.inventory().policy.check
     if not check:
         return await run_health_hooks(work)
@@ -377,8 +379,8 @@ async def _run_user_checks(work: NodeWork) -> str:
 
 
 async def _gate_failure_error(work: NodeWork, found: list[HealthProblem], *, offers_ignore: bool) -> NodeFailedError:
-    """Return the error, with the last journal lines of the first service or unit that is wrong. Its evidence
-    does not repeat its message, so that views have room for those lines."""
+    """Return the error for a failed health gate, with the last journal lines of the first faulty service or unit. The
+    evidence does not repeat the message, so that views have room for those lines."""
     by_subject: dict[str, str] = {}
     for each in found:
         by_subject.setdefault(each.subject or each.text, each.text)

@@ -1,4 +1,5 @@
-"""The subject of a health gate: one system in one boot. If either changes, the verdict is void."""
+"""Checks that a node keeps the same system and boot id while the health gate checks it. If either changes, the gate's
+result is invalid."""
 
 from __future__ import annotations
 
@@ -26,7 +27,8 @@ _CLEAR_SCREEN_RE: Final = re.compile(rb"\x1b(?:c|\[2J)")
 
 
 class SystemInBoot(msgspec.Struct, frozen=True):
-    """A system in one boot. `system` is "" unless it is NixOS. `boot_id` is "" if it was not recorded."""
+    """The store path of a running system, with the id of the boot in which it runs. `system` is "" unless it is NixOS.
+    `boot_id` is "" if it was not recorded."""
 
     system: str = ""
     boot_id: str = ""
@@ -40,7 +42,8 @@ class SystemInBoot(msgspec.Struct, frozen=True):
 
 
 async def require_same_system_and_boot(work: NodeWork, subject: SystemInBoot, facts: SystemFacts | None = None) -> None:
-    """Check that the node still runs this system, in this boot. `facts`: the node's, if they were read just now.
+    """Check that the node still runs the system of `subject`, and has not rebooted. Pass `facts` if they were just
+    read.
 
     Raises:
         NodeFailedError: `UNEXPECTED_RESET_ERROR`, "generation-drift".
@@ -55,7 +58,7 @@ async def require_same_system_and_boot(work: NodeWork, subject: SystemInBoot, fa
 
 
 async def unexpected_reset_error(work: NodeWork) -> NodeFailedError:
-    """Return the error of a node that answers from a boot which this operation has not requested."""
+    """Return the error for a node that has restarted although this operation did not request that."""
     text = f"{work.node} restarted unexpectedly while its system was being checked"
     if await was_reset_by_watchdog(work):
         text += ", because its watchdog reset it"
@@ -72,7 +75,8 @@ async def was_reset_by_watchdog(work: NodeWork) -> bool:
 
 
 async def console_lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] = ()) -> tuple[str, ...]:
-    """Return what the console showed last before the present boot, if that began during this operation."""
+    """Return the last console lines before the node's current boot, as evidence. Return none if that boot began before
+    this operation recorded the node's health."""
     boot = work.site.boots.current_boot(work.node)
     if boot is None or boot.begin is None or boot.begin < work.history.started_at("see-before"):
         return ()
@@ -85,8 +89,8 @@ async def console_lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] =
 
 
 def cut_off_firmware_output(output: bytes) -> bytes:
-    """Return console output up to where the firmware begins. A boot may be recognised only after pages of its firmware,
-    which begins by clearing the screen."""
+    """Return console output without the firmware's output at its end, which begins by clearing the screen. A new boot
+    may be detected only after pages of that output."""
     end_of_linux = max((found.end() for found in _LINUX_OUTPUT_RE.finditer(output)), default=0)
     firmware = _CLEAR_SCREEN_RE.search(output, end_of_linux)
     return output if firmware is None else output[: firmware.start()]

@@ -1,4 +1,5 @@
-"""What monitoring already knows of a node. The health gate compares with that, too."""
+"""Reads the expected storage and the faulty units that monitoring has recorded for a node, for the health gate's
+baseline."""
 
 from __future__ import annotations
 
@@ -12,7 +13,7 @@ from plasmatui.remote.units import UnitsSnapshot
 from plasmatui.storage.expected import Holdings
 
 PARTS_KEY_PREFIX: Final = "parts:"
-"""Journal key prefix, before a node's name: what monitoring has stored of its parts."""
+"""Prefix of the journal key under which monitoring stores a node's parts. The node's name follows it."""
 
 
 class _StoredParts(msgspec.Struct):
@@ -20,7 +21,7 @@ class _StoredParts(msgspec.Struct):
 
 
 def monitored_storage(node: str, site: SiteAccess) -> Holdings:
-    """Return the storage that monitoring expects of the node's boots."""
+    """Return the file systems, arrays and pools that monitoring expects the node to have after each boot."""
     try:
         return msgspec.msgpack.decode(site.memory.get(PARTS_KEY_PREFIX + node) or b"", type=_StoredParts).holdings
     except msgspec.DecodeError:
@@ -28,7 +29,8 @@ def monitored_storage(node: str, site: SiteAccess) -> Holdings:
 
 
 def faulty_units(node: str, site: SiteAccess, units: UnitsSnapshot) -> set[str]:
-    """Return the units with an open fault that a single reading may miss, because they run between two failures."""
+    """Return the units that monitoring reports as faulty and that are still restarting. A single reading may miss their
+    fault, because they run between two failures."""
     parts = (part for finding in site.state(node).findings for part in finding.subjects)
     known = {part.name for part in parts if part.kind is PartKind.UNIT}
     # A person may have repaired a unit since the last reading. Its restart has then reset the counter.

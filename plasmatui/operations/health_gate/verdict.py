@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class HealthSample:
-    """One reading of a node. `unit_by_service`: those of its profile, each with its unit, or "" if it has none."""
+    """One reading of a node's services, raft groups and units. `unit_by_service` maps each service of its profile to
+    its unit, or to "" if it has none."""
 
     node: str
     unit_by_service: Mapping[str, str]
@@ -79,9 +80,10 @@ class HealthBaseline(msgspec.Struct, frozen=True):
 
 
 class HealthProblem(NamedTuple):
-    """Something that keeps a node from being healthy: the id of a finding, words, and the service or unit.
+    """One reason why a node is not healthy: a finding's `id`, a `text` for the user, and the service or unit as
+    `subject`.
 
-    `part`: what else it is about, such as a mount point. Without either, the node could not be asked.
+    `part` names any other affected thing, such as a mount point. If both are empty, the node could not be queried.
     `is_hardware`: the device of that part is gone.
     """
 
@@ -93,7 +95,7 @@ class HealthProblem(NamedTuple):
 
 
 class GateFaults(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What has failed a health gate, in a form that can be compared between two systems.
+    """The services, units and parts that made a health gate fail, in a form that can be compared between two systems.
 
     `of_hardware`: those of the `parts` whose device is gone.
     """
@@ -112,16 +114,17 @@ class GateFaults(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def hardware_only(self) -> GateFaults:
-        """The faults that no system can have caused."""
+        """Only the faults of missing devices, which no system configuration can have caused."""
         return GateFaults(parts=self.of_hardware, of_hardware=self.of_hardware)
 
     def are_all_in(self, other: GateFaults) -> bool:
-        """Whether these faults are known, and the other system has each of them too."""
+        """Whether there is at least one known fault, and `other` contains all of these faults."""
         return self != GateFaults() and self.subjects <= other.subjects and self.parts <= other.parts
 
 
 def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = ()) -> HealthBaseline:
-    """Return the health before a change. What was healthy in any sample counts: one late answer excuses nothing.
+    """Return a node's health before a change, from `samples`. A service counts as healthy if any sample shows it
+    healthy, so one slow answer does not excuse a later failure.
 
     Args:
         excused: units whose failure would be nothing new, although no sample may show it.
@@ -146,7 +149,8 @@ def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = (
 
 
 def restarted_run_names(units: UnitsSnapshot) -> dict[str, str]:
-    """Return a name for the present run of each unit that systemd has restarted. Its counter alone may be weeks old."""
+    """Return an identifier of the current invocation of each unit that systemd has restarted, by unit name. The restart
+    counter alone may be weeks old."""
     return {
         name: f"{name} {unit.restarts} {unit.invocation_id}" for name, unit in units.loaded.items() if unit.restarts
     }
@@ -158,7 +162,8 @@ def ignore_unit_advice(unit: str) -> str:
 
 
 def find_regressions(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
-    """Return what was healthy and no longer is, worst first."""
+    """Return a problem for each service, unit or raft membership that was healthy `before` and no longer is, worst
+    first."""
     found = [_service_problem(sample, name) for name in before.services if not sample.reports_healthy(name)]
     for name in sample.units.failed:
         if not before.excuses_failure_of(name):
@@ -173,8 +178,9 @@ def find_regressions(sample: HealthSample, before: HealthBaseline) -> list[Healt
 
 
 def find_health_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
-    """Return what `find_regressions` finds, and the profile's services that were stopped before and still do not work.
-    A service that ran and was unhealthy all the same may stay so: the cause may be elsewhere, such as in a firewall."""
+    """Return the problems of `find_regressions`, plus the profile's services that were stopped before and still do not
+    work. A service that was running but unhealthy before may stay unhealthy, since the cause may be elsewhere, such as
+    in a firewall."""
     found = find_regressions(sample, before)
     for name in sample.unit_by_service:
         state = sample.unit_state(name)
@@ -192,15 +198,16 @@ def find_health_problems(sample: HealthSample, before: HealthBaseline) -> list[H
 
 
 def find_preexisting_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
-    """Return what `find_health_problems` finds for services whose unit had failed before the change. A stopped one has
-    shown nothing."""
+    """Return the problems of `find_health_problems` for the services whose unit had already failed before the change. A
+    service that was only stopped does not count, since it had shown no fault."""
     had_failed = {name for name, unit in sample.unit_by_service.items() if unit in before.failed} - set(before.services)
     return [each for each in find_health_problems(sample, before) if each.subject in had_failed]
 
 
 def why_not_working(sample: HealthSample) -> list[HealthProblem]:
-    """Return why a node does not do its work, whatever it did before. A failed unit outside its profile is no reason,
-    and neither is a service that cannot be asked from here, such as one whose certificate is not trusted."""
+    """Return the problems of the node's services and raft memberships, without comparing with a baseline. Failed units
+    outside its profile do not count. Neither do services that this host cannot query, such as one with an untrusted
+    certificate."""
     found = []
     for name in sample.unit_by_service:
         health, state = sample.health_by_service.get(name), sample.unit_state(name)

@@ -1,4 +1,4 @@
-"""Power, boot device and boots."""
+"""Operations on power, the boot device and the BMC, and the waits for a boot."""
 
 
 def __getattr__(name: str) -> object:

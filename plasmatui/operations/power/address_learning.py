@@ -1,7 +1,7 @@
 """Learns a node's MAC and address while an operation boots it from the network, and writes them into the inventory.
 
-A NIC is the node's if the machine that asks with it has the UUID of the node's BMC, or if the node's console shows it.
-If nothing says so, or the two disagree, a person is asked.
+A NIC belongs to the node if its boot request has the UUID that the node's BMC reports, or if the node's console shows
+its MAC. If there is no such evidence, or the two disagree, the operator is asked.
 """
 
 from __future__ import annotations
@@ -31,13 +31,14 @@ from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.pxe.installers.arrivals import Arrival
 
 CONSOLE_MAC_TIMEOUT: Final = 8.0
-"""Seconds that a console gets to show a NIC's MAC. iPXE prints it before it asks, but BMCs buffer their consoles."""
+"""Seconds that a console gets to show a NIC's MAC. iPXE prints the MAC before its boot request, but BMCs buffer their
+consoles."""
 
 ANSWER_YES, ANSWER_NO, ANSWER_CONTINUE = "yes", "no", "continue"
 
 
 class NicOwnership(Enum):
-    """Whose a NIC is, as seen from one node."""
+    """Whether a NIC belongs to the node that is being booted, according to the evidence."""
 
     THIS_NODE = auto()
     OTHER_NODE = auto()
@@ -53,7 +54,8 @@ def ownership_of(evidence: OwnerEvidence, node: str) -> NicOwnership:
 
 
 def evidence_for(arrivals: list[Arrival], site: SiteAccess) -> dict[Arrival, OwnerEvidence]:
-    """Return what BMCs and consoles say about these NICs."""
+    """Return for each NIC in `arrivals` the nodes that may own it, according to BMC UUIDs and MACs shown on
+    consoles."""
     by_uuid: dict[str, list[str]] = defaultdict(list)
     by_console: dict[str, list[str]] = defaultdict(list)
     for name in site.inventory().nodes:
@@ -77,7 +79,7 @@ def evidence_for(arrivals: list[Arrival], site: SiteAccess) -> dict[Arrival, Own
 
 
 def _is_waiting_and_unassigned(arrival: Arrival, inventory: Inventory) -> bool:
-    """Whether a NIC waits, and belongs to no node yet."""
+    """Whether a NIC is waiting at the boot service, and no node of the inventory has its MAC."""
     if not arrival.waits:
         return False
     nodes = inventory.nodes.values()
@@ -85,7 +87,8 @@ def _is_waiting_and_unassigned(arrival: Arrival, inventory: Inventory) -> bool:
 
 
 class AddressLearner:
-    """Follows the NICs that ask to boot during one boot of a node. `since` is the Unix time of its power command."""
+    """Watches the network boot requests during one boot of a node, and writes the node's MAC and address into the
+    inventory. `since` is the Unix time of the power command."""
 
     def __init__(self, work: NodeWork, since: float) -> None:
         self._work = work
@@ -96,10 +99,11 @@ class AddressLearner:
         self._handled_arrivals: set[Arrival] = set()
 
     async def poll(self) -> bool:
-        """Deal with new arrivals. Return whether one still waits for a decision.
+        """Process new boot requests: write this node's NICs into the inventory, and dismiss those of other nodes.
+        Return whether the owner of a NIC is still undecided.
 
         Raises:
-            NodeLeftError: a person stopped the node, or cancelled the operation during a question.
+            NodeCancelledError: a person stopped the node, or cancelled the operation during a question.
         """
         known = self._shared_reading().arrivals_by_mac
         for arrival in self._of_this_boot(
@@ -123,7 +127,8 @@ class AddressLearner:
         return bool(undecided)
 
     async def _resolve_undecided(self, undecided: list[Arrival]) -> None:
-        """Deal with the NICs that the consoles have had time to show."""
+        """Handle the NICs whose owner is still unknown after `CONSOLE_MAC_TIMEOUT`. Dismiss them if the node already
+        has a MAC in the inventory, else ask the operator."""
         now = time.monotonic()
         due = [
             each for each in undecided if now - self._first_seen_by_mac.setdefault(each.mac, now) >= CONSOLE_MAC_TIMEOUT
@@ -186,7 +191,8 @@ class AddressLearner:
         )
 
     async def _withdraw_question(self, mac: str) -> None:
-        """End the question when the machine has given up, or evidence has come."""
+        """Withdraw the question about `mac` when that machine stops trying to boot, or when evidence answers the
+        question."""
         async for _ in PollLoop(1.0):
             waiting = {
                 each.mac: ownership_of(evidence, self._work.node) for each, evidence in self._candidate_nics().items()
@@ -200,7 +206,8 @@ class AddressLearner:
                 return
 
     def _address_to_write(self, arrival: Arrival) -> str:
-        """Return the address to write, "" for none. One that the inventory has stays, unless a router decides."""
+        """Return the IP address to write into the inventory, or "" for none. An existing address is kept, unless a
+        router assigns the addresses (proxy DHCP)."""
         inventory = without_sightings(self._site.inventory())
         pxe, known = inventory.pxe, inventory.nodes[self._work.node].provisioning_ip
         if arrival.address == known or (known and not _is_dhcp_proxy(inventory)):

@@ -1,4 +1,4 @@
-"""Ends a boot whose machine has turned out to be of another architecture than its installer."""
+"""Fails a network boot if the machine's CPU architecture differs from that of its installer."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from plasmatui.pxe.service.once import StateFileError
 
 
 def check_architecture(work: NodeWork) -> None:
-    """Raise NodeFailedError if the boot service has refused the node its installer."""
+    """Raise `NodeFailedError` if the boot service has refused to serve the installer because the machine has another
+    CPU architecture."""
     inventory, found = work.site.inventory(), ""
     with contextlib.suppress(StateFileError):  # the boot then fails by what its logs show
         if (offers := boot_offers_of(inventory)) is not None and (offer := offers.get(work.node)) is not None:

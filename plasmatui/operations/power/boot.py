@@ -72,11 +72,11 @@ INSTALLER_SSH_TIMEOUT = 240.0
 120 s."""
 
 HOST_KEY_TIMEOUT = 25.0
-"""Seconds that the console gets to show the host key before a person is asked."""
+"""Seconds to wait for the installer's SSH host key on the console, before the operator is asked to confirm the key."""
 
 CONSOLE_RECONNECT_TIMEOUT = 180.0
-"""Seconds for a lost console to come back: two minutes of an unresponsive BMC, and the pause before our next
-attempt."""
+"""Seconds to wait for a lost serial console to reconnect. This covers two minutes of an unresponsive BMC, and the
+back-off before the next attempt."""
 
 ANSWER_TRUST = "trust"
 """Answer that accepts a host key which the console did not show."""
@@ -97,13 +97,13 @@ def _boot_device_of(order: BootOrder) -> BootDevice:
 
 
 def installer_boot_device(uefi: bool | None, image: str) -> BootDevice:
-    """Return what the installer boots from: the network, or an image that the BMC presents as a CD."""
+    """Return the boot device for the installer: the BMC's virtual CD if `image` is given, else the network."""
     return BootDevice(Device.CD, uefi=uefi, image=image) if image else BootDevice(Device.PXE, uefi=uefi)
 
 
 def _with_node_boot_medium(boot: BootDevice, node: str, site: SiteAccess) -> BootDevice:
-    """Return the device from which a node starts iPXE in place of the network. Its ISO is named by the path alone,
-    since the address for its BMC is looked up only when it is needed."""
+    """Return `boot`, with a network boot replaced by a CD boot if the node starts iPXE from an ISO (`boot: cd`). The
+    ISO is given only as a path, since the URL for the BMC is looked up later."""
     inventory = site.inventory()
     if boot.device is not Device.PXE or node not in inventory.nodes or inventory.boot_way(node) is not BootWay.CD:
         return boot
@@ -167,7 +167,8 @@ def _boot_watch_step(id_: str, goal: str, retries: int = 0) -> Step:
 async def complete_plans(
     order: BootOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Skip nodes that have nothing harmless to boot from the network."""
+    """Check the plans of a network boot. Skip nodes that cannot boot the chosen image, or whose unattended installer
+    would wipe them."""
     if order.netboot:
         return await chosen_image.pin_image_and_check_plans(order, plans, site.inventory())
     return order, plans if order.disk or order.image else netboot.skip_answer_file_nodes(
@@ -202,7 +203,7 @@ async def boot(work: NodeWork, order: BootOrder) -> None:
 
 
 async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
-    """Run the steps of `power_up_steps`."""
+    """Set the boot override, and power the machine on or power-cycle it. This runs `power_up_steps`."""
     is_resumed = work.history.was_started_earlier("power-up")
     if not is_resumed:
         await work.wait_until_restart_allowed("power-up")
@@ -267,7 +268,8 @@ async def _ask_to_press_power_button(work: NodeWork) -> None:
 
 
 async def boot_to_installer(work: NodeWork, boot_device: BootDevice) -> None:
-    """Run the steps of `power_up_steps` and `installer_wait_steps`."""
+    """Boot the node into the installer, and wait until that answers on SSH. This runs `power_up_steps` and
+    `installer_wait_steps`."""
     while True:
         await power_up(work, boot_device)
         learner = AddressLearner(work, work.history.started_at("power-up"))
@@ -285,8 +287,9 @@ async def boot_to_installer(work: NodeWork, boot_device: BootDevice) -> None:
 
 
 async def wait_for_network_boot(work: NodeWork, step: str, goal: NetworkBootGoal) -> bool:
-    """Run a step that waits for the boot of `power_up`. Return False if the machine is to be booted again, because
-    iPXE got no address. iPXE gives up after about 15 s, and a switch port may block for longer."""
+    """Run `step`, which waits until the boot that `power_up` started reaches `goal`, and return True. Return False if
+    iPXE got no address and the caller should boot again: iPXE gives up after about 15 s, and a switch port may block
+    for longer."""
     try:
         await work.run_read_step(step, lambda: wait_for_boot(work, goal, "power-up"))
     except NodeFailedError as error:
@@ -308,8 +311,8 @@ def _boot_after_power_up(work: NodeWork) -> BootTimeline | None:
 
 
 async def _did_power_up_take_effect(work: NodeWork) -> bool | None:
-    """Whether an interrupted power command took effect. A boot that began after it shows that it did. A machine that is
-    off, or whose override is still set, did not boot."""
+    """Return whether an interrupted power command took effect, or None if that is unknown. It did if a boot began after
+    it. It did not if the machine is off, or its one-time boot override is still set."""
     async for _ in PollLoop(0.5, FIRST_BOOT_SIGN_TIMEOUT):
         if _boot_after_power_up(work) is not None:
             return True
@@ -321,7 +324,8 @@ async def _did_power_up_take_effect(work: NodeWork) -> bool | None:
 
 
 async def _wait_for_trusted_ssh(work: NodeWork, learner: AddressLearner) -> bool:
-    """Wait until the installer answers with a trusted host key. Return False if that takes another boot."""
+    """Wait until the installer answers on SSH with a trusted host key. Return False if the node must be booted again to
+    show its key."""
     begin = time.monotonic()
     end = begin + work.timeout_of("wait-ssh") * 0.9
     while True:
@@ -355,7 +359,7 @@ async def _wait_for_trusted_ssh(work: NodeWork, learner: AddressLearner) -> bool
 
 
 async def _should_reboot_for_host_key(work: NodeWork) -> bool:
-    """Whether the node is booted again because its console has missed the host key, which is printed only once. A BMC
+    """Whether to boot the node again because its console has missed the host key, which is printed only once. A BMC
     that shares the host's port loses its console while Linux loads the NIC's driver.
 
     Raises:
@@ -378,7 +382,8 @@ async def _should_reboot_for_host_key(work: NodeWork) -> bool:
 
 
 async def _wait_for_ssh_while_learning(work: NodeWork, learner: AddressLearner, timeout: float) -> None:
-    """Wait for SSH, and keep learning: the host follows the node's address in the inventory."""
+    """Wait until the installer answers on SSH, and keep polling `learner` meanwhile. If that writes a new address into
+    the inventory, SSH uses it."""
 
     def report(attempt: FailedAttempt) -> None:
         elsewhere = _wrong_address_error(work)
@@ -403,7 +408,7 @@ async def _confirm_host_key(work: NodeWork) -> None:
     reading it, or the image prints none. A fingerprint that arrives late, from a slow BMC, answers the question too.
 
     Raises:
-        NodeLeftError: the person rejects the key.
+        NodeCancelledError: the person rejects the key.
     """
     from plasmatui.remote.target import Role
 
@@ -441,12 +446,12 @@ async def _answer_when_key_appears(work: NodeWork, fingerprint: str) -> None:
 
 
 def _awaits_console_fingerprint(work: NodeWork) -> bool:
-    """Whether the login waits for a fingerprint that the console may still print."""
+    """Whether SSH login needs a host key fingerprint that the console has not printed yet."""
     return work.site.inventory().ssh.host_keys != "accept-new" and not work.site.boots.host_key_fingerprints(work.node)
 
 
 def _no_network_error(work: NodeWork) -> NodeFailedError | None:
-    """Return the failure if the node's console shows why its installer has no network."""
+    """Return an error if the node's console shows why its installer has no network, else None."""
     boot = _boot_after_power_up(work)
     found = next((each for each in (boot.findings if boot else ()) if each.id == "installer-no-network"), None)
     if found is None:
@@ -455,7 +460,7 @@ def _no_network_error(work: NodeWork) -> NodeFailedError | None:
 
 
 def _wrong_address_error(work: NodeWork) -> NodeFailedError | None:
-    """Return the failure if the node booted with another address than the one at which SSH looks for it."""
+    """Return an error if the node booted with a different IP address from the one that SSH connects to, else None."""
     inventory, seen = work.site.inventory(), work.site.boots.last_address(work.node)
     own, expected = inventory.ssh_entries.get(work.node), inventory.nodes[work.node].provisioning_ip
     if seen in ("", expected) or (own is not None and own.address) or (expected and inventory.pxe.builtin):

@@ -1,4 +1,5 @@
-"""The goals of `wait_for_boot`: how each is seen to be reached, and what puts it out of reach."""
+"""The goals that `wait_for_boot` can wait for: installer, login prompt or SSH. Each goal detects when it is reached,
+and when the boot has failed."""
 
 from __future__ import annotations
 
@@ -32,15 +33,16 @@ REBOOTED_TO_NETWORK_ERROR: Final = "rebooted-to-network"
 WRONG_BOOT_ERROR: Final = "wrong-boot"
 
 SSH_PROBE_INTERVAL: Final = 10.0
-"""Seconds between two SSH attempts while logs and console show nothing."""
+"""Seconds between two SSH probes of a booting installer, for machines that show nothing in logs or on the console."""
 
 OTHER_HOST_KEY_TIMEOUT: Final = 30.0
-"""Seconds for which a new system may show another host key at its login prompt."""
+"""Seconds for which a newly installed system may answer with an unexpected SSH host key, before the boot counts as
+failed."""
 
 
 class _DiskBootGoal(BootGoal):
-    """A goal of a boot from the disk. Firmware may try the network first, and a system overcomes many errors. So only a
-    dead end stops such a boot.
+    """Base class of the goals for a boot from disk. Only a dead end fails such a boot, because firmware may try the
+    network first, and a system recovers from many errors.
 
     Args:
         toplevel: the store path of the system; "" for the one that the node was last known to boot next.
@@ -70,7 +72,7 @@ class _DiskBootGoal(BootGoal):
         return boot.dead_end
 
     def _announce_expected_system(self, work: NodeWork) -> None:
-        """Tell the timeline which system is to come."""
+        """Tell the boot timeline which system the node should boot, so that it can detect a different one."""
         facts = work.site.state(work.node).facts
         identity = facts.identity("ssh")
         if self._is_newly_installed:
@@ -80,8 +82,8 @@ class _DiskBootGoal(BootGoal):
 
 
 class SystemSshGoal(_DiskBootGoal):
-    """The goal that the node's system answers on SSH. An encrypted disk is opened, or holds the node: see
-    `wait_for_system`.
+    """Boot goal: the node's installed system answers on SSH. An encrypted disk is unlocked on the way, or the node is
+    held for its passphrase; see `wait_for_system`.
 
     Args:
         previous_boot_id: the id of the boot before.
@@ -122,7 +124,7 @@ class SystemSshGoal(_DiskBootGoal):
 
 
 class LoginPromptGoal(_DiskBootGoal):
-    """The goal that the timeline shows that the system on the disk is up. This needs no login."""
+    """Boot goal: the boot timeline shows that the system on the disk is up. No SSH login is needed."""
 
     async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
         self._announce_expected_system(work)
@@ -134,7 +136,7 @@ class LoginPromptGoal(_DiskBootGoal):
 
 
 class NetworkBootGoal(BootGoal):
-    """A goal that needs each stage of a network boot, so that any error stops the boot."""
+    """Base class of the goals for a network boot. Every stage is needed, so any error fails the boot."""
 
     grace_after_halt = INSTALLER_HALT_GRACE
 
@@ -148,7 +150,7 @@ class NetworkBootGoal(BootGoal):
 
 
 class InstallerGoal(NetworkBootGoal):
-    """The goal that something is up that may be our installer. The steps after the wait check whether it is."""
+    """Boot goal: a system is up that may be our installer. Later steps check whether it really is."""
 
     def __init__(self, learner: AddressLearner) -> None:
         self._learner = learner
@@ -199,8 +201,8 @@ class InstallerGoal(NetworkBootGoal):
 async def poll_until_reached(
     work: NodeWork, is_reached: Callable[[], Awaitable[bool]], timeout: float, follow: Callable[[], None]
 ) -> None:
-    """`BootGoal.wait_until_reached` for a goal that is polled. `is_reached` may ask a person, so its time does not
-    count."""
+    """Poll `is_reached` until it returns True, and call `follow` between polls. Raise `TimeoutError` after `timeout`
+    seconds. Time spent in `is_reached` does not count, because it may ask the operator."""
     waited = 0.0
     while waited < timeout:
         work.check_identity()
@@ -214,7 +216,8 @@ async def poll_until_reached(
 
 
 def is_iso_still_trying(work: NodeWork, boot: BootTimeline) -> bool:
-    """Whether the ISO's script may yet reach the server. It tries the NICs in turn, and shows each failure."""
+    """Whether the iPXE script on the node's ISO may still reach the boot server. It tries the NICs in turn, and prints
+    an error for each that fails."""
     gave_up = any(finding.id == "iso-no-network" for finding in boot.findings)
     if gave_up or not boot.stages or work.site.inventory().boot_way(work.node) is not BootWay.CD:
         return False

@@ -1,4 +1,5 @@
-"""The one wait for a boot. It follows the boot's timeline until a goal is reached; `boot_goals.py` has the goals."""
+"""Waits for a boot, for all operations: follows the boot's timeline until a goal is reached. The goals are in
+`boot_goals.py`."""
 
 from __future__ import annotations
 
@@ -30,7 +31,8 @@ STALLED_ERROR: Final = "stalled"
 PRESS_POWER_BUTTON_TEXT: Final = "press its power button now"
 
 BOOT_WAIT_TIMEOUT: Final = 1710.0
-"""Seconds for a boot. Its step has 1800, as Ironic allows, and the wait must end first to say what it has seen."""
+"""Seconds to wait for a boot. The step's own timeout is 1800 s, as in Ironic. This wait must end earlier, so that it
+can report how far the boot got."""
 
 MAX_OFF_SECONDS_IN_BOOT: Final = 60.0
 """Seconds for which a booting machine may be off. Firmware cuts the power for some seconds to apply a setting."""
@@ -43,7 +45,8 @@ CONSOLE_TAIL_BYTES: Final = 1024
 CONSOLE_TAIL_LINES: Final = 3
 
 _STOP_JOB_RE: Final = re.compile(r"(?:A stop job is running|Job \S+/stop running|Waiting for process:).*")
-"""systemd's words for what it waits for (src/core/manager.c, src/shared/killall.c)."""
+"""Matches systemd's console messages about what a shutdown is waiting for (src/core/manager.c,
+src/shared/killall.c)."""
 
 _SHUTDOWN_END_RE: Final = re.compile(r"\breboot: ")
 _SEE_CONSOLE_ADVICE: Final = (
@@ -52,12 +55,13 @@ _SEE_CONSOLE_ADVICE: Final = (
 
 
 class BootGoal(ABC):
-    """What a boot is to reach. Each wait has a goal of its own.
+    """The state that a boot must reach, such as the installer or SSH. Each call of `wait_for_boot` needs its own
+    instance.
 
     Attributes:
         grace_after_halt: see `StallTimer`.
         obstacle: what holds the boot up outside the machine, for the step's progress; "" if nothing does.
-        old_boot_answers: the boot that should have ended has answered the last attempt to log in.
+        old_boot_answers: the last SSH attempt still reached the previous boot, which should have ended.
     """
 
     grace_after_halt = STALL_GRACE
@@ -74,15 +78,16 @@ class BootGoal(ABC):
 
     @abstractmethod
     def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
-        """Raise `NodeFailedError` if something else has come up."""
+        """Raise `NodeFailedError` if the node has booted something other than this goal, such as its disk instead of
+        the installer."""
 
     @abstractmethod
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:
-        """Whether the boot cannot reach the goal from where it stands."""
+        """Whether the boot has stopped at a point from which it cannot reach this goal."""
 
 
 async def wait_for_boot(work: NodeWork, goal: BootGoal, *boot_steps: str) -> None:
-    """Wait until a boot reaches its goal, and show where it is meanwhile.
+    """Wait until the node's boot reaches `goal`, and show the boot's progress meanwhile.
 
     Args:
         boot_steps: the steps that start a boot. The last one that ran counts.
@@ -105,7 +110,8 @@ async def wait_for_boot(work: NodeWork, goal: BootGoal, *boot_steps: str) -> Non
 
 
 def is_powered_by_hand(node: str, site: SiteAccess) -> bool:
-    """Whether a person switches the node on. Only the built-in servers are sure to see it boot."""
+    """Whether a person must press the node's power button, because it has no BMC or other power control. This needs the
+    built-in boot servers, since only they are sure to see it boot."""
     inventory = site.inventory()
     return (
         inventory.pxe.builtin and node in inventory.nodes and node not in inventory.bmcs and node not in inventory.power
@@ -135,7 +141,7 @@ def _stall_finding_of(boot: BootTimeline) -> Finding | None:
 
 
 class _BootWait:
-    """What one wait has seen of its machine."""
+    """The state of one `wait_for_boot` call: tracks the machine's power, console and stalls, and builds the errors."""
 
     def __init__(self, work: NodeWork, goal: BootGoal, boot_steps: tuple[str, ...]) -> None:
         self._work = work
@@ -154,7 +160,8 @@ class _BootWait:
         return boot_started_by(self._work, *self._boot_steps)
 
     async def follow_console(self) -> None:
-        """Keep the last lines that the console has shown since the boot was requested."""
+        """Poll the console until cancelled, and keep the last lines that it has printed since the boot was
+        requested."""
         work = self._work
         async for poll in PollLoop(CONSOLE_READ_INTERVAL):
             if poll.elapsed:
@@ -201,7 +208,7 @@ class _BootWait:
         )
 
     def _describe_wait_for_boot(self) -> str:
-        """Return what the machine does while its boot has not begun."""
+        """Return the progress text for the time before the new boot begins, such as "it is still shutting down"."""
         work = self._work
         stop_job = self._find_stop_job()
         if not stop_job and not self._goal.old_boot_answers:
@@ -214,7 +221,7 @@ class _BootWait:
         return text
 
     def _find_stop_job(self) -> str:
-        """Return what the console says that the shutdown waits for, or ""."""
+        """Return systemd's console message about what the shutdown is waiting for, or ""."""
         for line in reversed(self._console_tail):
             if _SHUTDOWN_END_RE.search(line):
                 break
@@ -226,13 +233,13 @@ class _BootWait:
         return tuple(f"console: {line}" for line in self._console_tail)
 
     def is_fault_of_ssh(self, error: CommandError) -> bool:
-        """Whether an error of SSH is the cause, and not only what follows from a boot that has not ended."""
+        """Whether `error` is a problem of SSH itself, and not just the result of a boot that has not finished."""
         boot = self._awaited_boot()
         is_early = time.monotonic() - self._started_at < BOOT_WAIT_TIMEOUT - 1.0
         return error.lasting or is_early or (boot is not None and boot.outcome == "healthy")
 
     def timeout_error(self, ssh_error: CommandError | None) -> NodeFailedError:
-        """Return the failure of a boot whose time is up."""
+        """Return the error for a boot that has timed out, which says how far the boot got."""
         node = self._work.node
         boot = self._awaited_boot()
         limit = units.duration(BOOT_WAIT_TIMEOUT)
@@ -257,7 +264,7 @@ def _last_stage_text(boot: BootTimeline) -> str:
 
 
 def _describe_progress(boot: BootTimeline) -> str:
-    """Return the stage of a running boot, and what seems to hold it up."""
+    """Return the current stage of a running boot, with its usual duration or the likely cause of a delay."""
     finding = boot.error or _stall_finding_of(boot)
     if finding is not None:
         return f"{_last_stage_text(boot)}: {finding.cause}"

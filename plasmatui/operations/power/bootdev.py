@@ -38,7 +38,8 @@ PERSISTENT_OVERRIDE_NOTE = (
 )
 
 READ_OVERRIDE_STEP = "read-override"
-"""The id of the step "read-boot" in an operation that also reboots, where the reading of the boot id has that name."""
+"""Step id that replaces "read-boot" (read the boot override) in operations that also reboot, where "read-boot" reads
+the boot id."""
 
 
 def plan_steps(order: BootDeviceOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
@@ -89,8 +90,8 @@ async def set_boot_device(work: NodeWork, order: BootDeviceOrder) -> None:
 async def set_and_verify_override(
     work: NodeWork, wanted: BootDevice, on_reading: Callable[..., None], *, restarts: bool = False
 ) -> str:
-    """Run the steps of `boot_override_steps`. If neither the operation nor the inventory sets a firmware mode, the
-    BMC's mode is kept.
+    """Set the boot override and read it back, which runs `boot_override_steps`. If neither the operation nor the
+    inventory sets a firmware mode, the BMC's mode is kept.
 
     Some BMCs (sushy-emulator) have no one-time override. Their permanent one is accepted, and the returned note says
     so.

@@ -1,4 +1,5 @@
-"""`boot --netboot`: check a chosen image for the plan, and see afterwards that the machine runs it."""
+"""Supports `boot --netboot IMAGE`: checks in the plan that each node can boot the image, and verifies afterwards that
+the machine runs it."""
 
 from __future__ import annotations
 
@@ -35,8 +36,8 @@ def check_image_step(node: str) -> Step:
 async def pin_image_and_check_plans(
     order: BootOrder, plans: Sequence[NodePlan], inventory: Inventory
 ) -> tuple[BootOrder, tuple[NodePlan, ...]]:
-    """Return the order with the image's version, so that a later deployment does not change what was confirmed. Nodes
-    that cannot boot the image are skipped."""
+    """Return the order with its image pinned to the current version, so that a later deployment does not change what
+    was confirmed. Also return the plans, with nodes skipped that cannot boot the image."""
     try:
         image = await _find_image(inventory, order.netboot)
     except StoreError as error:
@@ -59,7 +60,8 @@ async def pin_image_and_check_plans(
 
 
 async def expected_init_path(work: NodeWork, name: str) -> str:
-    """Return the image's `init=`. Raises NodeFailedError if the image has been removed since the plan."""
+    """Return the `init=` path on the kernel command line of the image `name`. Raises `NodeFailedError` if the image has
+    been removed since the plan."""
     try:
         return (await _find_image(work.site.inventory(), name)).netboot.init
     except StoreError as error:
@@ -67,7 +69,8 @@ async def expected_init_path(work: NodeWork, name: str) -> str:
 
 
 async def check_running_image(work: NodeWork, name: str, init: str) -> None:
-    """Fail if the machine runs another image. A boot service of an earlier version does not know of the choice."""
+    """Raise `NodeFailedError` unless the machine's kernel command line has the image's `init` path. An older boot
+    service ignores the choice of image."""
     done = await run_with_retries(
         running_installer_host(work), ("cat", "/proc/cmdline"), timeout=work.timeout_of("check-image") * 0.9, check=True
     )

@@ -1,4 +1,5 @@
-"""Names this host's firewall when a boot stops after the built-in DHCP server's offer."""
+"""Detects that this host's firewall probably blocks a network boot: the built-in DHCP server made an offer, and no
+request followed."""
 
 from __future__ import annotations
 
@@ -15,18 +16,23 @@ from plasmatui.watch.offers import BootOffer
 NOTHING_AFTER_OFFER_FINDING: Final = "nothing-after-offer"
 
 FINDING_DELAY: Final = 45.0
-"""Seconds without a request until the finding. Firmware waits up to 32 s for further offers (PXE 2.1)."""
+"""Seconds without a request after a DHCP offer until the finding is raised. Firmware waits up to 32 s for further
+offers (PXE 2.1)."""
 OWN_NIC_TIMEOUT: Final = 120.0
-"""Seconds until the operation fails, if the NIC is the node's."""
+"""Seconds without a request after a DHCP offer until the operation fails, if the offer went to a known NIC of the
+node."""
 UNKNOWN_NIC_TIMEOUT: Final = 900.0
-"""Seconds until the operation fails, if the NIC may be another machine's while the node still tests its memory."""
+"""Seconds without a request after a DHCP offer until the operation fails, if the offer went to an unknown NIC. That NIC
+may belong to another machine, while the node is still testing its memory."""
 
 _PROBE_MAC_PREFIX: Final = "02:"
-"""How the made-up MACs of our own probes for DHCP servers begin. No request ever follows those."""
+"""Prefix of the made-up MACs with which plasmatui probes for DHCP servers. No request ever follows an offer to
+these."""
 
 
 class FirewallMonitor:
-    """Follows the DHCP offers during one boot. `since` is the Unix time of its power command."""
+    """Watches one boot for DHCP offers that no request follows, which points to this host's firewall. `since` is the
+    Unix time of the power command."""
 
     def __init__(self, work: NodeWork, since: float) -> None:
         self._work = work
@@ -36,7 +42,8 @@ class FirewallMonitor:
         self._is_finding_raised = False
 
     def poll(self) -> bool:
-        """Raise or clear the finding, and return whether it stands. Raises NodeFailedError when it has stood long."""
+        """Raise or clear the firewall finding, and return whether it is active. Raises `NodeFailedError` once the
+        request is overdue."""
         before, self._unfollowed_offer = self._unfollowed_offer, self._find_offer()
         if self._unfollowed_offer is None:
             self.clear_finding()
@@ -68,8 +75,8 @@ class FirewallMonitor:
         return True
 
     def refine_error(self, error: NodeFailedError) -> NodeFailedError:
-        """Return the better reason for a boot that stopped. Firmware that cannot reach the proxy's second port says
-        that DHCP got no answer."""
+        """Return the firewall error in place of `error` if the boot stalled after an unfollowed DHCP offer, else
+        `error`. Firmware that cannot reach the DHCP proxy's port 4011 only reports that DHCP got no answer."""
         return (
             self._firewall_error(self._unfollowed_offer)
             if self._unfollowed_offer and error.id in ("no-dhcp-answer", "stalled")

@@ -1,4 +1,4 @@
-"""The chassis' identify light."""
+"""Switches the identify light of a chassis on or off."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ def plan_steps(order: IdentifyOrder, node: str, site: SiteAccess) -> tuple[Step,
 
 @implements(IdentifyOrder, plan_steps, is_resumable=False)
 async def identify(work: NodeWork, order: IdentifyOrder) -> None:
-    """Switch the light on. The BMC switches it off after the given number of seconds."""
+    """Switch the identify light on or off. If `order.seconds` is positive, the BMC switches it off again after that
+    time."""
     await work.run_change_step("identify", lambda: work.controller().identify(order.seconds))
     work.update_record(after="off" if order.seconds == 0 else "on")
     work.record_event(IdentifySeen(order.seconds != 0))

@@ -1,4 +1,5 @@
-"""Ask the boot service for a node's ISO as its BMC will, before anything is switched.
+"""Checks that the boot service can deliver a node's ISO, by requesting it as the BMC will, before the power is
+switched.
 
 Only the service knows whether it can make the ISO: it may have other programs and variables than the engine.
 """
@@ -21,15 +22,16 @@ from plasmatui.pxe.iso.script import iso_script
 from plasmatui.text import clean_line
 
 ISO_REQUEST_TIMEOUT: Final = 120.0
-"""Seconds for the answer. The service makes one ISO at a time, about ten in a second."""
+"""Seconds to wait for the boot service's answer to an ISO request. It builds one ISO at a time, about ten per
+second."""
 
 CONNECT_RETRIES: Final = 3
-"""Retries of the connection. They take 1.5 s together, in which the service begins to listen for a BMC that was just
-added to the inventory."""
+"""Number of retries for connecting to the boot service. They take 1.5 s in all, enough for the service to start
+listening for a BMC that was just added to the inventory."""
 
 
 async def prepare_iso(inventory: Inventory, node: str) -> str:
-    """Have the node's ISO made, and return the URL for its BMC.
+    """Make the boot service build the node's ISO, and return the URL from which the BMC loads it.
 
     Raises:
         NodeFailedError: "refused".
@@ -43,7 +45,8 @@ async def prepare_iso(inventory: Inventory, node: str) -> str:
 
 
 async def skip_nodes_without_iso(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[NodePlan, ...]:
-    """Skip the nodes with `boot: cd` that cannot get their ISO. The service is asked once for nodes that are alike."""
+    """Skip the nodes with `boot: cd` that cannot get their ISO. The boot service is asked only once for nodes with the
+    same server address, firmware mode and architecture."""
     nodes = [plan.node for plan in plans if not plan.skipped and inventory.boot_way(plan.node) is BootWay.CD]
     errors: dict[str, IsoError | None] = {}
     for node in nodes:
@@ -89,7 +92,8 @@ async def _find_iso_errors(inventory: Inventory, nodes: Sequence[str]) -> dict[s
 
 
 async def _request_first_byte(url: str) -> None:
-    """Request the first byte, since the answer to HEAD would not say what is wrong. Raises IsoError."""
+    """Request the first byte of `url`, and raise `IsoError` if that fails. A HEAD request would not return the error's
+    text."""
     import httpx  # it takes a fifth of a second
 
     transport = httpx.AsyncHTTPTransport(verify=False, retries=CONNECT_RETRIES)  # there is no TLS

@@ -36,25 +36,27 @@ def skip_answer_file_nodes(plans: Iterable[NodePlan], site: SiteAccess, why: str
 
 
 def boot_offers_of(inventory: Inventory) -> Offers | None:
-    """Return where the boot service looks for installations with answers, or None if none has run here."""
+    """Return the store of installer offers that this host's boot service reads, or None if no boot service has run
+    here."""
     return next((Offers(path) for path in writable_state_files(inventory)), None)
 
 
 def read_arrivals(inventory: Inventory) -> tuple[Arrival, ...]:
-    """Return the machines that asked the boot service while operations waited."""
+    """Return the network boot requests that the boot service has recorded while operations were waiting for
+    machines."""
     return tuple(each for path in writable_state_files(inventory) for each in Arrivals(path).all())
 
 
 async def offer_installer(work: NodeWork, seconds: float) -> None:
-    """Offer the node its netboot image for so long, whatever its state. The runner withdraws the offer when the node's
-    part ends, at the latest."""
+    """Tell the boot service to serve the node its netboot image for the next `seconds`, whatever the node's state. The
+    runner withdraws the offer when the node's part ends, at the latest."""
     await _change_offer(
         work, lambda _: Offer(work.operation_mark, time.time() + seconds, learns=True, image=work.netboot_image)
     )
 
 
 async def end_offer(work: NodeWork) -> None:
-    """Withdraw the offer, since the installer runs."""
+    """Withdraw the boot service's installer offer for the node. Call this once the installer is running."""
     await _change_offer(work, lambda _: None)
 
 
@@ -74,8 +76,8 @@ async def _change_offer(work: NodeWork, change: Callable[[Offer | None], Offer |
 
 
 async def send_to_disk(work: NodeWork) -> None:
-    """Send an installed node to its disk: firmware that tries the network first must not install it again. Does
-    nothing if no boot service ever served this inventory here. Never fails."""
+    """Tell the boot service that the node is installed, so that its next network boot continues to its disk instead of
+    the installer. Does nothing if no boot service ever served this inventory here. Never fails."""
     inventory = work.site.inventory()
     macs = inventory.nodes[work.node].macs
     for path in writable_state_files(inventory):

@@ -1,5 +1,5 @@
-"""Finds out for a plan whether a network boot can reach the installer. A certain obstacle skips the node, and one that
-is only likely becomes a note."""
+"""Checks while planning whether each node's network boot can reach the installer. A definite obstacle skips the node,
+and a likely one becomes a note."""
 
 from __future__ import annotations
 
@@ -30,7 +30,8 @@ HTTP_TIMEOUT: Final = 3.0
 MAX_SCRIPT_BYTES: Final = 8 << 20
 
 _NIXOS_NETBOOT_RE: Final = re.compile(r"^[^#\n]*(?:\binit=/nix/store/|/netboot\.ipxe\b)", re.MULTILINE)
-"""How a script starts a netboot image of NixOS: by its init, or by the script that comes with it."""
+"""Matches an iPXE script that starts a NixOS netboot image, either by its `init=` path or by chaining its
+`netboot.ipxe`."""
 
 
 class _BootServiceHealth(msgspec.Struct):
@@ -48,8 +49,8 @@ async def check_netboot_plans(
     boots: bool,
     progress: Callable[[str], None] | None = None,
 ) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
-    """Return the checked plans of an operation that `boots` an installer or only runs one, and the notes that concern
-    them all."""
+    """Check whether each node can get its installer. Return the updated plans, and the notes that apply to all nodes.
+    `boots` is False if the operation uses an installer that is already running."""
     if getattr(order, "disk", False) or getattr(order, "image", "") or all(plan.skipped for plan in plans):
         return tuple(plans), ()
     chosen = bool(getattr(order, "netboot", ""))  # such an image was checked when it was looked up
@@ -76,7 +77,8 @@ async def check_netboot_plans(
 
 
 async def starts_nixos_installer(inventory: Inventory) -> bool:
-    """Whether a network boot is seen to start NixOS's installer. Another tool's boot server may wipe unasked."""
+    """Whether the boot server is known to start the NixOS installer. Another tool's boot server might wipe the node
+    without asking."""
     if inventory.pxe.builtin:
         return True
     script = await _fetch_boot_script(inventory)
@@ -141,7 +143,8 @@ def _check_with_builtin_servers(
 def _find_nodes_without_address(
     nodes: list[str], inventory: Inventory, status: Status
 ) -> tuple[dict[str, str], tuple[str, ...]]:
-    """Return the nodes for which the pool certainly has no address, and why. A note says if more may get none."""
+    """Return the nodes for which the DHCP pool certainly has no address, each with the reason. Also return a note if
+    further nodes might get none."""
     if not nodes:
         return {}, ()
     try:
@@ -165,7 +168,8 @@ def _find_nodes_without_address(
 
 
 def _check_with_site_servers(plan: NodePlan, inventory: Inventory, pending: frozenset[str] | None) -> NodePlan:
-    """Check one node. `pending`: the nodes that the served script installs, if it is a rendered file."""
+    """Check one node's plan against the site's own DHCP and boot servers. `pending` has the nodes that a static boot
+    script sends to the installer, or is None if the script is not static."""
     node = inventory.nodes.get(plan.node)
     if plan.skipped or node is None:
         return plan
@@ -206,7 +210,8 @@ def _uncontrolled_service_note(inventory: Inventory) -> str:
 
 
 async def _fetch_boot_script(inventory: Inventory) -> str:
-    """Return the script that rendered DHCP servers name. "" if this host cannot get it; the machines still may."""
+    """Download the iPXE script that the rendered DHCP configuration points to. Return "" if this host cannot get it,
+    although the nodes still might."""
     try:
         url = make_site(inventory).script_url
     except SiteError:
@@ -215,13 +220,13 @@ async def _fetch_boot_script(inventory: Inventory) -> str:
 
 
 async def _version_mismatch_fault(inventory: Inventory) -> Fault | None:
-    """Ask the boot service for its version, if operations reach one on this host."""
+    """Return a fault if the boot service on this host runs a different version of plasmatui, else None."""
     service = await _read_boot_service_health(inventory) if boot_offers_of(inventory) is not None else None
     return other_version(service.version) if service is not None and service.version != __version__ else None
 
 
 async def _read_boot_service_health(inventory: Inventory) -> _BootServiceHealth | None:
-    """Return the answer of `plasmatui serve`, if that is the boot server and serves an inventory."""
+    """Return the boot server's answer to `/health`, or None unless it is `plasmatui serve` serving an inventory."""
     pxe = inventory.pxe
     if not (pxe.boot_service or pxe.server):
         return None

@@ -1,4 +1,5 @@
-"""Waits for a node that panics in its boot and restarts, as a generated system does with `panic=30`.
+"""Waits for the next boot of a node that is in a loop of kernel panics and restarts, as a generated system is with
+`panic=30`.
 
 Between two panics, its firmware's output looks like a file system check, and its next boot like one that may succeed.
 """

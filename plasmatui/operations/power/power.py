@@ -30,11 +30,11 @@ SOFT_OFF_TIMEOUT = 120.0
 CYCLE_OFF_TIMEOUT = 30.0
 
 FAST_POLL_SECONDS = 5.0
-"""Seconds of fast polling for "off" after a power cycle: IPMI requires only one second of it (IPMI 2.0, section
-28.3)."""
+"""Seconds for which the BMC is polled quickly after a power cycle command, to catch the "off" state. IPMI requires that
+state to last only one second (IPMI 2.0, section 28.3)."""
 
 FAST_POLL_INTERVAL = 0.1
-"""Seconds between two polls."""
+"""Seconds between two power readings during fast polling."""
 
 _WAIT_SHARE_OF_TIMEOUT = 0.95
 """Share of the step's timeout that the wait may use. It must end before the timeout, so that it can report what it
@@ -97,7 +97,8 @@ def wait_power_on_step(command: str, text: str = "Wait until the BMC reports on"
 
 
 async def wait_for_power_on(work: NodeWork, has_booted: Callable[[], bool] = bool) -> bool:
-    """Whether the machine is seen to be on in time. If its BMC does not respond, `has_booted` may show that instead."""
+    """Wait until the BMC reports power on, and return whether it did before the step's timeout. If the BMC does not
+    respond, a true result of `has_booted` counts as on."""
     timeout = work.timeout_of("wait-on") * _WAIT_SHARE_OF_TIMEOUT
 
     async def ask() -> bool | None:
@@ -171,7 +172,7 @@ async def change_power(work: NodeWork, order: PowerOrder) -> None:
 
 
 async def cycle_or_power_on(work: NodeWork, before: Power) -> None:
-    """Boot a node whose power was `before`: cycle it if it was on, switch it on if it was off.
+    """Start a boot: power-cycle the node if its power state `before` was on, else power it on.
 
     If the node went off in the meantime, the BMC refuses the cycle and does nothing (IPMI 2.0, section 28.3: D5h). It
     is then switched on instead.
@@ -195,8 +196,8 @@ async def cycle_or_power_on(work: NodeWork, before: Power) -> None:
 
 
 async def restart_from_device(work: NodeWork, before: Power, boot: BootDevice) -> None:
-    """Set the boot override and `cycle_or_power_on`. A machine in its self-test is switched off first: its BMC may take
-    no override then, and a machine that finds nothing to boot never leaves it."""
+    """Set the boot override to `boot`, and power-cycle or power on the node. If the BMC refuses the override during the
+    self-test (POST), set it while the machine is off: a machine that finds nothing to boot never leaves POST."""
     set_it = partial(virtual_cd.set_boot_device, work, boot)
     try:
         await set_it()

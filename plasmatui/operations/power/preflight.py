@@ -1,4 +1,5 @@
-"""The last checks of a plan that needs an installer. See `OperationKind.preflight`."""
+"""Final checks of the plans of operations that need an installer: boot servers, images and Secure Boot. See
+`OperationKind.preflight`."""
 
 from __future__ import annotations
 

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 BMC_RETURN_TIMEOUT = 600.0
 """Seconds until a BMC answers again: some take five minutes."""
 FIRST_POLL_DELAY = 5.0
-"""Seconds during which the BMC may still answer, because it has not gone down yet. Later polls are as far apart."""
+"""Seconds to wait after the restart command before polling the BMC, which may not have gone down yet. This is also the
+interval between later polls."""
 
 
 def plan_steps(order: RestartBmcOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
@@ -50,7 +51,8 @@ async def restart_bmc(work: NodeWork, order: RestartBmcOrder) -> None:
 
 
 async def _wait_for_bmc(work: NodeWork) -> Power:
-    """Return the power state that the restarted BMC reports. Only the step's timeout ends the wait."""
+    """Poll the restarted BMC until it answers, and return the power state that it reports. The step's timeout is the
+    only time limit."""
     await asyncio.sleep(FIRST_POLL_DELAY)
     async for _ in PollLoop(FIRST_POLL_DELAY):
         with contextlib.suppress(BmcError):

@@ -1,4 +1,5 @@
-"""Warn in a plan of machines whose Secure Boot would refuse the installer. Only Redfish reports it."""
+"""Adds a warning to the plan for machines whose Secure Boot would refuse the installer. Only Redfish reports Secure
+Boot."""
 
 from __future__ import annotations
 
@@ -19,11 +20,12 @@ from plasmatui.pxe.images.signing import certificate_fingerprint
 from plasmatui.pxe.images.store import Store, StoreError
 
 BIOS_READ_TIMEOUT: Final = 8.0
-"""Seconds that a plan waits for the BIOS settings, which take about six requests. A slower BMC gets no warning."""
+"""Seconds that a plan waits for the BIOS settings, which take about six requests. If the BMC is slower, the plan has no
+Secure Boot warning."""
 
 
 async def with_secure_boot_warnings(order: Order, plans: Sequence[NodePlan], site: SiteAccess) -> tuple[NodePlan, ...]:
-    """Return the plans of an operation that boots an installer, with a warning where it would be refused."""
+    """Return the plans, with a warning for each node on which Secure Boot would refuse the installer."""
     if getattr(order, "disk", False):
         return tuple(plans)
     inventory = site.inventory()

@@ -22,7 +22,7 @@ from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 from plasmatui.trace import private
 
 PLAN_READ_TIMEOUT = 20.0
-"""Seconds that the plan waits for the present values."""
+"""Seconds that planning waits for a node's current BIOS settings."""
 
 
 def _wanted_settings(order: SetBiosOrder, node: str, site: SiteAccess) -> dict[str, str]:
@@ -66,7 +66,8 @@ def _why_not_settable(bios: Bios, wanted: dict[str, str]) -> str:
 
 
 def _settings_to_send(bios: Bios, wanted: dict[str, str]) -> dict[str, str]:
-    """Return what has to be sent. That includes values that are pending already: an iDRAC may have no job for them."""
+    """Return the `wanted` settings that differ from the current or the pending ones. A value that is already pending is
+    sent again, because an iDRAC may have no job for it."""
     undone = bios.differing(wanted)
     return {
         name: value for name, value in wanted.items() if name in undone or not same_value(bios.settings[name], value)

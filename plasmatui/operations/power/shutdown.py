@@ -24,7 +24,8 @@ ANSWER_OFF = "off"
 
 
 def switch_off_steps(node: str, site: SiteAccess, *, soft: bool) -> tuple[Step, ...]:
-    """Return the steps: switch off, and verify. `soft`: ask the operating system to shut down first."""
+    """Return the steps that power the machine off and verify that. With `soft`, the operating system is asked to shut
+    down first."""
     first = f"{_describe_bmc_call(node, site, PowerAction.SOFT)}, then " if soft else ""
     return (
         Step(
@@ -52,10 +53,10 @@ def _describe_bmc_call(node: str, site: SiteAccess, what: PowerAction | str) -> 
 
 
 async def switch_off(work: NodeWork, *, soft: bool) -> None:
-    """Run the steps of `switch_off_steps`.
+    """Power the machine off, and verify that through its BMC or by asking the operator. This runs `switch_off_steps`.
 
     Raises:
-        NodeLeftError: a person says that the machine is not off.
+        NodeCancelledError: a person says that the machine is not off.
     """
     unsent: list[str] = []
     await work.run_change_step(

@@ -1,4 +1,5 @@
-"""Decides when a boot that has stopped has failed: not on one line, but when nothing more happens."""
+"""Decides when a stalled boot counts as failed: not at its first error message, but after a grace period without
+progress."""
 
 from __future__ import annotations
 
@@ -8,18 +9,19 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Stage
 
 STALL_GRACE = 15.0
-"""Seconds that a boot with an error must stand still before the operation fails. iPXE scripts retry after 10 s."""
+"""Seconds that a boot with an error may make no progress before the operation fails. iPXE scripts retry after 10 s."""
 
 DHCP_STALL_GRACE = 35.0
-"""Seconds that a boot must stand still as long as no boot script has run: firmware retries DHCP after up to 32 s (PXE
+"""Seconds that a boot may make no progress before its boot script has run. Firmware retries DHCP after up to 32 s (PXE
 2.1), and then tries its next NIC."""
 
 INSTALLER_HALT_GRACE = 3.0
-"""Seconds that a boot must stand still after an installer's panic. Nothing retries there, but another log may still
-show the cause. An installed system gets `STALL_GRACE`, since it may reset by itself and start another generation."""
+"""Seconds to wait after an installer's kernel panic before the boot fails. Nothing retries there, but another log may
+still show the cause. An installed system gets `STALL_GRACE`, since it may reset by itself and start another
+generation."""
 
 BOOT_LOOP_TIMEOUT = 180.0
-"""Seconds after which a boot that keeps moving without getting past its error counts as a loop."""
+"""Seconds after which a boot that shows activity but never gets past its error counts as a boot loop."""
 
 _STAGES_THAT_RETRY = frozenset(
     (Stage.OVERRIDE_SET, Stage.POWERING_ON, Stage.FIRMWARE, Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE)
@@ -27,8 +29,8 @@ _STAGES_THAT_RETRY = frozenset(
 
 
 class StallTimer:
-    """Follows a boot from the moment at which it stopped. `grace_after_halt` is the seconds that it gets after a panic
-    or emergency."""
+    """Counts down the time that a stalled boot has left to make progress. `grace_after_halt` is that time in seconds
+    after a kernel panic or emergency mode."""
 
     def __init__(self, grace_after_halt: float = INSTALLER_HALT_GRACE) -> None:
         self._grace_after_halt = grace_after_halt

@@ -14,11 +14,13 @@ CLOCK_SKEW_TOLERANCE: Final = 2.0
 _COMMAND_STAGES: Final = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
 
 _STAGES_ON_OUR_CLOCK: Final = (Stage.POWERING_ON, Stage.FIRMWARE)
-"""Stages seen by the BMC and the serial console. Their times come from our clock, those in server logs do not."""
+"""Boot stages that are seen through the BMC or the serial console, and so are timed by this host's clock. Stages from
+server logs are timed by another clock."""
 
 
 def remember_current_boot(work: NodeWork) -> None:
-    """Remember the boot that the next power command or reboot ends. Call this right before each."""
+    """Store the number of the node's current boot in `work.previous_boot`, so that the next boot can be told from it.
+    Call this right before each power command or reboot."""
     work.history.note_clock()
     former = work.site.boots.current_boot(work.node)
     work.previous_boot = former.number if former is not None else 0
@@ -27,7 +29,7 @@ def remember_current_boot(work: NodeWork) -> None:
 
 
 def boot_started_by(work: NodeWork, *boot_steps: str) -> BootTimeline | None:
-    """Return the boot started by the last of the steps in `boot_steps`, each of which starts one. None if it has not
+    """Return the timeline of the boot that the most recent of `boot_steps` has started, or None if that boot has not
     begun yet.
 
     The boot override is no evidence: it belongs to the boot that it is set for, but may have been set long before.
@@ -47,8 +49,8 @@ def boot_started_by(work: NodeWork, *boot_steps: str) -> BootTimeline | None:
 
 
 def _machine_start_time(boot: BootTimeline) -> tuple[float | None, bool]:
-    """Return when the machine itself started to boot, in Unix seconds, and whether our clock says so. None if only the
-    override is known, or the reboot that we requested of a machine that was found running."""
+    """Return when the machine began this boot, in Unix seconds, and whether that time is from this host's clock. The
+    time is None if the timeline has only our own boot override or reboot request."""
     own = [span for span in boot.stages if span.stage not in (Stage.OVERRIDE_SET, Stage.REBOOT)]
     if boot.stages and not own:
         return None, False

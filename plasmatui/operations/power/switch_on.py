@@ -1,4 +1,4 @@
-"""Switches a node on that is off when it should return to service, and waits for its system."""
+"""For `undrain`: powers on a node that is off, and waits until its system answers on SSH."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ UndrainStepPlanner = Callable[[UndrainOrder, str, SiteAccess], tuple[Step, ...]]
 
 
 def with_power_on_first(then: UndrainStepPlanner) -> UndrainStepPlanner:
-    """Wrap a planner of steps, so that it begins with those that switch a node on if the plan found it off."""
+    """Wrap the step planner `then`, so that a node which the plan found off first gets the steps that power it on."""
 
     def plan_steps(order: UndrainOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
         if node not in order.off:
@@ -54,7 +54,8 @@ async def complete_plans(
 
 
 async def power_on_if_off(work: NodeWork, order: UndrainOrder) -> None:
-    """Run the steps that `with_power_on_first` adds."""
+    """If the plan found the node off, power it on and wait for SSH. These are the steps that `with_power_on_first`
+    adds."""
     if work.node not in order.off:
         return
 

@@ -23,12 +23,13 @@ _KERNEL_RUNNING_STAGES: Final = frozenset((Stage.KERNEL_START, Stage.INITRD_STAR
 
 
 def record_iso_insertion(work: NodeWork, url: str) -> None:
-    """Note that the node's BMC is about to get an ISO."""
+    """Record in the journal that the ISO at `url` is about to be inserted, so that it is ejected even after an engine
+    restart."""
     work.site.memory.put(VIRTUAL_CD_KEY_PREFIX + work.node, msgspec.json.encode(InsertedIso(url, work.operation_mark)))
 
 
 async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
-    """Set an override. Where the BMC cannot insert the node's own ISO, a person can attach it."""
+    """Set the boot override. If the BMC cannot insert the node's own ISO, tell the user how to attach it by hand."""
     try:
         await work.controller().set_boot_device(boot)
     except BmcError as error:
@@ -44,7 +45,7 @@ async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
 
 
 async def eject_if_kernel_runs(work: NodeWork) -> None:
-    """Eject the ISO if the boot that the operation began has got that far."""
+    """Eject the ISO if the boot that this operation started has reached the kernel."""
     boot = boot_started_by(work, "power-up") if find_inserted_iso(work.site, work.node, work.operation_mark) else None
     if boot is not None and any(span.stage in _KERNEL_RUNNING_STAGES for span in boot.stages):
         await eject(work)

@@ -9,7 +9,8 @@ from typing import Final
 LIST_KERNELS_ARGV: Final = ("sh", "-c", "uname -r; grep ^btime /proc/stat; stat -L -c '%Y %Z %n' /proc/1 /boot/*; true")
 
 _RELEASE_RE: Final = re.compile(r"(\d+\.\d[^-]*(?:-(?:rpi)?\d[^-]*(?=-))?)-?(.*)")
-"""Version and flavour: `6.1.0-37` and `cloud-amd64`, `6.12.62+rpt` and `rpi-2712`, `6.1.0-37` and `686`."""
+"""Splits a kernel release into version and flavour: `6.1.0-37` and `cloud-amd64`, `6.12.62+rpt` and `rpi-2712`,
+`6.1.0-37` and `686`."""
 
 
 @dataclass(frozen=True)
@@ -17,7 +18,7 @@ class PendingKernel:
     """An installed kernel that is newer than the running one, and has its flavour.
 
     Attributes:
-        was_installed_after_boot: otherwise the node has passed it over once, as when its owner has pinned the old one.
+        was_installed_after_boot: if False, the node has already booted without using it, as when the old one is pinned.
     """
 
     release: str
@@ -28,7 +29,7 @@ class PendingKernel:
 
 @dataclass(frozen=True)
 class _FileTimes:
-    """When a file was built, which its package preserves, and when it was installed, which its inode says."""
+    """When a file was built (its mtime, which the package preserves) and when it was installed (its ctime)."""
 
     built_at: int
     installed_at: int
@@ -54,8 +55,8 @@ def find_pending_kernel(printed: str) -> PendingKernel | None:
 
 
 def _parse_boot_time(printed: str) -> int | None:
-    """Return the later of two boot times. The kernel's time is too early in a container, and that of PID 1 on a board
-    without a clock."""
+    """Return the boot time in Unix seconds: the later of the kernel's `btime` and the start of PID 1. `btime` is too
+    early in a container, and the start of PID 1 is too early on a board without a clock."""
     found = re.findall(r"(?m)^btime (\d{1,12})$", printed) + re.findall(r"(?m)^(\d{1,12}) \d+ /proc/1$", printed)
     return max(map(int, found), default=None)
 

@@ -41,7 +41,8 @@ REBOOT_NEED_ARGVS: Final = (
 
 
 class RebootNeed(msgspec.Struct, frozen=True):
-    """A node's answer, and its reason in words. `has_newer_kernel`: one is installed that it does not run."""
+    """Whether a node needs a reboot, and why. `has_newer_kernel` means that a newer kernel than the running one is
+    installed."""
 
     answer: Reboot
     reason: str
@@ -69,7 +70,8 @@ async def read_reboot_need(node: str, site: SiteAccess, *, after_command: bool =
 
 
 def parse_reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> RebootNeed:
-    """Return the answer from the results of `REBOOT_NEED_ARGVS`. Any yes decides, and any doubt outweighs a no."""
+    """Decide from the results of `REBOOT_NEED_ARGVS` whether the node needs a reboot. Any "yes" wins, and "unknown"
+    wins over "no"."""
     sentinel, debian, boot, needs_restarting, dnf, zypper = results
     if sentinel.status == 0:
         return RebootNeed(Reboot.YES, f"{REBOOT_REQUIRED_FILE} exists")
@@ -94,8 +96,8 @@ def parse_reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> Reboo
 
 
 def _need_from_kernel(kernel: kernels.PendingKernel) -> RebootNeed:
-    """Return the answer for a node with a newer kernel. On a minimal Debian, a kernel's package writes no
-    `REBOOT_REQUIRED_FILE`."""
+    """Return whether a node with a newer kernel installed needs a reboot. On a minimal Debian, the kernel package
+    writes no `REBOOT_REQUIRED_FILE`."""
     if not kernel.has_initrd:
         answer, reason = Reboot.UNKNOWN, f"Linux {kernel.release} is installed, but /boot has no initrd for it"
     elif kernel.was_installed_after_boot:
@@ -109,8 +111,9 @@ def _need_from_kernel(kernel: kernels.PendingKernel) -> RebootNeed:
 
 
 def _parse_needs_restarting(program: str, ran: Completed) -> RebootNeed:
-    """Return the answer of `needs-restarting`. Status 1 means yes (dnf-needs-restarting(8)). But those of dnf and
-    zypper also end with 1 after an error, so their verdict must be in the output, too."""
+    """Return whether a reboot is needed according to `needs-restarting`. Exit status 1 means yes
+    (dnf-needs-restarting(8)). But the dnf and zypper variants also exit with 1 on an error, so the output must say so,
+    too."""
     if ran.status == 0:
         return RebootNeed(Reboot.NO, f"{program} says so")
     if ran.status == 1 and re.search(rb"Reboot is (required|suggested)", ran.out):

@@ -216,8 +216,8 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
 
 
 async def _warn_if_still_needed(work: NodeWork) -> None:
-    """Warn if the node still needs a reboot. Otherwise each run would reboot it again, without a word. The node is
-    healthy, so it does not fail."""
+    """Record a warning if the node still needs a reboot after rebooting. Otherwise every run would silently reboot it
+    again. The node is healthy, so this is not a failure."""
     try:
         need = await read_reboot_need(work.node, work.site, after_command=True)
     except CommandError as error:
@@ -232,7 +232,8 @@ def _earlier_untried_nodes(work: NodeWork, order: RebootOrder) -> set[str]:
 
 
 async def _check_need_or_finish(work: NodeWork, step: str) -> bool:
-    """Ask a node that nothing has touched yet. Unless it needs a reboot, its part ends."""
+    """Ask the node, before it is changed, whether it needs a reboot, and return that. If not, record it as not
+    rebooted. Raises `NodeFailedError` if the node cannot tell."""
     need = await _run_need_check_step(work, step)
     if need.answer is not Reboot.YES:
         work.update_record(wave=0)
@@ -264,8 +265,8 @@ def _end_without_reboot(work: NodeWork, need: RebootNeed) -> None:
 async def _run_maintenance_steps(
     work: NodeWork, order: RebootOrder, before: HealthBaseline, soak: int
 ) -> RebootNeed | None:
-    """Run the steps between the drain and the return to service. Return the node's answer after the command, if it
-    was asked."""
+    """Run the steps between the drain and the return to service: command, reboot and health gate. With both `--run` and
+    `--if-needed`, return whether the node needed a reboot after the command, else None."""
     need = None
     try:
         if order.run:
@@ -309,7 +310,8 @@ async def _read_next_system(work: NodeWork) -> str:
 
 
 async def _check_booted_system(work: NodeWork, *, has_rebooted: bool) -> SystemInBoot:
-    """Check that NixOS booted what its profile names. On other systems the new boot id is all that can be known."""
+    """Check that a NixOS node booted the system that its system profile points to, and return that system and the boot
+    id. On other distributions, only the new boot id is known."""
     facts = await read_system_facts(work.node, work.site)
     is_known = has_rebooted and facts.kind is SystemKind.NIXOS and facts.next
     if is_known and facts.next not in (facts.booted, facts.base):

@@ -1,4 +1,5 @@
-"""The steps of `reboot --run`. The command may be writing firmware, so it runs at most once, and nothing ends it."""
+"""Runs the command of `reboot --run` on a node. It may be writing firmware, so it runs at most once, and is never
+killed."""
 
 from __future__ import annotations
 
@@ -38,7 +39,7 @@ ANSWER_WAIT: Final = "wait"
 MIN_POLL_INTERVAL: Final = 1.0
 MAX_POLL_INTERVAL: Final = 5.0
 LOG_BATCH_LINES: Final = 2000
-"""Lines that are logged before the engine's other work gets its turn."""
+"""Number of output lines to log before yielding to the event loop."""
 
 _STOP_WITHOUT_REBOOT_CHOICE: Final = {ANSWER_STOP: "leave the node out of service, without a reboot"}
 
@@ -73,7 +74,7 @@ def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
 
 
 async def run_command(work: NodeWork, order: RebootOrder) -> None:
-    """Run `command_steps`.
+    """Start the command of `reboot --run` on the node, and wait until it ends. This runs `command_steps`.
 
     Raises:
         NodeFailedError: `RUN_FAILED`, with the command's last lines; `RUN_UNFINISHED` or `RUN_LEFT_PROCESSES`: a
@@ -110,8 +111,8 @@ async def _check_idle_and_read_boot_id(work: NodeWork) -> str:
 
 
 async def _free_command_unit(work: NodeWork) -> None:
-    """Free the unit for a new command, unless the node is busy. All commands share one unit, which stays active while
-    an earlier one has children."""
+    """Release the systemd unit of an earlier command, so that a new one can start. Raise `NodeFailedError` if the node
+    is still busy. All commands share one unit, which stays active while an earlier one has child processes."""
     if work.hazard_check.ignores_busy_node or not await read_command_blockers(system_host(work)):
         await release_earlier_command(system_host(work))
     else:
@@ -174,8 +175,8 @@ class _CommandFollower:
         return "it exited with status 0"
 
     async def _poll_command(self) -> CommandReading:
-        """Read and log the command's state and its new output. A command may restart sshd or the network. While the
-        node does not answer, it is taken to run on."""
+        """Read the command's state, and log its new output. If the node does not answer, assume that the command is
+        still running, since it may restart sshd or the network."""
         work = self._work
         try:
             if self._may_ignore_children and self._children:

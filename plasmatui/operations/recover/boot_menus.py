@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 MOUNT_TIMEOUT: Final = 90.0
-"""Seconds for one file system: as long as systemd gives a mount (DefaultTimeoutStartSec)."""
+"""Seconds to mount and use one file system. This is as long as systemd gives a mount (DefaultTimeoutStartSec)."""
 
 _READ_ONLY_MOUNT_OPTIONS: Final = {
     "vfat": "ro",
@@ -114,7 +114,8 @@ async def _read_menus_on_disks(
 
 
 async def select_for_one_boot(host: Host, menus: Sequence[BootMenu], entry_id: str) -> None:
-    """Select an entry of the first menu for the next boot, and read that back. Raises `NodeFailedError`."""
+    """Select the entry `entry_id` for the next boot only, and verify that by reading it back. The first of `menus`
+    determines the boot loader. Raises `NodeFailedError`."""
     if obstacle := menus[0].loader.why_no_boot_once:
         raise _bootloader_error(host, obstacle)
     if menus[0].loader.kind is LoaderKind.SYSTEMD_BOOT:
@@ -156,7 +157,8 @@ async def _select_in_grub(host: Host, menu: BootMenu, entry_id: str) -> None:
 async def _run_while_mounted(
     host: Host, file_system: FileSystem, options: str, programs: Sequence[Sequence[str]]
 ) -> list[Completed]:
-    """Return the results of the programs, or none if the file system cannot be mounted."""
+    """Mount `file_system` at /boot, run `programs`, and unmount it. Return their results, or an empty list if the mount
+    fails."""
     mount = StopIfFails(("mount", "-t", file_system.kind, "-o", options, "--", file_system.path, "/boot"))
     before = (("mkdir", "-p", "/boot"), mount, _BIND_NESTED_BOOT_ARGV)
     after = (_UNMOUNT_ARGV, _UNMOUNT_ARGV)  # `_BIND_NESTED_BOOT_ARGV` may have added a second mount

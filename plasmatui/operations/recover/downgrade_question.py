@@ -1,4 +1,5 @@
-"""Asks before `recover` replaces a generation that has worked, and so may have migrated its data."""
+"""Asks the operator before `recover` downgrades from a generation that has worked, because that generation may have
+migrated the node's data."""
 
 from __future__ import annotations
 
@@ -38,7 +39,7 @@ def was_started_for_failed_boot(work: NodeWork, found: NodeCondition) -> bool:
 
 
 async def confirm_downgrade(work: NodeWork, now: NodeCondition) -> None:
-    """Return if an older generation may be tried.
+    """Ask the operator whether an older generation may be booted, if the node's default generation has worked before.
 
     Raises:
         NodeFailedError: "not-recovered": the person, or a script, has declined.

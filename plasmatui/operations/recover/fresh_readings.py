@@ -97,12 +97,14 @@ class NodeCondition:
 
     @property
     def is_fully_working(self) -> bool:
-        """Whether it is serving and all its other units run, too. It may still need a part, or fail its next boot."""
+        """Whether the node is serving and none of its other units is down. It may still have a hardware fault, or fail
+        its next boot."""
         return self.is_serving and not self.down_units
 
     @property
     def cause(self) -> Cause | None:
-        """Its diagnosis. None if it works, and no repair concerns what is left, such as a dead disk."""
+        """The diagnosed cause of the node's trouble. None if it works, and has at most faults that no repair of
+        `recover` can fix, such as a dead disk."""
         causes = (each for each in causes_of(self.evidence) if not TREATMENTS[each].is_beside_repairs)
         cause = next(causes, None)
         return None if cause is None or (self.is_fully_working and not self._possible_repairs(cause)) else cause
@@ -113,7 +115,7 @@ class NodeCondition:
 
     @property
     def repairs(self) -> tuple[Repair, ...]:
-        """What may be tried against its cause, from the smallest."""
+        """The repairs that may fix the diagnosed cause, the least disruptive first."""
         return () if (cause := self.cause) is None else self._possible_repairs(cause)
 
     def next_untried_repair(self, tried: Collection[Repair] = ()) -> Repair | None:
@@ -207,7 +209,7 @@ async def read_condition(
 
 
 async def _read_signs_of_life(node: str, site: SiteAccess, power: Power) -> None:
-    """Read what a node without a login still shows, and pass that to monitoring."""
+    """Check a node that accepts no SSH login for other signs of life, and report the result to monitoring."""
     if power is Power.OFF:
         await site.monitoring.read_why_off(node)
     # A cluster that does not answer takes a minute, so it is asked before the signs of life and the boot are read.
@@ -230,7 +232,8 @@ def _checkable_services(node: str, site: SiteAccess) -> tuple[ServiceState, ...]
 
 
 def _failing_service_names(node: str, site: SiteAccess, failed: Collection[str], units: UnitsDown) -> set[str]:
-    """Return the services that fail their check, do not run, or that their raft group misses."""
+    """Return the node's services that fail their health check, are not running, or have a problem in their raft
+    group."""
     of_units = (name for name, each in site.inventory().services.items() if each.unit_name in units.of_services)
     groups = (group for group in site.raft_groups() if _raft_problems((group,), node, voting_groups_of(node, site)))
     return {*failed, *of_units, *(group.name for group in groups)}
@@ -238,7 +241,7 @@ def _failing_service_names(node: str, site: SiteAccess, failed: Collection[str],
 
 def _expected_state(state: NodeState) -> Expected:
     """Return the state that `recover` expects of a node. A person who runs `recover` wants the node back, even if they
-    have switched it off. An installer that an operation has booted is nobody's rescue."""
+    have switched it off. An installer that an operation has booted does not count as a rescue session."""
     is_rescue = state.in_rescue and state.finding(IN_INSTALLER) is None and not state.expected.is_changing
     return Expected.RESCUE if is_rescue else Expected.SERVING
 
@@ -258,7 +261,8 @@ def _describe_fault(fault: Fault) -> str:
 
 
 async def _is_default_broken(node: str, site: SiteAccess) -> bool:
-    """Whether an earlier `recover` has left the default as it was, and nobody has changed the system since."""
+    """Whether the boot loader's default is still the system that an earlier `recover` saw fail, while the node runs
+    another generation that it has booted."""
     broken = load_known_generations(node, site.memory).broken
     if not broken:
         return False
@@ -294,7 +298,7 @@ def why_boot_stopped(node: str, site: SiteAccess) -> str:
 
 
 async def _read_down_units(node: str, site: SiteAccess) -> tuple[str, UnitsDown]:
-    """Return why the node does not answer, and its units that should run but do not."""
+    """Return the SSH error, or "" if the node answers, and the units that should be running but are not."""
     try:
         host = site.hosts().system(node)
         units = await read_units(host, service_unit_names(site.inventory(), node), NODE_QUERY_TIMEOUT)

@@ -80,16 +80,16 @@ if TYPE_CHECKING:
 CHECK_NETBOOT_STEP: Final = "check-netboot"
 
 ANSWER_BOOT: Final = "boot"
-"""Answer that allows a network boot from a boot server that we do not know."""
+"""The operator's answer that allows a network boot although it is unknown what the boot server starts."""
 
 SETTLE_SECONDS: Final = 300
-"""Seconds that the generation gets to become healthy, as in an update."""
+"""Seconds that the chosen generation gets to become healthy, as in an update."""
 
 SOAK_SECONDS: Final = 15
 """Seconds that the generation must stay healthy. It has run before, so it needs less than a canary."""
 
 MAX_ATTEMPTS: Final = 3
-"""Generations that one operation tries. Each costs two self-tests."""
+"""Maximum number of generations that one operation tries. Each attempt costs two boots through the self-test."""
 
 MANUAL_RECOVERY_ADVICE: Final = (
     "You can choose a generation in the boot menu on its console, or repair its system in a rescue."
@@ -98,11 +98,11 @@ MANUAL_RECOVERY_ADVICE: Final = (
 _INSTALLER_BOOT_DEVICE: Final = installer_boot_device(None, "")
 
 _UNRELATED_BOOT_ERRORS: Final = (DISK_LOCKED_FINDING, REBOOTED_TO_NETWORK_ERROR, POWER_CUT, OTHER_SYSTEM)
-"""Errors of a boot that say nothing about the chosen generation."""
+"""Ids of boot errors that are not the fault of the chosen generation."""
 
 
 class GenerationChoice(msgspec.Struct, frozen=True):
-    """The generation that is tried.
+    """The generation that `recover` has chosen to boot in place of the broken default.
 
     Attributes:
         broken: the system that is the boot loader's default.
@@ -120,7 +120,7 @@ class GenerationChoice(msgspec.Struct, frozen=True):
 
     @property
     def toplevel(self) -> str:
-        """Its store path, or "" if the boot menu does not show it."""
+        """The generation's store path, or "" if the boot menu does not show it."""
         return "" if self.system == self.entry_id else self.system
 
     def __str__(self) -> str:
@@ -132,7 +132,7 @@ class GenerationChoice(msgspec.Struct, frozen=True):
 
 
 class BootAttempt(msgspec.Struct, frozen=True):
-    """One boot of the installer and of a generation.
+    """The state of one recovery attempt, which boots the installer and then one generation.
 
     Attributes:
         failed: the generations that did not boot in the earlier attempts of this operation.
@@ -144,8 +144,9 @@ class BootAttempt(msgspec.Struct, frozen=True):
 
 
 class BootedGeneration(msgspec.Struct, frozen=True):
-    """The boot of the chosen generation. `system` is the generation's; `subject` may be a specialisation of it.
-    `is_missing`: the system profile does not have it, since it was deleted or belongs to another profile."""
+    """The chosen generation after it has booted. `system` is its store path; the running system in `subject` may be a
+    specialisation of it. `is_missing` means that the system profile lacks it, since it was deleted or belongs to
+    another profile."""
 
     system: str
     subject: SystemInBoot
@@ -153,7 +154,7 @@ class BootedGeneration(msgspec.Struct, frozen=True):
 
 
 def describe_planned_attempts(node: str, site: SiteAccess) -> str:
-    """Return for a plan which generations would be tried."""
+    """Return a note for the plan that says which generations `recover` would try to boot."""
     known = load_known_generations(node, site.memory)
     default = _expected_default_system(node, site)
     failed = {system for system, each in known.marks.items() if each in (Mark.REJECTED, Mark.UNTRIED)}
@@ -177,7 +178,8 @@ def _expected_default_system(node: str, site: SiteAccess) -> str:
 
 
 def why_impossible(node: str, site: SiteAccess) -> str:
-    """Return why the inventory gives the node no way into our installer, or ""."""
+    """Return why the node's inventory entry rules out booting our installer to select a generation, or "" if it does
+    not."""
     inventory = site.inventory()
     if inventory.installer_of(node) is not None:
         return "its profile installs a system other than NixOS"  # its network boot would wipe it
@@ -201,7 +203,8 @@ async def why_cannot_netboot(node: str, site: SiteAccess) -> str:
 
 
 async def why_netboot_needs_consent(site: SiteAccess) -> str:
-    """Return why a person must allow the network boot, or "". `recover` is expected to keep the node's data."""
+    """Return why the operator must approve a network boot, or "" if the boot server is known to start the NixOS
+    installer. An unknown installer might wipe the node, and `recover` must keep its data."""
     from plasmatui.operations.power.netboot_check import starts_nixos_installer
 
     inventory = site.inventory()
@@ -296,10 +299,11 @@ def last_good_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 async def boot_last_good(work: NodeWork) -> None:
-    """Run the steps of `last_good_steps`.
+    """Boot the node's other generations until one comes up, and make that the default if it is healthy. This runs
+    `last_good_steps`.
 
     Raises:
-        NodeFailedError, NodeLeftError: with the reason, and where the node stands.
+        NodeFailedError, NodeCancelledError: with the reason, and the state in which the node is left.
     """
     work.update_record(before="does not boot")
     attempt = BootAttempt()
@@ -316,7 +320,8 @@ async def boot_last_good(work: NodeWork) -> None:
 
 
 async def keep_running_generation(work: NodeWork) -> None:
-    """Finish what an earlier operation has begun: the node runs another generation than its broken default.
+    """Make the running generation the default if it is healthy. This finishes an earlier `recover`, which booted that
+    generation once and left the broken default in place.
 
     Raises: as `boot_last_good`.
     """
@@ -337,7 +342,8 @@ async def keep_running_generation(work: NodeWork) -> None:
 
 
 async def _boot_next_candidate(work: NodeWork, attempt: BootAttempt) -> BootAttempt | None:
-    """Boot the most promising generation. Return None if it is up, and the next attempt if its boot has stopped."""
+    """Boot the most promising untried generation. Return None if it comes up, or the state for the next attempt if its
+    boot fails."""
     choice = await _select_from_installer(work, attempt)
     await work.run_change_step(
         "boot-good", lambda: _boot_from_disk(work), took_effect=lambda: _has_left_installer(work)
@@ -370,7 +376,8 @@ async def _check_health_and_keep(work: NodeWork, choice: GenerationChoice) -> No
 
 @contextlib.contextmanager
 def _with_error_context(work: NodeWork) -> Iterator[None]:
-    """Add to an error where the node stands, and remember a generation that has failed."""
+    """Add the node's current state to any error of the enclosed steps, and record the chosen generation as tried if it
+    has failed."""
     try:
         yield
     except NotNeededError:
@@ -396,7 +403,8 @@ def _note_failed_generation(work: NodeWork) -> None:
 
 
 def describe_outcome(work: NodeWork) -> str:
-    """Return what a node that was brought back runs, or "" if it needed no other generation."""
+    """Return the message that says which generation a recovered node now runs, or "" if no other generation was
+    needed."""
     choice = work.saved_step_value("choose-good", GenerationChoice)
     if choice is None:
         return ""
@@ -414,7 +422,8 @@ def describe_outcome(work: NodeWork) -> str:
 
 
 def _describe_node_state(work: NodeWork, *, may_boot: bool) -> str:
-    """Return where the node stands. `may_boot`: the chosen generation was not seen to fail."""
+    """Describe the state in which the node is left, for an error message. `may_boot` means that the chosen generation
+    was not seen to fail."""
     choice = work.saved_step_value("choose-good", GenerationChoice)
 
     def has_reached(step: str) -> bool:
@@ -491,7 +500,7 @@ def _is_rented(work: NodeWork) -> bool:
 
 
 def _installer_or_rescue_host(work: NodeWork) -> Host:
-    """Return the system in memory from which the disks are read."""
+    """Return the SSH host from which the node's disks are read: our installer, or the provider's rescue system."""
     return provider_rescue.trusted_host(work) if _is_rented(work) else running_installer_host(work)
 
 
@@ -541,8 +550,8 @@ async def _require_netboot_allowed(work: NodeWork, *, is_allowed: bool) -> bool:
 
 
 async def _boot_from_disk(work: NodeWork) -> None:
-    """Restart the node into its own boot loader. The firmware's own boot order leads to the node's boot loader, while
-    the override "disk" may mean another disk. So that is set only on a BMC that would start the installer again."""
+    """Restart the node into its own boot loader. The boot override is set to "disk" only if the BMC would otherwise
+    start the installer again: "disk" may mean another disk, while the firmware's boot order leads to the right one."""
     if _is_rented(work):
         await provider_rescue.reboot(work)
         return

@@ -1,4 +1,5 @@
-"""Remembers which services have worked on a node's present system. They may have migrated their data there."""
+"""Records which services have been healthy on a node's current system. They may have migrated their data, which makes a
+rollback risky."""
 
 from __future__ import annotations
 
@@ -13,7 +14,8 @@ from plasmatui.operations.runner.interfaces import KeyValueStore
 from plasmatui.operations.update.generation_marks import load_known_generations
 
 WORKED_SERVICES_KEY_PREFIX: Final = "worked:"
-"""Journal key prefix, before a node's name."""
+"""Prefix of the journal key with the services that have been healthy on a node's current system. The node's name
+follows it."""
 
 
 class _WorkedServices(msgspec.Struct, frozen=True):
@@ -25,7 +27,7 @@ _DECODER: Final = msgspec.msgpack.Decoder(_WorkedServices)
 
 
 def note_working_services(state: NodeState, services: Collection[str], memory: KeyValueStore) -> None:
-    """Note services that are healthy now."""
+    """Record in the journal that `services` have been healthy on the node's current system."""
     system = state.facts.system
     if system is None or not system.running:
         return

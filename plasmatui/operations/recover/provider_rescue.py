@@ -37,7 +37,8 @@ def is_rented_server(node: str, site: SiteAccess) -> bool:
 
 
 async def may_be_running(node: str, site: SiteAccess) -> bool:
-    """Whether a system answers that is not the installed one. Nothing logs in to it."""
+    """Whether the provider's rescue system may be running: the node's address answers with a host key that is not the
+    installed system's. This does not log in to that system."""
     if not is_rented_server(node, site):
         return False
     try:
@@ -48,7 +49,8 @@ async def may_be_running(node: str, site: SiteAccess) -> bool:
 
 
 async def _read_foreign_host_key(node: str, site: SiteAccess) -> str | None:
-    """Return the fingerprint that answers at the node's address, unless the node's own system has that key."""
+    """Return the fingerprint of the SSH host key at the node's address, or None if that key belongs to the node's
+    installed system."""
     from plasmatui.remote.console_fingerprints import fingerprint_of
 
     hosts = site.hosts()
@@ -83,14 +85,14 @@ def plan_steps(node: str) -> tuple[Step, ...]:
 
 
 async def trust_and_check(work: NodeWork) -> None:
-    """Let a person trust the rescue system, and check it; see `plan_steps`. Raises NodeFailedError, NodeLeftError or
-    CommandError."""
+    """Ask the operator to trust the rescue system's host key, and check that it is the right machine and that its disks
+    are not mounted. Raises `NodeFailedError`, `NodeCancelledError` or `CommandError`."""
     await work.run_cached_read_step("trust-rescue", lambda: _ask_to_trust_host_key(work), str)
     await work.run_read_step("check-rescue", lambda: _check_machine_and_disks(work))
 
 
 def trusted_host(work: NodeWork) -> Host:
-    """Return the rescue system that a person has trusted in this operation."""
+    """Return the SSH host of the rescue system, with the host key that the operator has trusted in this operation."""
     fingerprint = work.saved_step_value("trust-rescue", str)
     assert fingerprint is not None
     return work.site.hosts().rescue_system(work.node, fingerprint)

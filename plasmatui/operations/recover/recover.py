@@ -1,4 +1,5 @@
-"""Repairs a node with the smallest action that works: restart units, reboot, previous system, last good boot."""
+"""Repairs a node with the least disruptive action that works: restart its units, reboot, roll back, or boot the last
+good generation."""
 
 from __future__ import annotations
 
@@ -82,11 +83,12 @@ MAX_UNCHANGED_CHECKS = 5
 
 POLL_INTERVAL = 2.0
 DIAGNOSE_TIMEOUT = 120.0
-"""Seconds for a diagnosis. An unreachable rented server lets four SSH attempts of 15 s each run out."""
+"""Seconds for a diagnosis. On an unreachable rented server, four SSH attempts time out, after 15 s each."""
 UNIT_RESTART_TIMEOUT = 300.0
 
 MAX_WAITS_FOR_LIFE = 2
-"""How often a node is waited for. One that shows a sign of life during the first wait gets its whole time again."""
+"""Maximum number of waits for an unresponsive node. If it shows a sign of life during the first wait, it gets the full
+time again."""
 
 _REPAIRS_OF_RUNNING_SYSTEM = frozenset((Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK))
 _FIRST_STEP_BY_REPAIR = {
@@ -261,7 +263,7 @@ async def _complete_node_plan(order: RecoverOrder, plan: NodePlan, site: SiteAcc
 
 
 def _suggestion_lines(node: str, now: NodeCondition, repairs: list[Repair]) -> tuple[str, ...]:
-    """Return the lines that name the first action, and the largest one that may follow."""
+    """Return the plan's lines that name the first repair to try, and the last resort."""
     if not repairs:
         return (f"nothing can be done: {_manual_advice(node, now)}",)
     first = f"suggested: {_describe_repair(repairs[0], now)}"
@@ -269,7 +271,8 @@ def _suggestion_lines(node: str, now: NodeCondition, repairs: list[Repair]) -> t
 
 
 def _seems_blank(node: str, site: SiteAccess, now: NodeCondition) -> bool:
-    """Whether a machine is off, and nothing has ever shown a system on it. Switched on, it might boot an installer."""
+    """Whether the machine is off, and no installed system was ever seen on it. If it were powered on, it might boot an
+    installer."""
     record_systems_with_host_keys((node,), site)
     return now.power is Power.OFF and not site.state(node).holds_system
 
@@ -314,7 +317,7 @@ def _out_of_service_notes(node: str, site: SiteAccess) -> tuple[str, ...]:
 
 
 def _describe_repair(repair: Repair, now: NodeCondition) -> str:
-    """Return the action that `recover` takes."""
+    """Return a phrase that describes `repair` for the user, such as "powering it on"."""
     if now.cause is Cause.BROKEN_DEFAULT:
         return "making the running generation its default"
     if now.cause is Cause.HOSTERS_RESCUE:
@@ -330,7 +333,7 @@ def _describe_repair(repair: Repair, now: NodeCondition) -> str:
 
 
 def _manual_advice(node: str, now: NodeCondition) -> str:
-    """Return the cause for which no repair is left, and what a person can do."""
+    """Describe the fault that automatic repair cannot fix, and how to fix it by hand."""
     if now.cause is None:
         return "; ".join(now.raft_problems)  # as during an election
     treatment = TREATMENTS[now.cause]
@@ -383,7 +386,8 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
 
 
 async def _observe_past_restart(work: NodeWork, *, needs_stopped_boot: bool = False) -> NodeCondition:
-    """Observe the node, but not in the self-test between two panics, where no repair would seem to apply."""
+    """Read the node's condition. If it is restarting after a kernel panic, wait for that boot and read again: during
+    the self-test, no repair would seem to apply."""
     now = await read_condition(work.node, work.site)
     may_be_restarting = now.cause is Cause.BUSY or (needs_stopped_boot and now.cause is Cause.BOOTING)
     if may_be_restarting and await wait_for_boot_after_panic(work):
@@ -392,8 +396,8 @@ async def _observe_past_restart(work: NodeWork, *, needs_stopped_boot: bool = Fa
 
 
 def _next_repair(now: NodeCondition, tried: set[Repair], *, was_down: bool) -> Repair | None:
-    """Return the repair to try next, or None. A repair of power or boot ends when the system runs. Its services may
-    only be slow."""
+    """Return the repair to try next, or None. A node that `was_down` and now accepts logins is not restarted or rolled
+    back, because its services may only be slow to start."""
     return now.next_untried_repair(tried | _REPAIRS_OF_RUNNING_SYSTEM if was_down and now.accepts_login else tried)
 
 
@@ -427,7 +431,7 @@ def _record_success(work: NodeWork, now: NodeCondition, done: str) -> None:
 
 
 def _was_repair_interrupted(work: NodeWork, repair: Repair) -> bool:
-    """Whether the previous engine started this action but did not see its result."""
+    """Whether the previous engine started `repair`, but stopped before it saw the result."""
     first = _FIRST_STEP_BY_REPAIR.get(repair, str(repair))
     return work.history.was_started_earlier(first) or (
         repair is not Repair.ROLLBACK and work.history.was_started_earlier(repair)
@@ -437,7 +441,8 @@ def _was_repair_interrupted(work: NodeWork, repair: Repair) -> bool:
 async def _try_repair(
     work: NodeWork, order: RecoverOrder, repair: Repair, now: NodeCondition, tried: set[Repair], *, may_downgrade: bool
 ) -> NodeCondition:
-    """Run one repair unless its reason goes away first, and add it to `tried`. Return the node's condition then."""
+    """Run `repair` and add it to `tried`, unless a new reading shows that it is no longer needed. Return the node's
+    condition afterwards."""
     latest = now
 
     async def why_not() -> str:
@@ -462,8 +467,8 @@ async def _try_repair(
 
 
 async def _may_restart(work: NodeWork) -> bool:
-    """Whether a node without a login is confirmed to be down, or has alone shown no sign of life for as long as a
-    self-test takes."""
+    """Whether a node that accepts no login may be restarted: it is confirmed to be down, or has shown no sign of life
+    for as long as a self-test can take."""
     if await is_confirmed_down(work.node, work.site):
         return True
     return work.site.monitoring.seconds_without_sign_of_life(work.node) >= MAX_SELF_TEST_SECONDS
@@ -492,8 +497,8 @@ async def _run_repair(work: NodeWork, order: RecoverOrder, repair: Repair, now: 
 
 
 def _units_to_start(order: RecoverOrder, now: NodeCondition) -> tuple[str, ...]:
-    """Return the units to start. Like the step for a failed service, `--no-reboot` repeats no job that has failed
-    beside that service."""
+    """Return the units to start. With `--no-reboot`, only the units of failed services are started if there are any, so
+    that no unrelated failed job runs again."""
     return now.down_units if order.reboots else now.evidence.units_down.of_services or now.down_units
 
 
@@ -542,7 +547,8 @@ async def _reboot_gently(work: NodeWork, now: NodeCondition) -> NodeCondition:
 
 @contextlib.asynccontextmanager
 async def _one_node_at_a_time(work: NodeWork, *, is_resumed: bool) -> AsyncIterator[None]:
-    """Reboot running nodes one at a time. If that does not help one, their cause is likely one that they share.
+    """Hold a lock so that running nodes are rebooted one at a time. Refuse further reboots once one has not helped,
+    because the nodes then probably share a cause.
 
     Raises:
         NodeFailedError: "not-recovered": it has not helped another node.
@@ -594,7 +600,8 @@ async def _wait_out_self_test(work: NodeWork) -> LivenessReading:
 
 
 async def _try_previous_generation(work: NodeWork) -> None:
-    """Change to the previous system. It is undone if it does not help, which the next check shows."""
+    """Switch the node to its previous generation. The switch is undone if it does not help; the caller's next check
+    shows the result."""
     try:
         target, _ = await choose_target_once(work)
         # The reboot before has used some of the same steps.
@@ -609,7 +616,7 @@ async def _try_previous_generation(work: NodeWork) -> None:
 
 
 async def _restart_units(work: NodeWork, units: tuple[str, ...]) -> None:
-    """Start units that do not run. If one cannot be started, the next check shows it."""
+    """Restart `units`. A unit that fails to start is only logged, since the next health check finds it."""
     if not units:
         return
     host = system_host(work)
@@ -621,8 +628,8 @@ async def _restart_units(work: NodeWork, units: tuple[str, ...]) -> None:
 
 
 async def _wait_until_settled(work: NodeWork, repair: Repair, previous_boot: str | None) -> NodeCondition:
-    """Wait until the node is healthy or nothing changes any more. If the step booted it, first wait for another boot
-    than `previous_boot`."""
+    """Wait until the node is healthy or its condition stops changing, and return that condition. Unless `previous_boot`
+    is None, first wait for a boot with a different id."""
     if previous_boot is not None:
         try:
             await wait_for_boot(work, SystemSshGoal(previous_boot_id=previous_boot), repair)

@@ -26,8 +26,8 @@ from plasmatui.operations.runner.timeouts import POWER_CYCLE_TIMEOUT
 from plasmatui.remote.answers import retry_until_answered
 
 MAX_SELF_TEST_SECONDS: Final = 900.0
-"""Seconds without any sign of life after which a machine is no longer taken to be in its self-test. Servers with much
-memory train it for ten minutes and more, and print nothing meanwhile."""
+"""Seconds without any sign of life after which a machine is no longer assumed to be in its power-on self-test. Servers
+with much memory need ten minutes or more for memory training, and print nothing meanwhile."""
 
 SHUTDOWN_TIMEOUT: Final = 300.0
 """Seconds for an orderly shutdown: systemd waits 90 s for each unit that does not stop (DefaultTimeoutStopSec)."""
@@ -37,14 +37,14 @@ POLL_INTERVAL: Final = 5.0
 
 
 class Liveness(Enum):
-    """What is known about a node, from the best to the worst."""
+    """How responsive a node is, from the best state to the worst."""
 
     ACCEPTS_LOGIN = "answers"
     LOCKED_OUT = "locked"
-    """sshd refuses our login, or the way to the node is broken on our side. A restart would fix neither."""
+    """sshd refuses our login, or the connection fails on our side. A restart of the node would fix neither."""
 
     RUNS_WITHOUT_SSH = "runs"
-    """Its system runs, but not its SSH."""
+    """One of the node's services answers, but SSH does not."""
 
     WAITS_FOR_PASSPHRASE = "passphrase"  # noqa: S105 - the name of a state
     """It waits for the passphrase of its disk. A restart would end at the same prompt."""
@@ -56,7 +56,7 @@ class Liveness(Enum):
 
 @dataclass(frozen=True)
 class LivenessReading:
-    """A node's `Liveness`, and the evidence in words. `refuses_connections`: see `LifeSigns`."""
+    """A node's `Liveness`, with the evidence as `text`. For `refuses_connections`, see `LifeSigns`."""
 
     liveness: Liveness
     text: str = ""
@@ -64,7 +64,7 @@ class LivenessReading:
 
 
 async def read_liveness(node: str, site: SiteAccess) -> LivenessReading:
-    """Ask SSH, the node's services and its BMC, and read its last boot."""
+    """Find out how responsive a node is, from SSH, its services, its BMC and the timeline of its last boot."""
     from plasmatui.cluster.health import HealthChecks
     from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
@@ -95,7 +95,7 @@ async def read_liveness(node: str, site: SiteAccess) -> LivenessReading:
 
 
 def is_booting(node: str, site: SiteAccess) -> bool:
-    """Whether a boot is under way that has not outlasted a long self-test."""
+    """Whether the node has a boot in progress that began less than `MAX_SELF_TEST_SECONDS` ago."""
     boot = site.boots.current_boot(node)
     return (
         boot is not None
@@ -112,7 +112,7 @@ async def _read_power(node: str, site: SiteAccess) -> Power:
 
 
 async def wait_until_up_or_dead(work: NodeWork, alive_timeout: float, unresponsive_timeout: float) -> LivenessReading:
-    """Wait until the node answers on SSH or is known to be dead, and return the last signs.
+    """Wait until the node answers on SSH, is known to be dead, or a timeout passes. Return the last liveness reading.
 
     Args:
         alive_timeout: seconds to wait for a node that is alive, such as one whose timer will bring its old system back.
@@ -145,7 +145,8 @@ async def wait_until_up_or_dead(work: NodeWork, alive_timeout: float, unresponsi
 
 
 def require_restartable(work: NodeWork, signs: LivenessReading) -> None:
-    """Raise `NodeFailedError` unless the BMC may, and can, restart the node."""
+    """Raise `NodeFailedError` if the node must not be restarted through its BMC: it only refuses our login, or it has
+    no usable BMC."""
     if signs.liveness is Liveness.LOCKED_OUT:
         text = f"it may still be running, so its power was not cut: {signs.text}"
         raise NodeFailedError("ssh-refused", text, (signs.text,))
@@ -163,7 +164,8 @@ async def restart_for_rollback(
     *,
     took_effect: Callable[[], Awaitable[bool | None]] | None = None,
 ) -> None:
-    """Run a step that restarts a node which has lost its login in an update. `observe` renews the `signs`.
+    """Run the step `id_`, which restarts through its BMC a node that became unreachable during an update. `observe`
+    takes a new reading, to check that `signs` still holds.
 
     Raises:
         NotNeededError: the node has changed while the step waited.
@@ -192,8 +194,8 @@ def may_be_booting(state: NodeState) -> bool:
 
 
 async def restart_by_bmc(work: NodeWork, signs: LivenessReading) -> None:
-    """Boot a node that does not answer. Unless it is known to be dead, its power button is pressed first. Only a node
-    that has been unresponsive and ignores the button as well loses its power.
+    """Restart an unresponsive node through its BMC. Unless it is known to be dead, press its power button first. Cut
+    the power only if it ignores the button and is still unresponsive.
 
     Raises:
         NodeFailedError: "ssh-lost": it is alive, and did not shut down.

@@ -14,7 +14,8 @@ from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT
 POLL_INTERVAL: Final = 5.0
 
 VOTER_BOOT_TIMEOUT: Final = 3 * REBOOT_TIMEOUT
-"""Seconds for the three boots of a voter that needs another generation: its default, the installer, and that one."""
+"""Seconds to wait for another voter, which may need three boots: its broken default, the installer, and an older
+generation."""
 
 
 async def wait_for_voters(work: NodeWork) -> None:

@@ -120,7 +120,8 @@ self-tests differ in length."""
 
 
 class RollbackReason(msgspec.Struct, frozen=True):
-    """Why a node is rolled back: the id and the message of an error. `untried`: it is none of the new system's doing.
+    """Why a node is rolled back: the id and the message of an error. `untried` means that the new system did not cause
+    it.
 
     `faults`: those that have failed the health gate. `earlier_mark`: that of the new system before this change.
     """
@@ -136,7 +137,7 @@ class RollbackReason(msgspec.Struct, frozen=True):
 
 
 class _StateBeforeRestart(NamedTuple):
-    """What was wrong with a node that had to be booted through its BMC."""
+    """Whether a node was off or locked up before the rollback restarted it through its BMC."""
 
     was_off: bool = False
     lock_up: MachineFault | None = None
@@ -227,8 +228,8 @@ def _restart_by_bmc_steps(node: str, site: SiteAccess, boot_id: str) -> tuple[St
 
 
 async def roll_back_automatically(work: NodeWork, change: SystemChange, why: NodeFailedError | None) -> NodeFailedError:
-    """Run the steps of `automatic_rollback_steps`. Return the error that describes the node's final state: a
-    `LeftOutOfServiceError` unless it is as healthy as before.
+    """Return the node to its old system after a failed change, which runs `automatic_rollback_steps`. Return the error
+    that describes its final state: a `LeftOutOfServiceError` unless it is as healthy as before.
 
     Args:
         why: the reason; None after a restart of the engine, which reads it from the journal.
@@ -281,7 +282,8 @@ async def roll_back_automatically(work: NodeWork, change: SystemChange, why: Nod
 
 
 async def _preexisting_faults(work: NodeWork, change: SystemChange, reason: RollbackReason) -> GateFaults:
-    """Return the faults that the old system had before the change, and still has. Only a new system must fix them."""
+    """Return the faults that the old system had before the change and still has after the rollback. The new system did
+    not cause these."""
     # A drain stops services, and some of them end with an error.
     if not reason.faults.subjects or was_drained_by_user(work.node, work.site):
         return GateFaults()
@@ -296,7 +298,8 @@ async def _preexisting_faults(work: NodeWork, change: SystemChange, reason: Roll
 async def _withdraw_rejection(
     work: NodeWork, change: SystemChange, reason: RollbackReason, innocent: GateFaults
 ) -> bool:
-    """Take back the new system's rejection if all of its faults are `innocent`. Return whether they are.
+    """Restore the new system's earlier mark in place of "rejected", if all faults of its health gate are in `innocent`.
+    Return whether they are.
 
     Args:
         innocent: faults from before the change, or of hardware. It is not enough that the old system has a fault
@@ -318,7 +321,8 @@ async def _read_facts_if_connected(work: NodeWork) -> SystemFacts | None:
 
 
 async def _refine_reason(work: NodeWork, change: SystemChange, reason: RollbackReason) -> RollbackReason:
-    """Return the reason now that the node answers. A machine that has crashed is merely unreachable at first."""
+    """Return the rollback's reason, corrected now that the node answers again, and add evidence to its record. A crash
+    at first looks like a mere loss of SSH."""
     if reason.untried:
         return reason
     if work.history.started_at("power-cycle"):
@@ -336,7 +340,7 @@ async def _refine_reason(work: NodeWork, change: SystemChange, reason: RollbackR
 async def _failed_rollback_error(
     work: NodeWork, change: SystemChange, reason: RollbackReason, error: NodeFailedError
 ) -> LeftOutOfServiceError:
-    """Return the error of a node whose rollback has ended with `error`, and record what it runs."""
+    """Return the error for a node whose rollback has failed with `error`, and record which system the node runs."""
     facts, old = await _read_facts_if_connected(work), f"generation {change.old.number}"
     if facts is not None and change.was_changed_by_others(facts):
         work.update_record(after="somebody else's system")
@@ -372,7 +376,8 @@ def _has_step_failed(work: NodeWork, step: str) -> bool:
 
 
 async def _blame_power_cut(work: NodeWork, reason: RollbackReason, *, was_off: bool) -> RollbackReason:
-    """Return a power cut as the reason if the node went down without a command, and other nodes did so with it."""
+    """Return a power cut as the rollback's reason if this node and others went down together without a command.
+    Otherwise return `reason`."""
     went_down = was_off or reason.id in (UNEXPECTED_RESET_ERROR, POWER_CUT) or _has_step_failed(work, "check-system")
     if reason.untried or not went_down:
         return reason
@@ -392,8 +397,8 @@ async def _blame_power_cut(work: NodeWork, reason: RollbackReason, *, was_off: b
 
 
 def _blame_lock_up(work: NodeWork, reason: RollbackReason, lock_up: MachineFault | None) -> RollbackReason:
-    """Return a lock-up as the reason, in place of the lost contact that it has caused. A health gate fails before
-    monitoring shows it."""
+    """Return `reason` with the message of a kernel `lock_up`, if that explains why contact was lost. The health gate
+    fails before monitoring detects a lock-up."""
     if lock_up is None or not may_have_lost_machine(reason.id):
         return reason
     reason = msgspec.structs.replace(reason, message=lock_up.message)
@@ -404,8 +409,9 @@ def _blame_lock_up(work: NodeWork, reason: RollbackReason, lock_up: MachineFault
 
 
 async def _make_reachable(work: NodeWork, change: SystemChange) -> _StateBeforeRestart:
-    """Wait until the node answers, and boot it by its BMC if it does not. While its rollback timer is armed, it gets
-    time to come back without help; a boot that was waited for in vain has had its time."""
+    """Wait until the node answers on SSH, and restart it through its BMC if it does not. Return its state before that
+    restart. While its rollback timer is armed, it first gets time to come back by itself. After a failed wait for its
+    boot, it gets no more time."""
     if work.history.was_started_earlier("power-cycle") or _has_step_failed(work, "wait-system"):
         ssh_timeout = 0.0
         # A system that came up and then crashed has begun another boot, for which nobody has waited.
@@ -444,8 +450,9 @@ async def _was_power_cycled(work: NodeWork) -> bool:
 
 
 async def _restore_old_system(work: NodeWork, change: SystemChange, reason: RollbackReason) -> None:
-    """Undo what was changed. The old system is activated first, since that needs no free space. That is done even if
-    the node already runs it, because a failed activation may have left services stopped."""
+    """Mark the new system as rejected or untried if that applies, activate the old system, and make it the boot default
+    again. The activation comes first, since it needs no free space. It runs even if the old system is already active,
+    because a failed activation may have left services stopped."""
     old = change.old
     cause = reason.id
     await disarm_rollback_timer(work)
@@ -463,15 +470,17 @@ async def _restore_old_system(work: NodeWork, change: SystemChange, reason: Roll
 
 
 def _should_reject(change: SystemChange, cause: str) -> bool:
-    """Whether an error counts against the new system. One that did not help an unhealthy node need not be broken."""
+    """Whether the error with the id `cause` marks the new system as rejected. A system that merely failed to cure an
+    unhealthy node is not rejected."""
     return (
         cause not in ("", NOT_RECOVERED_ERROR, *_ERRORS_THAT_DO_NOT_REJECT) and change.new.system != change.old.default
     )
 
 
 async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str = "") -> None:
-    """Make the old system the profile's and the boot default again, if either was touched, or names a rejected system.
-    A default that somebody else has set stays. `cause`: the id of the change's error."""
+    """Point the system profile and the boot loader's default back to the old system, if this change has touched them or
+    they point to a rejected system. A default that somebody else has set is kept. `cause` is the id of the change's
+    error."""
     facts = await read_nixos_facts(work.node, work.site)
     boots_new = facts.next == change.new.system
     if not (
@@ -509,8 +518,8 @@ async def _delete_added_generation(work: NodeWork, change: SystemChange, old: Ta
 
 
 async def _boot_id_if_reboot_needed(work: NodeWork, change: SystemChange) -> str:
-    """Return the id of the present boot if the old system needs another: the node refused to activate it, or runs
-    the kernel that this operation booted. Else return ""."""
+    """Return the current boot id if the rollback needs a reboot, else "". It needs one if the old system could not be
+    activated live, or if the node still runs the new system's kernel."""
     facts = await require_no_foreign_change(work, change)
     new_kernel = work.history.started_at("reboot") and facts.booted in (change.new.system, change.system_to_run)
     needed = facts.running != change.old.running or (

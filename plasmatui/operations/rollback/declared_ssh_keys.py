@@ -21,7 +21,8 @@ MAX_LISTED_KEYS: Final = 3
 
 
 async def ssh_key_warnings(node: str, site: SiteAccess, running: str, earlier: str) -> list[str]:
-    """Return the warnings for a node that rolls back to the system `earlier`. Raises `CommandError`."""
+    """Return warnings if the system `earlier` would accept SSH keys that `running` has retired, or would lock our own
+    key out. Raises `CommandError`."""
     from plasmatui.certs.sshkeys import public_half  # cryptography would slow the engine's start
 
     host, notes = site.hosts().system(node), []
@@ -49,6 +50,6 @@ async def ssh_key_warnings(node: str, site: SiteAccess, running: str, earlier: s
 
 
 def _parse_authorized_keys(output: bytes) -> dict[tuple[str, str], str]:
-    """Return the comment of each key, by the name of its file and the key."""
+    """Parse grep's output of authorized_keys files. Return each key's comment, indexed by file name and key."""
     found = (_AUTHORIZED_KEY_RE.match(line[:4096]) for line in output.decode(errors="replace").splitlines())
     return {(os.path.basename(each[1]), each[2]): each[3] for each in found if each}

@@ -1,4 +1,5 @@
-"""Looks for evidence that a node went down in a power cut, and not by its new system: others went down with it."""
+"""Detects whether a power cut, and not the new system, took a node down. The evidence is that other nodes went down
+with it."""
 
 from __future__ import annotations
 
@@ -13,14 +14,15 @@ from plasmatui.model.words import Power, Stage
 from plasmatui.operations.runner.node_work import NodeWork
 
 MAX_NODES_ASKED: Final = 16
-"""Nodes that are asked for their uptime. Without a console, the engine learns of a restart only minutes later."""
+"""Maximum number of other nodes to ask for their uptime. Without a console, the engine would notice their restart only
+minutes later."""
 
 UPTIME_TIMEOUT: Final = 10.0
 
 
 async def find_other_downed_nodes(work: NodeWork, since: float) -> list[str]:
-    """Return nodes that went off or restarted after `since` (Unix seconds) without a command. Nodes that have got the
-    new system prove nothing: it may crash them all."""
+    """Return other nodes that went off or restarted after `since` (Unix seconds) without a command. Nodes that already
+    have the new system are left out, because that system may crash them all."""
     changed = {*work.turns.nodes_before(work.node), *work.turns.wave_of(work.node)}
     others = [
         node for node in work.site.inventory().nodes if node not in changed and _had_no_command_since(work, node, since)
@@ -41,7 +43,7 @@ def _had_no_command_since(work: NodeWork, node: str, since: float) -> bool:
 
 
 def _was_booted_by_operation(boot: BootTimeline) -> bool:
-    """Whether an operation is among the sources of a boot."""
+    """Whether the boot's timeline has evidence from an operation, so that it was not a spontaneous restart."""
     return any(line.is_of_operation for span in boot.stages for line in span.evidence)
 
 
@@ -57,7 +59,7 @@ def _was_seen_to_go_down(work: NodeWork, node: str, since: float) -> bool:
 
 
 async def _read_boot_time(work: NodeWork, node: str) -> float:
-    """Return the Unix seconds at which a node's kernel started, 0 if it does not say."""
+    """Return when a node's kernel started, in Unix seconds, or 0 if its uptime cannot be read."""
     with contextlib.suppress(CommandError, TimeoutError, ValueError):
         async with asyncio.timeout(UPTIME_TIMEOUT):
             ran = await work.site.hosts().system(node).run(("cat", "/proc/uptime"), timeout=UPTIME_TIMEOUT, sudo=False)

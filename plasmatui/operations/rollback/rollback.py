@@ -126,14 +126,15 @@ async def complete_plans(
 
 
 def _stored_targets(order: RollbackOrder) -> dict[str, RollbackTarget]:
-    """Return what an earlier plan has chosen, unless the user has named another generation since."""
+    """Return the rollback targets that an earlier plan has chosen, by node. Leave out those that differ from a
+    generation that the user has named with `--to`."""
     return {each.node: each for each in order.targets if order.to in (0, each.generation)}
 
 
 async def _complete_node_plan(
     order: RollbackOrder, plan: NodePlan, stored: RollbackTarget | None, site: SiteAccess
 ) -> tuple[NodePlan, RollbackTarget | None, bool]:
-    """Return the plan, its target, and whether the node is unhealthy."""
+    """Return the node's completed plan, its rollback target, and whether the node is unhealthy."""
     node = plan.node
     try:
         await site.hosts().system(node).check_sudo()
@@ -169,7 +170,8 @@ async def _complete_node_plan(
 async def _choose_generation(
     node: str, site: SiteAccess, number: int, stored: RollbackTarget | None
 ) -> tuple[SystemFacts, HistoryEntry]:
-    """Return what a node runs, and its generation of this number; for 0 the previous one. A stored target wins.
+    """Return the node's system facts, and the generation to roll back to: `stored` if it is given, else generation
+    `number`, or the previous one if that is 0.
 
     Raises:
         NodeFailedError: "generation-missing", "not-nixos".
@@ -197,8 +199,8 @@ async def _choose_generation(
 async def choose_target_once(
     work: NodeWork, number: int = 0, stored: RollbackTarget | None = None
 ) -> tuple[TargetSystem, bool]:
-    """Choose a generation once: after a restart "the previous" may be another. Return it, and whether it is known to
-    have run healthy.
+    """Choose the generation to roll back to, and save the choice, because "the previous one" may differ after an engine
+    restart. Return it, and whether it is known to have been healthy.
 
     Raises:
         NodeFailedError: "generation-missing", "not-nixos".
@@ -217,7 +219,8 @@ async def choose_target_once(
 
 
 async def _generation_chosen_by_0_2_0(work: NodeWork) -> int:
-    """Return the generation to which version 0.2.0 has pointed the profile, once its activation or reboot is over."""
+    """Return the target generation of a rollback that plasmatui 0.2.0 began. Wait for its activation or reboot to
+    finish first."""
     await system_host(work).wait_until_up(REBOOT_TIMEOUT, on_try=lambda each: work.log_ssh_wait(each.reason))
     await wait_for_activation(work, f"plasmatui-rollback-{work.operation_mark}.service")
     return (await read_nixos_facts(work.node, work.site)).generation
@@ -233,7 +236,7 @@ async def _generation_chosen_by_0_2_0(work: NodeWork) -> int:
     uses_canary=True,
 )
 async def rollback(work: NodeWork, order: RollbackOrder) -> None:
-    """Roll the node back to the generation, or leave it as it was."""
+    """Roll the node back to the chosen generation. If that fails, return it to the system that it ran before."""
     target, good = await choose_target_once(work, order.to, _stored_targets(order).get(work.node))
     method = _change_method(order, work.node)
     async with pinned_against_gc(work, target):

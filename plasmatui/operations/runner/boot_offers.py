@@ -1,4 +1,5 @@
-"""Where the boot service keeps its offers. The runner withdraws those of an operation, however it ends."""
+"""Finds the boot service's state files, and withdraws an operation's installer offers from them, however the operation
+ends."""
 
 from __future__ import annotations
 
@@ -11,7 +12,7 @@ from plasmatui.pxe.installers.offers import Offers
 from plasmatui.pxe.service.once import StateFileError
 
 LEGACY_UNIT_STATE_DIR = Path("/var/lib/plasmatui-serve/plasmatui/serve")
-"""Where a boot service keeps its states under the unit that the manual of 0.2.0 gave."""
+"""The boot service's state directory if it runs under the systemd unit from the manual of version 0.2.0."""
 
 
 def writable_state_files(inventory: Inventory) -> list[Path]:
@@ -20,7 +21,8 @@ def writable_state_files(inventory: Inventory) -> list[Path]:
 
 
 def withdraw_boot_offer(inventory: Inventory, node: str, mark: str) -> str:
-    """End the offer that the operation with this mark has made for a node. Return why that failed, or ""."""
+    """Withdraw the installer offer that the operation with this `mark` has made for a node. Return the reason if that
+    fails, else an empty string."""
     try:
         for path in writable_state_files(inventory):
             Offers(path).change(node, lambda offer: None if offer is None or offer.owner == mark else offer)

@@ -1,4 +1,5 @@
-"""Lets a change of BMCs spread only as fast as it is proven: one node first, and none after a failure.
+"""Rolls out a change to BMCs gradually: one node goes first, each success allows one more in parallel, and a failure
+stops the rest.
 
 Unlike `rollout.py` it has no waves. The operation's own pace stays in force, and a node whose BMC cannot be reached
 delays no other.
@@ -28,7 +29,7 @@ WAIT_TURN_STEP: Final = Step(
 
 
 class _Canary:
-    """Each success lets one more node be changed at the same time."""
+    """Limits how many nodes are changed at the same time: one at first, and one more for each success."""
 
     def __init__(self) -> None:
         self.failed_node = ""
@@ -48,13 +49,14 @@ _CANARY_BY_OPERATION: Final[weakref.WeakKeyDictionary[WaveScheduler, _Canary]] =
 
 @contextlib.asynccontextmanager
 async def take_turn(work: NodeWork, *, was_started: bool = False) -> AsyncIterator[None]:
-    """Run the step `WAIT_TURN_STEP`, and then the block, which makes the change and proves it.
+    """Wait for the node's turn in the step `WAIT_TURN_STEP`, and then run the block, which must make the change and
+    verify it. If the block fails, no further node starts.
 
     Args:
         was_started: the change was started before the engine restarted, so it is finished at once.
 
     Raises:
-        NodeLeftError: the change has failed on another node.
+        NodeCancelledError: the change has failed on another node.
     """
     canary = _CANARY_BY_OPERATION.setdefault(work.turns, _Canary())
     try:

@@ -1,4 +1,5 @@
-"""A node's BMC for the steps of an operation, which may come hours after the node was compared with the plan."""
+"""Wraps a node's BMC controller so that the machine's identity is checked again before each power or boot device
+command. A step may run hours after the plan was checked."""
 
 from __future__ import annotations
 

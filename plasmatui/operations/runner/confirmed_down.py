@@ -10,7 +10,7 @@ from plasmatui.model.words import Power
 from plasmatui.operations.runner.site_access import SiteAccess
 
 RESET_LOOP_WINDOW: Final = 900.0
-"""Seconds for which the boot after a crash counts as one more that will crash. A self-test may take that long."""
+"""Seconds for which a boot that follows a crash is assumed to crash again. A self-test may take that long."""
 
 
 async def is_confirmed_down(node: str, site: SiteAccess) -> bool:

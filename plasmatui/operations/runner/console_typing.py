@@ -1,5 +1,5 @@
-"""Keeps a person's own console typing from blocking their command. People often look around on a console before they
-run one."""
+"""Keeps a user's own typing on a console from blocking their operation as "console in use". People often look around on
+a console before they run a command."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from plasmatui.operations.runner.site_access import SiteAccess
 
 
 def without_own_typing(site: SiteAccess, user: str, origin: Origin, *, until: float) -> SiteAccess:
-    """Return the site without the keystrokes that this person has sent up to a time in Unix seconds."""
+    """Return a view of `site` whose node states hide the console keystrokes that `user` typed from this login up to
+    `until` (Unix seconds)."""
 
     def state_of(node: str) -> NodeState:
         state = site.state(node)

@@ -15,7 +15,7 @@ MAX_EVIDENCE_LINES = 8
 """Maximum number of evidence lines in a record."""
 
 MAX_OUTPUT_LINES_FOR_DIAGNOSIS = 40
-"""Lines of a step's output that may say why it did not finish."""
+"""Number of a step's last output lines that are kept, to explain why it did not finish."""
 
 ANSWER_REPEAT, ANSWER_DONE, ANSWER_STOP = "again", "done", "stop"
 """Possible answers when it is unknown whether an interrupted step took effect."""
@@ -24,7 +24,8 @@ STOP_CHOICE = {ANSWER_STOP: "leave the node as it is"}
 
 
 class NodeFailedError(Exception):
-    """The node's part failed. `id` is for programs, `message` for people; the evidence lines show the cause.
+    """The operation has failed on this node. `id` is for programs, `message` is for people, and the `evidence` lines
+    show the cause.
 
     `remedy` says what to do, where more is known than the catalogue says about `id`.
     """
@@ -44,14 +45,15 @@ class NodeFailedError(Exception):
 
 
 class NotNeededError(NodeFailedError):
-    """The reason for a step has gone while it waited, so it was not started."""
+    """A step was not started, because it became unnecessary while it waited."""
 
     def __init__(self, message: str) -> None:
         super().__init__("refused", message)
 
 
 class LastingHazardError(NodeFailedError):
-    """A step was not started because of a state of the node that no rollback may undo, such as a stopped service."""
+    """A step was refused because of a lasting hazard on the node, such as a service that somebody stopped. No rollback
+    may follow, since it would undo that state."""
 
     def __init__(self, message: str) -> None:
         super().__init__("refused", message)
@@ -73,7 +75,8 @@ async def error_from_nix_output(
 
 
 def explain_hanging_step(message: str, output: bytes | str) -> tuple[str, tuple[str, ...], str]:
-    """Return message, evidence and remedy for a step that hangs: its suspicious lines, and a guess from them."""
+    """Return message, evidence and remedy for a step that hangs. If its `output` has suspicious lines, they are the
+    evidence, and their likely cause is added to `message`."""
     from plasmatui.nix.failures import (  # its rules are loaded when something fails
         explain_unfinished_output,
         last_clean_lines,
@@ -84,4 +87,4 @@ def explain_hanging_step(message: str, output: bytes | str) -> tuple[str, tuple[
 
 
 class NodeCancelledError(Exception):
-    """The node's part was cancelled. The message says what had been done by then."""
+    """The operation was cancelled on this node. The message says what had been done by then."""

@@ -1,4 +1,4 @@
-"""Node facts for plans and steps: read from the machine now, and kept in the engine's state."""
+"""Reads a node's facts over SSH for plans and steps, and records them in the engine's state."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 
 async def read_system_facts(node: str, site: SiteAccess) -> SystemFacts:
-    """Return what the node runs. Its identity is in `site.state(node).facts` afterwards.
+    """Read over SSH which system the node runs, and return that. Also record these facts and the machine's identity in
+    `site.state(node).facts`.
 
     Raises:
         CommandError: it does not answer on SSH.
@@ -29,7 +30,8 @@ async def read_system_facts(node: str, site: SiteAccess) -> SystemFacts:
 
 
 async def record_installer_identity(node: str, host: Host, site: SiteAccess) -> None:
-    """Record which machine a node's installer runs on, if it can tell."""
+    """Read the machine's identity from the installer at `host`, and record it for the node. If that fails, only trace
+    the skipped check."""
     try:
         identity, _ = await read_facts(host)
     except CommandError as error:

@@ -1,4 +1,4 @@
-"""What an installation or an update says about the generated firewall, before it changes a node."""
+"""Warns about lockouts and missing rules in the generated firewall, before an installation or update changes a node."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def firewall_warnings(
     site: SiteAccess, nodes: Collection[str], running: Collection[str], host_of: Callable[[str], Host]
 ) -> list[str]:
     """Return warnings about lockouts and missing rules in the generated firewall. The `running` nodes are asked which
-    address this host connects from. For the others, this host's own routes must do."""
+    address this host connects from. For the others, that address is derived from this host's routes."""
     inventory = site.inventory()
     firewall = await asyncio.to_thread(generated_firewall, inventory)
     if firewall is None:

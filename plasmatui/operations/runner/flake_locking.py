@@ -26,8 +26,8 @@ from plasmatui.operations.runner.flake_regeneration import nodes_with_pending_mo
 from plasmatui.operations.runner.site_access import SiteAccess
 
 ISSUED_LOCK_KEY_PREFIX: Final = "flake:"
-"""Journal key prefix, before a digest: this engine made that lock. A request comes from a client, and may not name
-another source than the inventory does."""
+"""Prefix of the journal keys that record which flake locks this engine has made. The lock's digest follows it. Locks
+come back in client requests, which must not name another source than the inventory does."""
 
 _FIELDS_IN_LOCK_KEY: Final = ("reference", "revision", "dirty", "path", "directory")
 
@@ -50,8 +50,8 @@ def builds_from_flake(order: Order) -> bool:
 
 
 async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteAccess) -> tuple[Order, str]:
-    """Return the order with its flake locked as it is now. Also return a note if the flake was regenerated, or cannot
-    be locked. Raises EditConflictError."""
+    """Regenerate the flake if plasmatui generated it, and return the order with the flake locked to its current
+    content. Also return a note for the user if it was regenerated, or cannot be locked. Raises `EditConflictError`."""
     if not builds_from_flake(order):
         return order, ""
     inventory = site.inventory()
@@ -102,7 +102,7 @@ def _describe_unlocked_inputs(flake: LockedFlake) -> str:
 
 
 def _nix_path_note(order: Order, nodes: tuple[str, ...], inventory: Inventory) -> str:
-    """Return a note if an evaluation may search a NIX_PATH that is not the caller's."""
+    """Return a note if evaluation may use the engine's NIX_PATH instead of the user's, else ""."""
     from plasmatui.nix import flake
 
     own, files = os.environ.get("NIX_PATH"), (inventory.configurations.get(node) for node in nodes)
@@ -118,13 +118,14 @@ def _nix_path_of(order: Order | None) -> str:
 
 
 def with_nix_path(order: Order, given: str | None, planned: Order | None = None) -> Order:
-    """Return an order with the NIX_PATH of its plan, or else the client's. `given` is None if it may name none."""
+    """Return `order` with the NIX_PATH of the `planned` order, or else the client's `given` one. If `given` is None,
+    the client may not set a NIX_PATH, and the order gets none."""
     path = "" if given is None else _nix_path_of(planned) or given
     return msgspec.structs.replace(order, nix_path=path or msgspec.UNSET) if hasattr(order, "nix_path") else order
 
 
 def with_flake(order: Order, flake: LockedFlake | None) -> Order:
-    """Return an order with another lock, if it is one that builds."""
+    """Return `order` with `flake` as its locked flake. An order that builds nothing is returned unchanged."""
     return msgspec.structs.replace(order, flake=flake or msgspec.UNSET) if builds_from_flake(order) else order
 
 
@@ -135,13 +136,13 @@ def has_foreign_flake_lock(order: Order, site: SiteAccess) -> bool:
 
 
 def site_for_order(site: SiteAccess, order: Order) -> SiteAccess:
-    """Return the site for an order: everything that is evaluated or built through it uses the order's lock."""
+    """Return a view of `site` in which all evaluations and builds use the locked flake and the NIX_PATH of `order`."""
     flake, nix_path = flake_of(order), _nix_path_of(order)
     return site_with_flake(site, flake.reference if flake else "", nix_path) if flake or nix_path else site
 
 
 def site_with_flake(site: SiteAccess, reference: str, nix_path: str = "") -> SiteAccess:
-    """Return a site that builds from a flake reference."""
+    """Return a view of `site` whose inventory builds from the flake `reference`."""
     made: list[Inventory] = []  # the engine's inventory, and its copy
 
     def inventory() -> Inventory:
@@ -161,7 +162,8 @@ def _issued_lock_key(flake: LockedFlake, site: SiteAccess) -> str:
 
 
 async def _read_flake_metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
-    """Let nix copy a flake to the store, and complete its lock file. Raises ValueError with nix's reason."""
+    """Run `nix flake metadata`, which copies the flake to the store and completes its lock file, and return the result.
+    Raises ValueError with nix's reason."""
     from plasmatui.nix import flake, lockfile, programs
     from plasmatui.nix.failures import explain_failure
     from plasmatui.nix.tools import find_tool, nix_environment
@@ -197,7 +199,8 @@ async def _lock_flake(site: SiteAccess) -> LockedFlake:
 
 
 async def _copy_to_own_checkout(flake: LockedFlake, site: SiteAccess) -> LockedFlake:
-    """Return a flake with uncommitted changes as a checkout of the engine's own, which nobody edits."""
+    """Copy a flake with uncommitted changes into a private git checkout, which nobody edits, and return the flake with
+    a reference to that. Return any other flake unchanged."""
     from plasmatui.nix import checkouts
 
     if not (flake.dirty and flake.revision):
@@ -215,8 +218,8 @@ async def _copy_to_own_checkout(flake: LockedFlake, site: SiteAccess) -> LockedF
 
 
 async def turn_into_git_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
-    """Turn a copy of a flake into a git checkout, so that it knows its revision as `self.dirtyRev`. Return whether nix
-    accepts that."""
+    """Turn a copy of a flake into a git checkout, so that nix provides its revision as `self.dirtyRev`. Return whether
+    nix accepts the checkout."""
     from plasmatui.nix import checkouts
 
     original = inventory.flake_directory
@@ -232,7 +235,8 @@ async def turn_into_git_checkout(copy: Path, flake: LockedFlake, inventory: Inve
 
 
 def _with_package_facts(flake: LockedFlake) -> LockedFlake:
-    """Return a flake with the facts on which the offer of new packages rests, as far as they can be read."""
+    """Return `flake` with the date of its nixpkgs and whether plasmatui generated it, if its lock file can be read. The
+    plan uses these to suggest `--renew-lock`."""
     from plasmatui.flake.deployed import was_rendered
     from plasmatui.nix import lockfile
 
@@ -245,8 +249,8 @@ def _with_package_facts(flake: LockedFlake) -> LockedFlake:
 
 
 async def _with_renewed_lock(flake: LockedFlake, site: SiteAccess) -> LockedFlake:
-    """Return a copy of a flake with a new lock. If nothing is newer or the renewal fails, return the flake itself with
-    that result. The flake's own files stay as they are."""
+    """Return a copy of `flake` with its inputs updated, as by `nix flake update`. If no input is newer or the update
+    fails, return the original with that outcome in `renewal`. The user's files are not changed."""
     from plasmatui.nix import lockfile
 
     inventory = site.inventory()
@@ -279,7 +283,7 @@ async def _with_renewed_lock(flake: LockedFlake, site: SiteAccess) -> LockedFlak
 
 
 async def _copy_with_files(flake: LockedFlake, files: Mapping[str, str], inventory: Inventory) -> LockedFlake:
-    """Return a copy of a flake that has these files, and a complete lock."""
+    """Return a locked copy of `flake` in which `files` are added or replaced."""
     new = await _lock_copy(partial(copy_flake, flake, Path(flake.path), files=files), inventory)
     return msgspec.structs.replace(
         flake, reference=new.reference, path=new.path, dirty=bool(flake.revision), unlocked=new.unlocked
@@ -301,7 +305,8 @@ def _copy_without_lock_file(flake: LockedFlake, target: Path) -> str:
 
 
 def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[str, str | None]) -> str:
-    """Make `target` the same as `source`, but for some files of the flake; None removes one. Return a reference."""
+    """Copy the flake from `source` to `target`, and write `files` into the copy; a value of None deletes that file.
+    Return a flake reference to the copy."""
     if not source.is_absolute():  # an empty path would be the working directory
         raise FileNotFoundError("nix has named no copy of the flake in its store")
     if source != target:

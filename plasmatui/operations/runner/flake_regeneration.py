@@ -1,4 +1,5 @@
-"""Generates our own flake again before anything is built from it, since the inventory may have changed."""
+"""Regenerates a flake that plasmatui generated before anything is built from it, since the inventory may have
+changed."""
 
 from __future__ import annotations
 
@@ -17,8 +18,9 @@ async def regenerate_flake(
     wiping: Collection[str] = (),
     building: Collection[str] = (),
 ) -> tuple[bool, str]:
-    """Bring a generated flake up to date; see `generate_again`. Return whether it is now, and what the user should
-    know. For a read-only plan, only check that it could be. Raises EditConflictError."""
+    """Regenerate the flake if plasmatui generated it; see `generate_again`. Return whether it is a generated flake that
+    is now up to date, and a note for the user. For a read-only plan, only check and write nothing. Raises
+    `EditConflictError`."""
     from plasmatui.flake.generated import draft_of, generate_again, is_generated, place_of
     from plasmatui.flake.own_modules import module_notes
     from plasmatui.pxe.render.files import WriteError
@@ -48,7 +50,8 @@ async def regenerate_flake(
 
 
 def nodes_with_pending_moves(site: SiteAccess) -> set[str]:
-    """Return the names whose folders have yet to follow their machines, now or when an operation has ended."""
+    """Return the old and new names of renamed nodes whose folders in the flake have not been renamed yet. This includes
+    renames that take effect only when a running operation ends."""
     names = old_and_new_names(decode_pending_moves(site.memory.get(PENDING_MOVES_KEY)))
     if site.latest_inventory is not None and site.latest_inventory().nodes is not site.inventory().nodes:
         names |= old_and_new_names(new_names(machines_of(site.inventory()), machines_of(site.latest_inventory())))

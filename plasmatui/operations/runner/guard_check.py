@@ -16,14 +16,15 @@ from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.interfaces import Guard, RefusalEnds
 
 LONG_STEP_SECONDS: Final = 600.0
-"""Seconds from which a step counts as long. The raft group may change during such a step, so later steps wait instead
-of being refused."""
+"""A step with a timeout of at least this many seconds counts as long. The raft group may change during such a step, so
+later steps wait for the guard instead of being refused."""
 
 LOST_VOTER_TIMEOUT: Final = 900.0
 """Seconds to wait for a lost voter to come back before giving up: a server may need that long to boot."""
 
 STOPPED_SERVICE_TIMEOUT: Final = 20.0
-"""Seconds to wait for a lost voter while the operation has stopped a service of the node, which its group misses."""
+"""Seconds to wait for a lost voter if the operation has already stopped a raft service on this node. It is short,
+because the group lacks this member meanwhile."""
 
 GUARD_POLL_INTERVAL: Final = 2.0
 """Seconds between two requests to the guard."""
@@ -67,14 +68,16 @@ class GuardCheck:
         return self._counts_as_lost
 
     def resume_as_lost(self) -> None:
-        """Count the node as lost, because a step took effect before the engine restarted."""
+        """Tell the guard to count the node as unavailable, because a disruptive step took effect before the engine
+        restarted."""
         self._counts_as_lost = True
         self._guard.resume_as_lost(self._node, self._context.number)
 
     @contextlib.asynccontextmanager
     async def monitor_quorum_risk(self, step_timeout: float, show_risk: Callable[[str], None]) -> AsyncIterator[None]:
-        """While a long step runs on a disrupted node, report if its raft groups cannot do without it, and report ""
-        when they can again. `step_timeout` is the seconds that the step may take."""
+        """While a long step runs on a disrupted node, poll its raft groups. Call `show_risk` with a warning when they
+        need the node for quorum, and with "" when they no longer do. `step_timeout` is the step's time limit in
+        seconds."""
         if step_timeout < LONG_STEP_SECONDS or not self._counts_as_lost:
             yield
             return
@@ -95,8 +98,8 @@ class GuardCheck:
                 shown = risk
 
     async def wait_for_permission(self, timeout: float, *, restores: bool = False, step: Step | None = None) -> str:
-        """Wait until the node may be disrupted. Return "", or the reason for a refusal. For the rest, see
-        `Guard.admit_node`."""
+        """Wait until the guard allows the node to be disrupted. Return "" then, or the reason if it refuses for good or
+        for longer than `timeout` seconds. For `restores` and `step`, see `Guard.admit_node`."""
         loop = asyncio.get_running_loop()
         begin = loop.time()
         context = self._context

@@ -56,7 +56,7 @@ BUSY_POLL_INTERVAL: Final = 10.0
 READ_TIMEOUT: Final = 20.0
 
 HAZARD_CLEAR_DELAY: Final = 60.0
-"""Seconds for which a hazard must stay away before a held step continues. After an outage, spanning tree may block the
+"""Seconds for which a hazard must be gone before a held step continues. After an outage, spanning tree may block the
 node's own port for 50 s longer than those of its neighbours (IEEE 802.1D)."""
 
 _TRANSIENT_HAZARDS: Final = (HazardKind.BUSY, HazardKind.SHARED_OUTAGE, HazardKind.CONSOLE_IN_USE)
@@ -65,7 +65,8 @@ _POWER_SWITCHING_EFFECTS: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 
 
 async def read_node_blockers(node: str, site: SiteAccess) -> tuple[Blocker, ...] | None:
-    """Ask a node whether it is busy. Return None if it cannot be asked: such a node may need its restart most."""
+    """Ask a node over SSH what keeps it busy, such as a package upgrade, and return these blockers. Return None if it
+    cannot be asked: such a node may need its restart most."""
     from plasmatui.remote.busy import read_blockers
 
     state = site.state(node)
@@ -86,7 +87,8 @@ async def read_node_blockers(node: str, site: SiteAccess) -> tuple[Blocker, ...]
 
 
 def _has_just_logged_in(state: NodeState) -> bool:
-    """Whether a login has overridden a console line a moment ago, so that the boot still counts as stopped."""
+    """Whether an SSH login succeeded a moment ago, although an older console line still marks the node's boot as
+    stopped."""
     system, stopped = state.facts.system, boot_fault(state)
     if system is None or stopped is None:
         return False
@@ -131,7 +133,7 @@ async def _plan_with_hazard_notes(plan: NodePlan, kind: OperationKind, site: Sit
 
 
 class HoldableWork(RolloutWork, Protocol):
-    """The part of `NodeWork` with which a step is held."""
+    """The part of `NodeWork`'s interface that `HazardCheck` needs to hold a step and ask the operator."""
 
     @property
     def is_cancelled(self) -> bool: ...
@@ -148,8 +150,9 @@ class HoldableWork(RolloutWork, Protocol):
 
 
 class HazardCheck:
-    """Holds the steps of one node. A rollout, and a step that the operation decides by itself, are held for every
-    hazard that the plan has not named. Any other step waits only for a busy node.
+    """Holds one node's steps while a hazard blocks them. The steps of a rollout, and steps that an operation chooses
+    automatically, are held for every hazard that the plan did not name. Any other step waits only while the node is
+    busy.
 
     Attributes:
         has_stopped_for_lost_storage: the node lost storage after its plan, and nobody has answered "continue".
@@ -197,8 +200,9 @@ class HazardCheck:
             was_held = True
 
     def _skip_if_storage_is_lost(self, hazards: Iterable[Hazard]) -> None:
-        """Skip a node with lost storage in an unattended rollout. Nobody reads the plan of a nightly rollout, so it has
-        not accepted this. A retry names no node either."""
+        """In an unattended rollout, skip a node that has lost storage by raising `NodeFailedError`, unless the command
+        named only this node. Nobody reads the plan of a nightly rollout, so nobody has accepted the risk. A retry does
+        not count as naming the node."""
         node, context = self._work.node, self._context
         traits, state = traits_of(context.contract.order), self._work.site.state(node)
         is_named_alone = len(context.all_nodes) == 1 and not context.is_retry
@@ -214,12 +218,12 @@ class HazardCheck:
         raise NodeFailedError(error, f"{why} It was skipped. To include it anyway, run the command for {node} alone")
 
     def _hazards_named_in_plan(self) -> tuple[str, ...] | None:
-        """Return the kinds of the hazards that the plan has named. None if it has not recorded them."""
+        """Return the kinds of hazards that the confirmed plan named, or None if the plan did not record them."""
         basis = self._work.record.basis
         return None if basis is None else basis.hazards
 
     async def check_before_step(self, step: Step, ahead: Collection[Step], *, is_untouched: bool) -> None:
-        """Return when no hazard blocks a step, or a person has accepted those that do.
+        """Wait until no hazard blocks `step`, or the operator has accepted the hazards that do.
 
         Args:
             ahead: all steps of the node. It is not drained for a reboot that would have to wait.
@@ -227,7 +231,7 @@ class HazardCheck:
 
         Raises:
             NodeFailedError: "refused"; one of `OF_LOST_STORAGE` for a node that a rollout skips.
-            NodeLeftError: the operation was cancelled.
+            NodeCancelledError: the operation was cancelled.
         """
         effects = {step.effect}
         if is_untouched and step.disruptive and any(map(_needs_idle_node, ahead)):
@@ -243,7 +247,8 @@ class HazardCheck:
     async def _wait_until_clear(
         self, step: Step, find_hazards: Callable[[], Awaitable[Sequence[Hazard]]], deadline: float
     ) -> bool:
-        """Wait for a busy node until a monotonic deadline, and hold for anything else. Return whether it has waited."""
+        """Wait until `find_hazards` finds none. A busy node is polled until the monotonic `deadline`; after that, and
+        for any other hazard, the operator is asked. Return whether there was a wait."""
         work = self._work
         has_waited = False
         try:
@@ -306,14 +311,14 @@ class HazardCheck:
         return tuple(each for each in open_ if self._blocks_automatic_step(each, is_untouched=is_untouched))
 
     def _was_interrupted(self, step: Step) -> bool:
-        """Whether an earlier run left the step without a certain result. An earlier engine may have ended between the
-        "off" and the "on" of this step's restart."""
+        """Whether an earlier run started `step` and left its result uncertain. That engine may have stopped between the
+        "off" and the "on" of a power cycle."""
         earlier = self._work.history.from_earlier_run(step.id)
         return earlier is not None and earlier.result in (None, StepResult.UNCERTAIN)
 
     async def _refresh_blockers(self) -> bool:
-        """Ask the node whether it is busy, and return whether it has answered. Its last answer stands until it is seen
-        to be down, since an upgrade may restart sshd or the network."""
+        """Ask the node what keeps it busy, store the answer, and return whether it answered. Without an answer, the old
+        blockers are kept until the node is confirmed down, since an upgrade may restart sshd or the network."""
         node, site = self._work.node, self._work.site
         answer = await read_node_blockers(node, site)
         if answer is not None:
@@ -348,8 +353,8 @@ class HazardCheck:
         return bool(typed_at) and (is_recent or self._work.site.state(self._work.node).signs.console_moves)
 
     async def _may_be_behind_dead_switch(self) -> bool:
-        """Whether an unreachable node may only be behind a dead switch. Evidence from the node itself counts for
-        more."""
+        """Whether an unreachable node may only be cut off by a failed network switch: its neighbours are unreachable
+        too, and it is not confirmed to be down."""
         node, site = self._work.node, self._work.site
         return not await is_confirmed_down(node, site) and await site.monitoring.are_neighbours_unreachable_too(node)
 

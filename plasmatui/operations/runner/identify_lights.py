@@ -1,4 +1,5 @@
-"""Timers for identify lights, which outlive the operation that has switched them on."""
+"""Timers that record when a BMC switches an identify light off again, which happens after the `identify` operation has
+ended."""
 
 from __future__ import annotations
 
@@ -18,7 +19,7 @@ class IdentifyLightTimers:
         self._timers: dict[str, asyncio.TimerHandle] = {}
 
     def on_operation_ended(self, record: OperationRecord, order: IdentifyOrder) -> None:
-        """Update the lights when an identify operation has ended."""
+        """Start or cancel the timer of each node on which an `identify` operation has succeeded."""
         for node in record.nodes:
             if node.state is not OperationState.DONE:
                 continue

@@ -23,14 +23,15 @@ from plasmatui.watch.offers import BootOffer
 
 
 class BmcAccess(Protocol):
-    """The nodes and their BMCs."""
+    """Gives operations access to the BMC of each node."""
 
     def controller(self, node: str, by: str = "") -> Controller:
         """Return the node's controller. Power changes are recorded as requested by `by`. Raises `BmcError` without a
         BMC."""
 
     def separate_session(self, node: str, password: Secret | None = None) -> Controller:
-        """Return a controller with a login of its own, by this password or the inventory's. The caller closes it."""
+        """Return a controller with its own BMC session, which logs in with `password`, or else with the inventory's.
+        The caller must close it."""
 
     def pause_polling(self, node: str) -> AbstractContextManager[None]:
         """Keep the engine from polling the node's BMC, and so from logging in to it, within the block."""
@@ -45,17 +46,19 @@ class BmcAccess(Protocol):
         """Return the exact BMC call that an action makes, for a plan."""
 
     async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
-        """Whether the BMC reports `wanted` within `timeout` seconds. Raises `BmcError` if it cannot be queried."""
+        """Wait up to `timeout` seconds until the BMC reports the power state `wanted`, and return whether it did.
+        Raises `BmcError` if it cannot be queried."""
 
 
 class OperationRecorder(Protocol):
     """Where operations record what they do."""
 
     async def flush_journal(self) -> bool:
-        """Save `record` before a step starts. Return True once it is on disk, False if it cannot be saved."""
+        """Wait until all saved records are on disk, before a step starts. Return True once they are, or False if they
+        cannot be written."""
 
     async def why_unwritable(self) -> str:
-        """Return why nothing can be saved now, or ""."""
+        """Return why the journal cannot be written now, or "" if it can."""
 
     def save_operation(self, record: OperationRecord) -> None:
         """Save an operation's header and send it to the clients. If `record` has nodes, they are all of its rows."""
@@ -67,7 +70,7 @@ class OperationRecorder(Protocol):
         """Send a step's progress to the clients. It need not be saved."""
 
     def log(self, number: int, node: str, text: str) -> None:
-        """Send a step's output to the clients that follow the operation. `text`: clean lines."""
+        """Send a step's output to the clients that follow the operation. `text` must already be sanitised."""
 
     def record_event(self, node: str, source: str, payload: Payload) -> None:
         """Record a fact about a node."""
@@ -94,7 +97,7 @@ class OperationRecorder(Protocol):
 
 
 class KeyValueStore(Protocol):
-    """Small facts that outlast the engine, by key."""
+    """A store for small values by key, which survive a restart of the engine."""
 
     def get(self, key: str) -> bytes | None: ...
 
@@ -102,7 +105,7 @@ class KeyValueStore(Protocol):
 
 
 class VolatileStore(dict[str, bytes]):
-    """A `KeyValueStore` without a journal."""
+    """A `KeyValueStore` that keeps its values only in memory."""
 
     put = dict.__setitem__
 
@@ -120,13 +123,15 @@ class NodeLocks(Protocol):
 
 
 class Monitoring(Protocol):
-    """What the engine's own checks know of nodes. They publish it in `NodeState`."""
+    """Lets operations request checks from the engine's monitoring, and report their own logins to it. The results are
+    published in `NodeState`."""
 
     async def read_system(self, node: str) -> None:
         """Log in to a node now, and compare its storage and its units with what it should have."""
 
     async def read_why_off(self, node: str) -> None:
-        """Ask the BMC now why a machine is off, and publish `NodeState.why_off`. Nothing is asked if it is not."""
+        """Ask the BMC now why the machine is off, and publish `NodeState.why_off`. Do nothing unless the machine is
+        off."""
 
     async def read_services(self, node: str) -> None:
         """Check a node's services and its raft groups now. See `SiteAccess.services` and `SiteAccess.raft_groups`."""
@@ -134,7 +139,7 @@ class Monitoring(Protocol):
     def note_failed_login(
         self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
     ) -> None:
-        """Note a login that an operation has tried. See `LifeSigns`."""
+        """Tell monitoring that an operation's SSH login to the node has failed. For the flags, see `LifeSigns`."""
 
     def note_successful_login(self, node: str) -> None:
         """Note that an operation has logged in to a node. See `LifeSigns`."""
@@ -143,13 +148,12 @@ class Monitoring(Protocol):
         """Return for how many seconds a node has shown no sign of life."""
 
     async def are_neighbours_unreachable_too(self, node: str) -> bool:
-        """Log in to some of an unreachable node's neighbours. Return whether nodes have lost their logins along with
-        it."""
+        """Try SSH logins to some neighbours of an unreachable node. Return whether other nodes became unreachable
+        together with it."""
 
 
 class NoMonitoring:
-    """`Monitoring` for a site that nothing monitors. None of its nodes is ever known to have been without a sign of
-    life."""
+    """A `Monitoring` that does nothing, for a site without monitoring. It never reports a node as unresponsive."""
 
     async def read_system(self, node: str) -> None:
         return None
@@ -176,7 +180,7 @@ class NoMonitoring:
 
 
 class BootObserver(Protocol):
-    """Gives operations what the boot watch has seen of a node, and takes their own observations."""
+    """Gives operations the boot timelines of nodes, and lets them add their own observations to these."""
 
     def current_boot(self, node: str) -> BootTimeline | None:
         """Return the running boot, or else the last one."""
@@ -191,10 +195,12 @@ class BootObserver(Protocol):
         """Return the SSH host keys (SHA256:...) that the machine printed on its serial console in the current boot."""
 
     def serial_ports(self, node: str) -> frozenset[str]:
-        """Return the names, such as ttyS1, that the installer printed on the console in the current boot."""
+        """Return the serial port names, such as ttyS1, that the installer printed on the console in the current
+        boot."""
 
     def unfollowed_offers(self, since: float, own_address: str) -> list[BootOffer]:
-        """Return the DHCP offers to booting NICs since a time, after which no machine has asked for a file."""
+        """Return the DHCP boot offers made after `since` (Unix seconds) that no request for a boot file has
+        followed."""
 
     def last_address(self, node: str) -> str:
         """Return the IPv4 address that the machine had last in its current boot, "" if none was seen."""
@@ -207,8 +213,8 @@ class BootObserver(Protocol):
         evidence."""
 
     def expect_system(self, node: str, toplevel: str, hostname: str) -> None:
-        """Name the system that the node's disk should boot, so that another is recognised: its store path, and the
-        name that it had until now. Each is "" if there is none."""
+        """Set which system the node should boot from its disk, so that a different one is detected. `toplevel` is its
+        store path, and `hostname` is the node's host name so far. Each is "" if there is none."""
 
     def record_power_cycle(self, node: str, text: str) -> None:
         """Record that a power cycle ended the node's boot, because "off" may be too short to be polled. `text` is the
@@ -219,30 +225,32 @@ class BootObserver(Protocol):
 
 
 class IdentityCheckDepth(Enum):
-    """How hard to find out which machine a node is."""
+    """How thoroughly to verify which machine a node is, before an operation."""
 
     QUICK = "glance"
-    """The operation may be an emergency: only a system whose services answer is waited for."""
+    """The operation may be an emergency, so the check waits for a node's system only if its services answer."""
 
     BMC = "bmc"
-    """The operation uses the BMC: the node's system is asked only until it has confirmed the BMC once."""
+    """The operation uses the BMC. The node's system is queried only until it has confirmed the BMC's identity once."""
 
     SSH = "ssh"
-    """The operation uses the node's system, which is asked now."""
+    """The operation uses the node's system, so that is queried over SSH now."""
 
     FULL = "full"
-    """The operation destroys data: BMC and system are asked, also for the serial number."""
+    """The operation destroys data, so both the BMC and the system are queried, including for the serial number."""
 
 
 class Identities(Protocol):
-    """Which machine each node is; see `model.identity`."""
+    """Tracks which physical machine each node is, from the ids that its BMC and its system report; see
+    `model.identity`."""
 
     async def read_identities(self, nodes: Collection[str], depth: IdentityCheckDepth, operation_size: int) -> None:
-        """Read what is missing, for a few seconds at most. `operation_size`: number of nodes of the whole operation."""
+        """Read the hardware ids of `nodes` that `depth` requires and that are still missing, for a few seconds at most.
+        `operation_size` is the number of nodes in the whole operation."""
 
     async def reread_bmc(self, node: str, since: float) -> None:
-        """Ask a BMC which machine it has, unless it has said so after the monotonic time `since`, or never did. Its
-        address may lead to another one by now."""
+        """Read the machine's identity from its BMC again, because the BMC's address may lead to another machine by now.
+        Do nothing if the BMC has reported it after the monotonic time `since`, or has never reported one."""
 
     def bmc_protocol(self, node: str) -> str:
         """Return by which protocol the BMC's hardware id was read."""
@@ -261,14 +269,16 @@ class Identities(Protocol):
         """Return the UUIDs that the node's BMC and system report, "" if unknown."""
 
     def forget_wiped_system(self, node: str, *, replaced: bool) -> None:
-        """Forget the node's old system, and its old hardware if that is `replaced`."""
+        """Forget the identity that the node's wiped system reported. With `replaced`, also forget that of its old
+        hardware."""
 
     async def accept_machine(self, node: str) -> None:
-        """Read the node again, and take it to be that machine from now on, unless a proven contradiction stays."""
+        """Read the node's identity again, and accept that machine as the node from now on, unless a proven
+        contradiction remains."""
 
 
 class NoIdentities:
-    """`Identities` where nothing is known."""
+    """An `Identities` that does nothing, and knows no node's identity."""
 
     async def read_identities(self, nodes: Collection[str], depth: IdentityCheckDepth, operation_size: int) -> None:
         pass
@@ -318,7 +328,7 @@ class RefusalEnds(Enum):
     """Another operation releases its node."""
 
     WHEN_VOTER_RECOVERS = "recovery"
-    """A voter that failed without an operation comes back."""
+    """A voter that has failed by itself, not through an operation, comes back."""
 
     WHEN_PERSON_ACTS = "person"
     """A person must act; waiting does not help."""
@@ -338,8 +348,8 @@ class Refusal:
 
 
 class GuardJudgement(NamedTuple):
-    """A guard's verdict on a plan. `refused` says why no node at all may start, and how to override that; or it is
-    ""."""
+    """A guard's verdict on a plan. If no node at all may start, `refused` says why, and how to override that. Otherwise
+    it is empty."""
 
     refused: str = ""
     notes: tuple[str, ...] = ()
@@ -347,19 +357,20 @@ class GuardJudgement(NamedTuple):
 
 
 class Guard(Protocol):
-    """Refuses steps that would take a raft group below its majority, or that a workload cannot bear."""
+    """Refuses steps that would take a raft group below its majority, or disrupt more than Kubernetes, Slurm or Ceph can
+    tolerate."""
 
     async def check_workloads(
         self, nodes: frozenset[str], steps: Collection[Step], *, together: bool
     ) -> GuardJudgement:
-        """Return for a plan which nodes Kubernetes, Slurm and Ceph would refuse now, and what was seen. `steps` are the
-        disruptive ones. `together` means that the nodes do not take turns."""
+        """Return the nodes whose disruption Kubernetes, Slurm or Ceph would block now, with the evidence. `steps` are
+        the plan's disruptive steps. `together` means that the nodes do not take turns."""
 
     async def check_plan(
         self, nodes: Collection[str], absence: RaftAbsence = RaftAbsence.STAYS_MEMBER, *, stay_out: bool = False
     ) -> GuardJudgement:
-        """Return for a plan which of `nodes` would be refused now, and what was seen. Nodes that retire are checked
-        together, because none of them comes back.
+        """Return the nodes whose disruption the quorum guard would refuse now, with the evidence. Nodes that retire are
+        checked together, because none of them comes back.
 
         Args:
             nodes: in the order in which they begin.
@@ -377,8 +388,8 @@ class Guard(Protocol):
         step: Step | None = None,
         overridden: Collection[str] = (),
     ) -> Refusal | None:
-        """Check a node right before it is disrupted. Return why it must not be, or None. After None, the node counts as
-        lost until `release_node`.
+        """Check a node right before it is disrupted. Return the refusal, or None if it may be disrupted. In that case,
+        the guard counts the node as unavailable until `release_node`.
 
         Only one voter at a time may change the members of a group, even if the majority check is overridden.
 
@@ -390,21 +401,22 @@ class Guard(Protocol):
         """
 
     def begin_disruption(self, node: str, *, delayed: bool) -> None:
-        """Note that a disruptive step begins. If it is `Step.delayed`, a voter counts as lost even after
-        `release_node`: until it was seen down, or a stated time has passed."""
+        """Record that a disruptive step begins. With `delayed` (see `Step.delayed`), a voter counts as unavailable even
+        after `release_node`, until it was seen down or a fixed time has passed."""
 
     def end_disruption(self, node: str, *, effective: bool | None) -> None:
-        """Note that a disruptive step has ended. If `effective` is False, it certainly did nothing. None means unknown,
-        which counts as delayed."""
+        """Record that a disruptive step has ended. `effective` is False if the step certainly did nothing, and None if
+        that is unknown, which is treated like a delayed step."""
 
     async def describe_risk(self, node: str) -> str:
-        """Return in a few words why the node could not be disrupted now, or ""."""
+        """Return in a few words why the node's raft groups cannot spare it now, or "" if they can."""
 
     async def wait_for_release(self, node: str) -> bool:
-        """Wait until an operation releases another node that counts as lost. Return False if there is no such node."""
+        """Wait until an operation releases another node that the guard counts as unavailable. Return False at once if
+        there is no such node."""
 
     def resume_as_lost(self, node: str, number: int) -> None:
-        """Count a node as lost until `release_node`, because it was disrupted before the engine restarted."""
+        """Count a node as unavailable until `release_node`, because it was disrupted before the engine restarted."""
 
     def release_node(self, node: str, number: int) -> None:
-        """Stop counting the node as lost."""
+        """Stop counting the node as unavailable for operation `number`."""

@@ -1,9 +1,9 @@
-"""Journal key prefixes, before a node's name, that the engine needs without loading the operations that write them."""
+"""Prefixes of per-node journal keys that the engine reads without importing the operations that write them."""
 
 from typing import Final
 
 VIRTUAL_CD_KEY_PREFIX: Final = "virtual-cd:"
-"""The ISO that may be in a node's drive."""
+"""Prefix of the journal key that records the ISO which may be in a node's virtual CD drive."""
 
 UNPROVEN_LOGIN_KEY_PREFIX: Final = "bmc-password-unproven/"
-"""The file of a BMC password that was sent, and has not been seen to work."""
+"""Prefix of the journal key that names the file of a new BMC password which was sent, but has not been seen to work."""

@@ -1,4 +1,4 @@
-"""A step's jobs on this host. They keep running when the engine ends."""
+"""Runs a step's programs on this host as detached jobs, which keep running when the engine stops."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def _last_job(base: Path) -> Job | None:
 
 
 class StepJob:
-    """A step's job: started, or attached again after the engine restarted.
+    """A program that a step runs on this host. It can be started, or attached to again after the engine has restarted.
 
     Args:
         name: name of the step. With number and node it forms the name of the job's directory.
@@ -108,7 +108,7 @@ class StepJob:
         """Read the job's output until it ends.
 
         Raises:
-            NodeLeftError: the job was stopped because the operation was cancelled.
+            NodeCancelledError: the job was stopped because the operation was cancelled.
             NodeFailedError: "stalled": the job printed nothing for too long and was stopped.
         """
         self._last_output_at = time.monotonic()

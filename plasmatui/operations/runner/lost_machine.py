@@ -1,4 +1,5 @@
-"""Asks why a step has lost its machine, so that the operation reports the machine's fault and not a guess."""
+"""Finds out whether a step failed because its machine lost power or locked up, so that the operation reports that fault
+instead of a symptom."""
 
 from __future__ import annotations
 
@@ -15,12 +16,13 @@ from plasmatui.model.words import BmcStatus, Power
 from plasmatui.operations.runner.site_access import SiteAccess
 
 BMC_TIMEOUT: Final = 20.0
-"""Seconds for which a failure waits for the BMC's answers. Our choice: a rollback may be waiting too."""
+"""Seconds to wait for the BMC while a failure is diagnosed. The value is our choice, and short because a rollback may
+be waiting."""
 
 
 @dataclass(frozen=True)
 class MachineFault:
-    """What has happened to a machine. `finding`: the id under which monitoring reports it."""
+    """A power loss or kernel lock-up of a machine. `finding` is the id under which monitoring reports it."""
 
     finding: str
     message: str

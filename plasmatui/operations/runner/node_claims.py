@@ -20,28 +20,29 @@ MIN_BOOT_WAIT_TIMEOUT: Final = 120.0
 answer."""
 
 STUCK_DRAIN_SECONDS: Final = 10.0
-"""Seconds after which a drain is taken to wait for its node. The next line of a script comes sooner, and waits."""
+"""Seconds after which a running drain counts as stuck, so that a new power command is refused instead of queued. The
+next command of a script arrives sooner, and is queued."""
 
 _BOOT_EFFECTS: Final = (Effect.STOPS_MACHINE, Effect.POWERS_ON)
 
 
 class NodeAccess(Enum):
     FREE = "free"
-    """No operation has the node, or it is lent by one that has not touched it."""
+    """No operation holds the node, or its holder has not changed it yet and lends it."""
 
     WAITS = "waits"
     CUTS_IN = "cuts-in"
-    """A power command runs at once, while the other operation waits for the machine."""
+    """The new power command runs at once, because the holder is only waiting for the machine."""
 
     REFUSED = "refused"
 
 
 class PauseReason(Enum):
-    """Why an operation does nothing with a node, where the node's record does not show it."""
+    """Why an operation is not working on one of its nodes, in the cases that the node's record does not show."""
 
     NONE = "none"
     NOT_ITS_TURN = "pace"
-    """It has not started the node, since others go first."""
+    """The operation has not started on the node, because other nodes go first."""
 
     WAITS_FOR_GUARD = "guard"
     HELD = "held"
@@ -49,8 +50,8 @@ class PauseReason(Enum):
 
 @dataclass(frozen=True)
 class Claim:
-    """What a new operation may do with a node. `holder` is the operation that has the node, 0 for none. `text` says in
-    words what follows from that."""
+    """Whether a new operation may use a node now, must wait, or is refused. `holder` is the number of the operation
+    that holds the node, or 0. `text` explains this to the user."""
 
     access: NodeAccess = NodeAccess.FREE
     holder: int = 0
@@ -60,7 +61,7 @@ class Claim:
 def decide_claim(
     number: int, row: NodeRecord, pause: PauseReason, *, lends: bool, is_power_command: bool, now: float = 0.0
 ) -> Claim:
-    """Return what a new operation may do with a node that operation `number` holds.
+    """Decide whether a new operation may use a node that operation `number` holds, must wait for it, or is refused.
 
     Args:
         lends: False if that operation must come first even while it only waits for the node's turn.
@@ -111,7 +112,8 @@ def waiting_claim(node: str, number: int) -> Claim:
 
 
 def has_touched_node(row: NodeRecord) -> bool:
-    """Whether an operation has done more to a node than to prepare."""
+    """Whether an operation has started a step that disrupts the node, powers it on or switches its system. Preparation
+    does not count."""
     return any(
         step.effect.disturbs or step.effect is Effect.POWERS_ON or (step.effect.changes and step.phase is Phase.SWITCH)
         for step in _started_steps(row)
@@ -119,7 +121,8 @@ def has_touched_node(row: NodeRecord) -> bool:
 
 
 def last_boot_ended_at(row: NodeRecord, end: float) -> float:
-    """Return until when an operation that ended at `end` was booting a node, in Unix seconds; 0 if it never did."""
+    """Return when the operation's last boot of a node ended, in Unix seconds, or 0 if it never booted the node. That is
+    the start of the next changing step, or else the operation's `end`."""
     changes = [step for step in _started_steps(row) if step.effect.changes]
     last = max((index for index, step in enumerate(changes) if step.effect in _BOOT_EFFECTS), default=None)
     if last is None:

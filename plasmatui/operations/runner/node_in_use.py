@@ -1,4 +1,4 @@
-"""What runs on a node, whether it may be installed over, and what an operation costs it."""
+"""Finds out what runs on a node, whether the node may be installed over, and what it would lose in an operation."""
 
 from __future__ import annotations
 
@@ -31,13 +31,14 @@ USE_QUERY_TIMEOUT: Final = 8.0
 """Seconds for asking the services of all nodes of a plan."""
 
 MAX_SYSTEM_READING_AGE: Final = 30.0
-"""Seconds during which a reading of a node's system shows that it runs."""
+"""Seconds for which an SSH reading of a node counts as proof that its system is running."""
 
 NEVER_INSTALLED_STATES: Final = frozenset((Lifecycle.DISCOVERED, Lifecycle.ENROLLED, Lifecycle.VERIFIED))
-"""Nodes that plasmatui has neither installed nor wiped: they may be bare, or members that were installed otherwise."""
+"""Lifecycle states of nodes that plasmatui has neither installed nor wiped. Such a node may be blank, or a cluster
+member that was installed by other means."""
 
 TIMES_SERVED_KEY_PREFIX: Final = "served:"
-"""Journal key prefix, before a node's name: how often it has become active."""
+"""Prefix of the journal key that counts how often a node has entered service. The node's name follows it."""
 
 MAX_NAMED_SERVICES: Final = 4
 """Up to this many services are listed by name. More are only counted."""
@@ -45,7 +46,7 @@ MAX_NAMED_SERVICES: Final = 4
 
 @dataclass(frozen=True)
 class NodeUse:
-    """What a node does for the cluster.
+    """The services, raft memberships and workloads of a node.
 
     Attributes:
         services: those that answer.
@@ -85,7 +86,8 @@ async def read_answering_services(clients: ClusterClients, node: str) -> tuple[s
 
 
 async def read_node_use(nodes: Collection[str], site: SiteAccess) -> dict[str, NodeUse]:
-    """Ask the nodes' services now, and the raft groups. Where there is no answer in time, the last one counts."""
+    """Query the nodes' services and the raft groups, and return each node's use. If a query times out, its last known
+    result is used."""
     services = {node: () if _is_off(node, site) else _last_answering_services(node, site) for node in nodes}
     members: list[tuple[str, str, bool]] = []
     groups_answer = False
@@ -133,8 +135,8 @@ async def read_node_use(nodes: Collection[str], site: SiteAccess) -> dict[str, N
 
 
 def record_systems_with_host_keys(nodes: Collection[str], site: SiteAccess) -> None:
-    """Record that a node holds a system if it has a stored host key. A colleague's installation arrives as a host key
-    in the site's folder, also while the engine runs."""
+    """Record that a node holds a system if it has a stored host key. If a colleague installs a node, only its host key
+    appears in the site's folder, possibly while the engine is running."""
     for node in nodes:
         if (
             _is_system_unknown(site.state(node))
@@ -158,8 +160,8 @@ def _can_read_host_keys(node: str, site: SiteAccess) -> bool:
 
 
 def known_use(node: str, site: SiteAccess, observed: NodeUse | None) -> NodeUse:
-    """Return a node's use as the engine knows it. What was `observed` for this operation is newer than the last
-    checks."""
+    """Return a node's use without querying anything. Use the reading `observed` if it is given, since it is newer than
+    monitoring's last checks."""
     if observed is None:
         return _build_use(
             node, () if _is_off(node, site) else _last_answering_services(node, site), _last_seen_members(site), site
@@ -170,8 +172,8 @@ def known_use(node: str, site: SiteAccess, observed: NodeUse | None) -> NodeUse:
 
 
 def why_in_use(node: str, use: NodeUse, site: SiteAccess, *, takes_over: bool = False) -> str:
-    """Return why a node must not be installed over, or "". `takes_over`: the operation is meant for a running
-    system."""
+    """Return why a node must not be installed over, or "" if it may be. `takes_over` means that the operation is meant
+    to replace a running system, as with `--kexec`."""
     state, off = site.state(node), _is_off(node, site)
     use = known_use(node, site, use)
     ready = not off and any(each.ready for each in state.facts.workloads)
@@ -196,7 +198,8 @@ def why_in_use(node: str, use: NodeUse, site: SiteAccess, *, takes_over: bool = 
 
 
 def _why_system_is_protected(state: NodeState, use: NodeUse, site: SiteAccess) -> str:
-    """Return why a machine that holds a system is not installed over, or "" if its whole cluster is unreachable."""
+    """Return why a machine with an installed system must not be installed over, or "" if its whole cluster is
+    unreachable."""
     if use.member_of:
         return f"member of {', '.join(use.member_of)}"
     if state.runs_installer:
@@ -209,8 +212,8 @@ def _why_system_is_protected(state: NodeState, use: NodeUse, site: SiteAccess) -
 
 
 def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: SiteAccess) -> str:
-    """Return why an operation that is meant for unused machines needs the override of the guards for these nodes, or
-    "". Ask only about nodes that `why_in_use` has let pass.
+    """Return a refusal if `order` would install over cluster members while no raft group answers, else "".
+    `--override-quorum` lifts it. Pass only nodes that `why_in_use` has accepted.
 
     `replace` needs a raft group that it can leave, so a cluster that is lost for good is rebuilt with `provision`. But
     a rack after a power cut looks the same, and only a person can tell the two apart.
@@ -230,7 +233,7 @@ def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: SiteAccess) -
 
 
 def _is_system_running(state: NodeState) -> bool:
-    """Whether the installed system has answered a moment ago, and in the present boot."""
+    """Whether the installed system has answered on SSH recently, and during the current boot."""
     system = state.facts.system
     if system is None or system.kind is SystemKind.INSTALLER or state.power.value is Power.OFF:
         return False
@@ -239,19 +242,20 @@ def _is_system_running(state: NodeState) -> bool:
 
 
 def _runs_installer(state: NodeState) -> bool:
-    """Whether the node has booted its installer, and that was read later than its system. An installer may run a
-    service itself, and a cluster takes a while to miss a node."""
+    """Whether the node has booted its installer, and the installer answered more recently than the installed system.
+    Services are no evidence here: an installer may run one itself, and a cluster takes a while to notice that a node is
+    gone."""
     system, installer = state.facts.system, state.facts.identity("installer")
     return state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
 
 
 def times_served(node: str, memory: KeyValueStore) -> int:
-    """Return how often a node has become active."""
+    """Return how many times the node has entered service."""
     return int(memory.get(TIMES_SERVED_KEY_PREFIX + node) or 0)
 
 
 def service_history(node: str, use: NodeUse, site: SiteAccess) -> ServiceHistory:
-    """Return whether a node works for the cluster, and how often it has begun to."""
+    """Return whether a node is installed and in service now, and how many times it has entered service."""
     state = site.state(node)
     installed = state.lifecycle in INSTALLED
     serving = bool(use.services or (installed and use.member_of)) and not _runs_installer(state)
@@ -264,7 +268,7 @@ def includes_drain(steps: Iterable[Step]) -> bool:
 
 
 def summarize_node(plan: NodePlan, use: NodeUse, site: SiteAccess, absence: RaftAbsence) -> Summary:
-    """Return which machine a node is, what runs on it, and what the plan costs."""
+    """Return the plan's summary of a node: which machine it is, what runs on it, and what it would lose."""
     state = site.state(plan.node)
     ssh, off = state.facts.identity("ssh"), _is_off(plan.node, site)
     system = state.facts.system if ssh is not None and ssh.at else None  # otherwise it was read at another address
@@ -312,7 +316,7 @@ def _build_use(node: str, services: tuple[str, ...], members: list[tuple[str, st
 
 
 def _last_seen_members(site: SiteAccess) -> list[tuple[str, str, bool]]:
-    """Return group, node, and whether it is a healthy voter, for the members that were last seen."""
+    """Return a tuple (group, node, is a healthy voter) for each raft member, as monitoring last saw them."""
     return [
         (group.name, each.node, each.voter and each.healthy) for group in site.raft_groups() for each in group.members
     ]

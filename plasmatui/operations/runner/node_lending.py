@@ -1,4 +1,5 @@
-"""Passes nodes between the operations of one engine. One has a node at any time; those that lent it get it back."""
+"""Tracks which operation holds each node. An operation may lend a node to another one, and gets it back when that has
+finished with it."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ from plasmatui.operations.runner.node_claims import Claim, NodeAccess, PauseReas
 
 
 class RunningOperation(Protocol):
-    """A running operation."""
+    """The part of `OperationRun`'s interface that `NodeLending` uses."""
 
     header: OperationRecord
     all_nodes: frozenset[str]
@@ -24,16 +25,16 @@ class RunningOperation(Protocol):
     def pause_reason(self, node: str) -> PauseReason: ...
 
     def on_node_lent(self, node: str, borrower: OperationRecord) -> None:
-        """Note that another operation has the node now."""
+        """Called when this operation's `node` has been lent to the operation `borrower`."""
 
     def on_node_acquired(self, node: str) -> None:
-        """Note that this operation has the node now."""
+        """Called when this operation has become the holder of `node`."""
 
     def wake(self) -> None: ...
 
 
 class Claimant:
-    """An operation that wants nodes."""
+    """An operation that requests nodes, which other operations may be holding."""
 
     def __init__(self, order: Order, nodes: frozenset[str]) -> None:
         self.is_power_command = isinstance(order, PowerOrder)
@@ -41,7 +42,7 @@ class Claimant:
         self._covers_by_operation: dict[int, bool] = {}
 
     def covers_all_nodes_of(self, other: RunningOperation) -> bool:
-        """Whether it is for all nodes of another operation, as the next line of a script is."""
+        """Whether this operation includes all nodes of `other`, as the next command of a script usually does."""
         if (number := other.header.number) not in self._covers_by_operation:
             self._covers_by_operation[number] = other.all_nodes <= self._nodes
         return self._covers_by_operation[number]
@@ -71,12 +72,13 @@ class NodeLending:
         return [number for number, each in running if node in each.all_nodes and not each.node_record(node).state.ended]
 
     def is_untouched(self, node: str) -> bool:
-        """Whether a running operation has the node, and has only prepared it."""
+        """Whether a running operation holds the node, and has so far run only preparatory steps on it."""
         holder = self._running_operations.get(self._locks.holder(node))
         return holder is not None and not node_claims.has_touched_node(holder.node_record(node))
 
     def check_claim(self, claimant: Claimant, node: str, now: float = 0.0) -> Claim:
-        """Return what an operation may do with a node, without changing anything. See `node_claims.decide_claim`."""
+        """Return whether `claimant` may use the node now, must wait, or is refused, without changing anything. See
+        `node_claims.decide_claim`."""
         if not (number := self._locks.holder(node)):
             return Claim()
         if (holder := self._running_operations.get(number)) is None:
@@ -103,7 +105,8 @@ class NodeLending:
         )
 
     def try_acquire(self, claimant: Claimant, node: str, taker: RunningOperation, *, cuts_into: int = 0) -> Claim:
-        """Give the node to an operation if it may have it. Return a free claim then, or else what stands in the way.
+        """Give the node to `taker` if that is allowed, and return an empty claim. Otherwise return the claim that names
+        the blocking operation.
 
         Args:
             cuts_into: the operation that a person has agreed to cut into.
@@ -118,7 +121,8 @@ class NodeLending:
         return found
 
     def hand_over(self, node: str, taker: RunningOperation) -> None:
-        """Give a node to an operation, whoever has it."""
+        """Make `taker` the node's holder, without any check. The previous holder becomes a lender, and gets the node
+        back later."""
         number, holder = taker.header.number, self._locks.holder(node)
         self._remove_lender(node, number)
         self._locks.release(node, holder)
@@ -128,8 +132,8 @@ class NodeLending:
             self._running_operations[holder].on_node_lent(node, taker.header)
 
     def release(self, node: str, number: int, booted_until: float = 0.0) -> None:
-        """End an operation's part in a node, which returns to the last one that lent it. See
-        `node_claims.last_boot_ended_at`."""
+        """Release the node from operation `number`, and return it to the operation that lent it last, if any. For
+        `booted_until`, see `node_claims.last_boot_ended_at`."""
         if booted_until:
             self._last_boot_by_node[node] = booted_until, number
         self._remove_lender(node, number)
@@ -144,23 +148,24 @@ class NodeLending:
         self.wake_waiters()
 
     def last_boot(self, node: str) -> tuple[float, int]:
-        """Return until when an operation that has ended was last booting the node, and its number; zeros for none."""
+        """Return when the last boot of the node by a finished operation ended, in Unix seconds, and that operation's
+        number. Both are 0 if there was none."""
         return self._last_boot_by_node.get(node, (0.0, 0))
 
     def on_holder_progress(self, node: str) -> None:
-        """Note that a node's holder does something else with it."""
+        """Wake the operations that wait for `node`, because its holder has moved to another step or state."""
         if node in self._awaited_nodes:
             self.wake_waiters()
 
     def wake_waiters(self) -> None:
-        """Let everything that waits for a node check again."""
+        """Wake all operations, so that those waiting for a node check their claims again."""
         news, self._changed = self._changed, asyncio.Event()
         news.set()
         for each in self._running_operations.values():
             each.wake()
 
     async def wait_for_change(self) -> None:
-        """Wait for `wake_waiters`."""
+        """Wait until the next call of `wake_waiters`."""
         await self._changed.wait()
 
     def _remove_lender(self, node: str, number: int) -> None:

@@ -64,7 +64,7 @@ PROGRESS_INTERVAL: Final = 0.5
 """Seconds between two reports of a step's progress."""
 
 MAX_AUDITED_COMMANDS: Final = 100
-"""Different commands of one step that the audit gets."""
+"""Maximum number of distinct commands of one step that are written to the audit log."""
 
 _EFFECTS_THAT_END_PRECONDITION: Final = (
     Effect.INTERRUPTS,
@@ -72,7 +72,8 @@ _EFFECTS_THAT_END_PRECONDITION: Final = (
     Effect.POWERS_ON,
     Effect.STARTS_SERVICE,
 )
-"""After such a step, the node's state is our own doing."""
+"""Effects after which a precondition is no longer checked, because the operation itself has changed the node's
+state."""
 
 _FIELDS_WITH_PROGRAM_OUTPUT: Final = frozenset({"message", "evidence", "question"})
 """Fields of a record that may quote the output of a program."""
@@ -83,7 +84,8 @@ async def _assume_no_effect() -> bool:
 
 
 class _SentCommands:
-    """The commands that one step has sent, each once: a drain repeats its own for hours."""
+    """Collects the commands that one step has sent, for the audit log. Duplicates are dropped, because a drain repeats
+    its commands for hours."""
 
     def __init__(self) -> None:
         self._commands: dict[str, None] = {}
@@ -194,12 +196,12 @@ class NodeWork:
     # --- for the operations ----------------------------------------------------------------------------------------
 
     async def run_read_step(self, id_: str, action: Callable[[], Awaitable[T]]) -> T:
-        """Run a planned step that changes nothing. It is repeated after a restart, and if it failed while this host was
-        suspended or paused.
+        """Run `action` as the planned step `id_`, which must change nothing, and return its result. The step is
+        repeated after an engine restart, and if it failed while this host was suspended or paused.
 
         Raises:
             NodeFailedError: the machine or service refused, cannot be reached, or did not answer in time.
-            NodeLeftError: the operation was cancelled.
+            NodeCancelledError: the operation was cancelled.
         """
         assert not self._steps[id_].effect.changes, f"the step {id_} changes the node, so it needs `run_change_step`"
         while True:
@@ -223,10 +225,10 @@ class NodeWork:
         restores: bool = False,
         value: str = "",
     ) -> None:
-        """Run a planned step that changes the machine. It is audited and never run twice. If it is disruptive, the
-        guard is asked right before it, each time. Before the first such step the node is compared with the plan. It is
-        held while a hazard blocks it (`hazard_check.py`). After any wait, all these checks are made again, and so is
-        that of `require_precondition`.
+        """Run `action` as the planned step `id_`, which changes the machine. The step is audited and never run twice.
+        The guard is asked right before each disruptive step, and the node is compared with the plan before the first
+        one. The step is held while a hazard blocks it (`hazard_check.py`). After any wait, all these checks are
+        repeated, including that of `require_precondition`.
 
         Args:
             took_effect: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing.
@@ -310,7 +312,8 @@ class NodeWork:
     def require_precondition(
         self, why_not: Callable[[], Awaitable[str]], *, has_waited: bool = False
     ) -> Iterator[None]:
-        """Let the enclosed steps disrupt the node only while the evidence that was just seen still holds.
+        """Within the block, call `why_not` before a disruptive step if the last observation of the node has expired,
+        and refuse the step if it is no longer needed.
 
         Args:
             why_not: observes the node again, and returns why the steps are no longer needed, or "". `run_change_step`
@@ -324,8 +327,8 @@ class NodeWork:
             self._precondition = None
 
     async def _recheck_precondition(self, step: Step) -> bool:
-        """Observe the node again if the evidence has expired. Return whether that was done, since it takes time in
-        which the guard's answer may expire, too."""
+        """Check the precondition again if its evidence has expired, and raise `NotNeededError` if it no longer holds.
+        Return whether it was checked, since the guard's answer may have expired meanwhile."""
         precondition = self._precondition
         is_concerned = step.disruptive or step.destroys or step.effect in _EFFECTS_THAT_END_PRECONDITION
         if precondition is None or not is_concerned or precondition.holds_for(step.id, self.wait_count):
@@ -370,11 +373,12 @@ class NodeWork:
         return confirm_and_do
 
     def set_target_system(self, system: str) -> None:
-        """Name the system that the node will get, so that it is not given to another host."""
+        """Set the store path of the system that the node will get, so that the identity check can refuse a system built
+        for another host."""
         self._plan_recheck.target_system = system
 
     def check_identity(self) -> None:
-        """Check what is known now about which machine the node is.
+        """Check from the facts known so far that the node is the machine that the inventory means. Contacts nothing.
 
         Raises:
             NodeFailedError: "identity-mismatch".
@@ -384,13 +388,14 @@ class NodeWork:
             raise NodeFailedError(problem.id, problem.message)
 
     def refuse_if_own_host(self, id_: str) -> None:
-        """Raise `NodeFailedError` for a step that would end the engine's host, even in a rollback or with an
-        override."""
+        """Raise `NodeFailedError` if the step `id_` would reboot, power off or wipe the engine's own host. This holds
+        even in a rollback or with an override."""
         if (problem := self._context.contract.own_host_problem(self.node, (self._steps[id_].effect,))) is not None:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
     async def recheck_plan(self) -> None:
-        """Compare a node that is not disrupted yet with the plan. Steps do this by themselves.
+        """Check that the node still matches the confirmed plan, unless it is already disrupted. Wait first if the
+        operation is held. `run_change_step` does this by itself.
 
         Raises: as `run_read_step`.
         """
@@ -398,8 +403,8 @@ class NodeWork:
             await self._wait_and_recheck_plan()
 
     async def wait_until_restart_allowed(self, id_: str) -> None:
-        """Wait until no hazard blocks a step that restarts the node. A busy node may end its work with a reboot of its
-        own, which must neither use our choice for the next boot, nor be taken for our restart.
+        """Wait until no hazard blocks the restart step `id_`. Call this before preparing the boot: a busy node may
+        reboot by itself, and that reboot must neither use up our one-time boot choice, nor be mistaken for our restart.
 
         Raises: as `HazardCheck.check_before_step`.
         """
@@ -430,9 +435,9 @@ class NodeWork:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
     async def run_cached_read_step(self, id_: str, action: Callable[[], Awaitable[T]], kind: object) -> T:
-        """Run a step as `run_read_step` does, and keep its result, which stays valid until the node's part ends, also
-        after a restart. `kind` is the result's type, which must fit into JSON. A text, or a value that has a `__str__`,
-        is shown as the step's message."""
+        """Run a step as `run_read_step` does, and save its result. Later calls return the saved result, even after an
+        engine restart. `kind` is the result's type, which must be encodable as JSON. A string, or a value that has a
+        `__str__`, is shown as the step's message."""
         earlier = self.history.last_record(id_)
         if earlier is not None and earlier.result is StepResult.DONE and earlier.value:
             self.update_record(steps=(*self.record.steps, earlier))
@@ -444,7 +449,8 @@ class NodeWork:
         return found
 
     def save_step_value(self, id_: str, value: object, *, message: str = "") -> None:
-        """Store a value with the last record of a step of this run, for `saved_step_value`. `message` is for users."""
+        """Save `value` in this run's last record of the step `id_`, for `saved_step_value` to read. `message` becomes
+        the step's message for users."""
         steps = list(self.record.steps)
         index = max(index for index, step in enumerate(steps) if step.id == id_)
         encoded = msgspec.json.encode(value).decode()
@@ -452,7 +458,8 @@ class NodeWork:
         self.update_record(steps=tuple(steps))
 
     def saved_step_value(self, id_: str, kind: type[T]) -> T | None:
-        """Return the value of a step that this run or an earlier one has done, None if there is none."""
+        """Return the value that was saved for the finished step `id_`, in this run or an earlier one, or None if there
+        is none."""
         step = self.history.last_record(id_)
         done = step is not None and step.result is StepResult.DONE and step.value
         return msgspec.json.decode(step.value, type=kind) if step is not None and done else None
@@ -495,7 +502,7 @@ class NodeWork:
 
     @property
     def stops_at_lock(self) -> bool:
-        """Whether a lock that is set now keeps the node from being changed."""
+        """Whether a user's lock, if it were set now, would still stop this operation from changing the node."""
         return self._is_untouched and bool(self._remaining_basis().lock)
 
     async def run(self, run_node: Callable[[NodeWork], Awaitable[None]]) -> None:
@@ -559,12 +566,14 @@ class NodeWork:
         return answer
 
     def _interruptions_and_lock(self) -> object:
-        """Return what makes the checks before a step void if it changes while they wait for answers."""
+        """Return how often the node was lent, and its user lock. If this value changes during the checks before a step,
+        they must be repeated."""
         return self.times_lent, self.site.state(self.node).lock
 
     def _remaining_basis(self) -> Basis:
-        """Return what must still hold. Once the node is being given its system, that is its own doing. A lock does not
-        stop an operation halfway if none of its steps disrupts the node."""
+        """Return the parts of the plan's basis that must still hold. The running system is dropped once this operation
+        has begun to switch it. The lock is dropped once a non-disruptive operation has begun, so that a lock does not
+        stop it halfway."""
         basis, steps = self.record.basis or Basis(), self._steps.values()
         if self._has_begun(self._switch_steps):
             basis = msgspec.structs.replace(basis, running="")
@@ -573,7 +582,7 @@ class NodeWork:
         return basis
 
     def _has_begun(self, steps: Iterable[Step]) -> bool:
-        """Whether this run or an earlier one has begun one of these steps that changes something."""
+        """Whether this run or an earlier one has started any of `steps` that changes something."""
         return any(step.effect.changes and self.history.started_at(step.id) for step in steps)
 
     @contextlib.contextmanager
@@ -645,7 +654,8 @@ class NodeWork:
 
     @contextlib.asynccontextmanager
     async def _blame_machine_fault(self, step: Step) -> AsyncIterator[None]:
-        """Replace the words of a step's error by its machine's fault, if there is one. The error's id stays."""
+        """If the enclosed step fails because the machine lost power or locked up, replace the error's message and
+        evidence with those of that fault. The error's id is kept."""
         try:
             yield
         except (CommandError, NodeFailedError, TimeoutError) as error:
@@ -692,11 +702,11 @@ class NodeWork:
         return answer == ANSWER_DONE
 
     async def _require_guard_permission(self, step: Step, *, restores: bool) -> None:
-        """Ask the guard now.
+        """Wait until the guard allows `step` to disrupt the node.
 
         Raises:
             NodeFailedError: "refused".
-            NodeLeftError: the operation was cancelled.
+            NodeCancelledError: the operation was cancelled.
         """
         with self._cancellable():
             if self._context.revives_node and await is_confirmed_down(self.node, self.site):
@@ -709,7 +719,8 @@ class NodeWork:
             raise NodeFailedError("refused", f"{self.node}: {refusal}")
 
     def _guard_wait_timeout(self) -> float:
-        """Return how many seconds to wait until the raft groups are healthy. A new operation is refused at once."""
+        """Return how many seconds a step may wait for the raft groups to become healthy. That is 0 for an operation
+        that has only just begun, so it is refused at once."""
         if not set(self.site.inventory().raft_services).isdisjoint(self.history.stopped_services()):
             return STOPPED_SERVICE_TIMEOUT
         long = any(
@@ -757,7 +768,8 @@ class NodeWork:
             self._stop_running_step()
 
     def suspend(self) -> None:
-        """Leave everything as it is: the engine stops and another one will continue."""
+        """Stop working on the node without changing its record, because the engine is stopping and the next one will
+        resume."""
         self._suspended = True
         if self._task is not None:
             self._task.cancel()
@@ -770,25 +782,27 @@ class NodeWork:
 
     @property
     def cancel_reason_in_effect(self) -> str:
-        """Return why the operation was cancelled. "" if it was not, or if the node's part is finished anyway."""
+        """Return why the operation was cancelled. Return "" if it was not, or if `commit` or `defer_cancel` keeps the
+        cancel from taking effect."""
         return "" if self._must_finish else self._cancel_reason
 
     @property
     def is_cancelled(self) -> bool:
-        """Whether the operation was cancelled, even if the node's part is finished anyway."""
+        """Whether the operation was cancelled, even if `commit` or `defer_cancel` keeps that from taking effect."""
         return bool(self._cancel_reason)
 
     @property
     def committed(self) -> bool:
-        """Whether `commit` was called."""
+        """Whether `commit` is in effect, so that the node's part can no longer be cancelled or held."""
         return self._committed_explicitly
 
     def commit(self) -> None:
-        """Finish the node's part from now on: it can no longer be cancelled or held."""
+        """Mark the point of no return: from now on, the node's part can no longer be cancelled or held."""
         self._must_finish = self._committed_explicitly = True
 
     def uncommit(self) -> None:
-        """End `commit`: the node is in a state in which it can be left."""
+        """Undo `commit`, so that the node's part can be cancelled or held again. Call this once the node is in a safe
+        state."""
         self._must_finish = self._committed_explicitly = False
 
     @contextlib.contextmanager
@@ -808,12 +822,13 @@ class NodeWork:
         destroying: tuple[str, ...] = (),
         undisturbed: bool = False,
     ) -> str:
-        """Hold the node until a person gives one of `answers`, each with what it does: "erase them". The screen takes
-        the `destroying` ones only with the node's name. The wait does not count against the step's time limit.
-        `undisturbed`: nothing was done to the node yet, so a cancel counts as `ANSWER_STOP` even after `commit`.
+        """Hold the node until the operator gives one of `answers`, and return that answer. `answers` may map each to
+        what it does, such as "erase them". The TUI accepts the `destroying` answers only with the node's name typed.
+        The wait does not count against the step's timeout. `undisturbed` means that the node is still unchanged, so a
+        cancel counts as `ANSWER_STOP` even after `commit`.
 
         Raises:
-            NodeLeftError: the operation was cancelled instead.
+            NodeCancelledError: the operation was cancelled instead.
         """
         if self._is_cancel_in_effect():
             raise NodeCancelledError(self._cancel_message())
@@ -845,7 +860,8 @@ class NodeWork:
         return answer
 
     def answer(self, answer: str) -> bool:
-        """Take a person's answer. Return False if nothing is asked or the answer is not allowed."""
+        """Answer the open question of `ask_operator`. Return False if there is none, or if `answer` is not one of its
+        choices."""
         if self._pending_answer is None or self._pending_answer.done() or answer not in self.record.answers:
             return False
         self._pending_answer.set_result(answer)
@@ -867,7 +883,8 @@ class NodeWork:
             limit.reschedule(loop.time() + left)
 
     async def _wait_while_held_or_lent(self) -> None:
-        """Wait while the operation is held, unless the node's part must be finished, and while the node is lent."""
+        """Wait while the operation is held, and while the node is lent to another operation. A hold is ignored after
+        `commit` and within `defer_cancel`. Raises `NodeCancelledError` if the operation is cancelled."""
         try:
             if not self._must_finish:
                 self.wait_count += self._context.is_held()
@@ -902,7 +919,7 @@ class NodeWork:
     # --- the record --------------------------------------------------------------------------------------------------
 
     def update_record(self, **fields: object) -> None:
-        """Change the node's record ("before", "after", "message" ...)."""
+        """Set `fields` of the node's record, such as `before`, `after` or `message`, and save the record."""
         for name in fields.keys() & _FIELDS_WITH_PROGRAM_OUTPUT:
             value = fields[name]
             fields[name] = (
@@ -937,7 +954,7 @@ class NodeWork:
             self.skip_step(id_, "done before the engine was restarted", value="true")
 
     def is_planned(self, id_: str) -> bool:
-        """Whether a step is one of this node's."""
+        """Whether the node's plan has a step with this id."""
         return id_ in self._steps
 
     def timeout_of(self, id_: str) -> float:
@@ -950,7 +967,8 @@ class NodeWork:
         return self._context.unattended
 
     def should_retry(self, id_: str, fault: str) -> bool:
-        """Whether a step is tried again after a fault that may pass. If so, that is counted and logged."""
+        """Whether to try the step `id_` again after the transient `fault`. If so, count the attempt against the step's
+        retries, and log it."""
         allowed = self._steps[id_].retries
         if self.cancel_reason_in_effect or self._retries_by_step[id_] >= allowed:
             return False
@@ -960,7 +978,7 @@ class NodeWork:
         return True
 
     def correct_last_step(self, result: StepResult, message: str) -> None:
-        """Correct the result of the last step: it ran, but found something that changes the result."""
+        """Replace the result and the message of the last step's record, as when the step ran but found a failure."""
         *others, last = self.record.steps
         self.update_record(
             steps=(*others, msgspec.structs.replace(last, result=result, message=clean_text(message, own=True)))
@@ -984,12 +1002,14 @@ class NodeWork:
         self._context.publish_record(self.full_record)
 
     def _show_quorum_risk(self, risk: str) -> None:
-        """Show beside the progress which raft groups need the node back: the next step will wait for them."""
+        """Show beside the step's progress which raft groups need the node back. The next disruptive step will wait for
+        them."""
         self._quorum_risk, self._progress_sent_at = risk, 0.0
         self.show_progress(self._progress_text)
 
     def show_waiting_reason(self, text: str) -> None:
-        """Show the reason for waiting in place of the record's message, and restore that message afterwards."""
+        """Show `text` in place of the record's message while the node waits. An empty `text` restores the earlier
+        message."""
         if not text:
             if self._message_before_waiting is not None:
                 self.record = msgspec.structs.replace(self.record, message=self._message_before_waiting)
@@ -1002,7 +1022,8 @@ class NodeWork:
             self.update_record(message=text)
 
     def log(self, text: str, *, own: bool = True) -> None:
-        """Send lines that the step printed to the clients. Lines that are not its `own` cannot explain its failure."""
+        """Send `text` to the clients as the step's output. Unless `own` is False, also keep it to diagnose a timeout of
+        the step."""
         text = clean_text(text, lines=len(text) + 1)
         self._step_output.extend(text.splitlines() if own else ())
         self.site.recorder.log(self.operation_number, self.node, text)
@@ -1018,7 +1039,7 @@ class NodeWork:
         self.site.recorder.record_event(self.node, f"operation {self.operation_number}", payload)
 
     def audit(self, text: str, *, before: str = "", after: str = "", result: str = "done") -> None:
-        """Audit a change that no step of the plan could name."""
+        """Write an entry to the audit log for a change that is not a planned step."""
         self.site.recorder.audit(
             self.user,
             self.node,
@@ -1036,8 +1057,8 @@ class NodeWork:
         self.update_record(steps=(*self.record.steps[:-1], ended))
 
     def _audit(self, step: Step, result: str) -> None:
-        """Audit what a step has sent. If that is nothing, or was sent in a way that is not recorded, audit its planned
-        command."""
+        """Write the commands that `step` has sent to the audit log, with `result`. If none were recorded, write its
+        planned command instead."""
         text, result = self._sent_commands.pop_text() or step.command, clean_text(result, own=True)
         self.site.recorder.audit(
             self.user, self.node, text, result, origin=self._context.origin, operation=self.operation_number

@@ -50,15 +50,15 @@ MAX_STARTS_PER_TICK: Final = 64
 
 @dataclass
 class _QueuedNode:
-    """A node that has waited for other operations. `boot_when_queued`: as it was then. `last_holder`: the highest of
-    their numbers."""
+    """A node that has been queued behind other operations. `boot_when_queued` has its boot number and boot id at that
+    time. `last_holder` is the highest number of those operations."""
 
     boot_when_queued: tuple[str, str]
     last_holder: int = 0
 
 
 class OperationRun:
-    """One operation of the runner.
+    """Runs one operation on all its nodes, at the allowed pace, and keeps its record.
 
     Args:
         record: the steps in it are those of an earlier run.
@@ -128,7 +128,8 @@ class OperationRun:
         return self._kind.waves(self._order, nodes, self._site) if self._kind.waves is not None else ()
 
     def _regroup_waves(self, without: Collection[str]) -> Waves:
-        """Return the waves without some nodes. Once a node was disrupted, the records keep their numbers."""
+        """Plan the waves again, leaving out the nodes in `without`. Also update the wave numbers in the records, unless
+        a node has already been disrupted."""
         waves = self._plan_waves(without)
         if not any(node.disturbed for node in self._node_records):
             turn = {node: number for number, wave in enumerate(waves, 1) for node in wave}
@@ -140,7 +141,8 @@ class OperationRun:
         return waves
 
     def publish_and_claim_nodes(self) -> None:
-        """Publish the results that are known at the start, and take the nodes that it may have."""
+        """Save and publish the operation's initial record, and acquire each node that is free. The other nodes are
+        marked as queued."""
         number = self.header.number
         for index, node in enumerate(self._node_records):
             if node.state.ended:
@@ -161,7 +163,8 @@ class OperationRun:
                 self._site.guard.resume_as_lost(node.node, number)
 
     def _was_last_to_work_on(self, node: NodeRecord) -> bool:
-        """Whether this operation was at work on a node when the engine ended, although an earlier one has it, too."""
+        """Whether this operation had borrowed the node and was working on it when the previous engine stopped. It then
+        takes the node back from the earlier operation that holds it."""
         if not self._resumed or not node.steps or node.steps[-1].effect is Effect.QUEUES:
             return False
         return self._lending.is_untouched(node.node)
@@ -186,7 +189,7 @@ class OperationRun:
         return node in self._work_by_node or node in self._nodes_started_earlier
 
     def is_too_far_for_lock(self, node: str) -> bool:
-        """Whether the node's part has gone too far for a lock to stop it."""
+        """Whether the work on `node` has gone so far that a user's lock would no longer stop it."""
         return (
             not self._work_by_node[node].stops_at_lock
             if node in self._work_by_node
@@ -227,7 +230,7 @@ class OperationRun:
     # --- requests -------------------------------------------------------------------------------------------------
 
     def wake(self) -> None:
-        """Check again which nodes may start, because something changed."""
+        """Wake the run loop, so that it checks again which nodes may start."""
         self._changed.set()
 
     def cancel(self, reason: str) -> None:
@@ -280,7 +283,7 @@ class OperationRun:
         return work is not None and work.answer(answer)
 
     def stop_for_shutdown(self) -> None:
-        """Stop, because the engine stops."""
+        """Suspend the operation because the engine is stopping, or cancel it if it cannot be resumed."""
         if not self._kind.is_resumable:
             self.cancel("the engine was stopped")
             return
@@ -349,7 +352,8 @@ class OperationRun:
             self._unstarted.extendleft(reversed(passed))
 
     def _try_acquire_node(self, node: NodeRecord) -> bool:
-        """Take a node. While another operation has it, show that in its record, or end it if waiting has no point."""
+        """Try to acquire the node, and return whether it may start. If another operation holds it, mark it as queued.
+        Fail the node if its claim is refused, or if the command has become obsolete."""
         name, had = node.node, self._lending.holder(node.node) == self.header.number
         claim = self._claim_node(node)
         if claim.access is NodeAccess.WAITS:
@@ -387,8 +391,8 @@ class OperationRun:
         return msgspec.structs.replace(node, message=claim.text, behind=claim.holder)
 
     def _basis_after_waiting(self, node: NodeRecord) -> Basis | None:
-        """Return the basis of a node that has waited. The system that it got from the operations which its plan named
-        is no surprise, except to a rollback, which has chosen its target by the system before."""
+        """Return the plan's basis for a node that was queued. A new system from the operations that its plan named is
+        accepted as expected, except by a rollback, which chose its target from the earlier system."""
         basis = node.basis
         if (
             basis is None
@@ -401,7 +405,8 @@ class OperationRun:
         )
 
     def _is_back_in_service(self, node: NodeRecord) -> bool:
-        """Whether the steps that a retry has kept have ended while it waited."""
+        """Whether the node of a retry has entered service while it was queued, so that the steps kept from the failed
+        operation are no longer valid."""
         if not self.header.retry_of or not node.steps or node.planned:
             return False
         service = ServiceHistory(times_served(node.node, self._site.memory))
@@ -422,7 +427,8 @@ class OperationRun:
         return any(before and now and before != now for before, now in marks)
 
     def _boot_number_and_id(self, node: str) -> tuple[str, str]:
-        """Return what tells this boot of a node from others: its number and its id, each "" if it is not known."""
+        """Return the number and the boot id of the node's current boot. An unknown number is "0", and an unknown id is
+        ""."""
         boot, system = self._site.boots.current_boot(node), self._site.state(node).facts.system
         current = system is not None and (boot is None or system.at >= (boot.begin or 0.0))
         return str(boot.number) if boot is not None else "0", system.boot_id if system is not None and current else ""
@@ -462,8 +468,8 @@ class OperationRun:
         task.add_done_callback(self._on_node_task_done)
 
     def _why_locked(self, node: str) -> str:
-        """Return why a waiting node is not started: a user has locked it since. Nodes that were already started are
-        finished."""
+        """Return a message if another user has locked the node since the operation began, else "". A node that was
+        already started ignores the lock, so that its work is finished."""
         record = self.header
         if record.break_lock or node in self._nodes_started_earlier:
             return ""
@@ -549,7 +555,8 @@ class OperationRun:
                 self._end_node(work.full_record)
 
     async def _run_steps_then_eject(self, work: NodeWork) -> None:
-        """Do the node's part, and then empty its virtual CD. If the engine stops, the next one does that."""
+        """Run the node's steps, and then eject any ISO from its virtual CD. If the engine stops first, the next engine
+        ejects it."""
         try:
             await self._kind.run_node(work, self._order)
         except Exception:
@@ -563,7 +570,7 @@ class OperationRun:
                 self._eject_problems[work.node] = problem
 
     async def _eject_remaining_isos(self) -> None:
-        """Empty the drives of the nodes that an earlier engine began, and that ended without running again."""
+        """Eject the ISOs that an earlier engine inserted for nodes which have since ended without running again."""
         if self._resumed and not self._is_suspended:
             nodes = [node for node in self._nodes_started_earlier if has_inserted_iso(self._site, node, self.header)]
             problems = await asyncio.gather(*(eject_leftover_iso(self._site, node, self.header) for node in nodes))
@@ -641,8 +648,8 @@ class OperationRun:
         )
 
     def _audit_end(self, node: NodeRecord) -> None:
-        """Write to the audit log what the operation did to a node: what it says it changes, or else the node's
-        state."""
+        """Write the node's result to the audit log, with the `before` and `after` of its record, or else with the
+        node's status before and after."""
         state_before = self._status_before_by_node.pop(node.node, "")
         before, after = (
             (node.before, node.after) if node.before else (state_before, self._site.recorder.describe_status(node.node))
@@ -668,8 +675,8 @@ class OperationRun:
 
 
 def final_operation_state(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> OperationState:
-    """Return the state of an operation whose nodes have all ended. `cancelled`: nodes were left unfinished because a
-    person cancelled, not because another node failed."""
+    """Return the state of an operation whose nodes have all ended. If some were cancelled and others failed,
+    `cancelled` makes it CANCELLED instead of FAILED: a person cancelled those nodes, not another node's failure."""
     states = {node.state for node in nodes}
     first = (OperationState.CANCELLED, OperationState.FAILED)
     for state in first if cancelled else reversed(first):

@@ -22,11 +22,12 @@ class BandwidthBudget:
         self._link_free_at = 0.0
 
     def seconds_until_free(self) -> float:
-        """Return the seconds until the link has transferred everything that was started."""
+        """Return the seconds until all transfers started so far should have finished, at the bandwidth limit."""
         return max(0.0, self._link_free_at - self._clock())
 
     def spend(self, size: int, bandwidth: int) -> None:
-        """Count a boot of `size` bytes (0: unknown) that starts now, at `bandwidth` bits per second (0: no limit)."""
+        """Reserve bandwidth for a network boot of `size` bytes that starts now, at `bandwidth` bits per second. A
+        `size` of 0 means unknown, and a `bandwidth` of 0 means no limit."""
         if bandwidth:
             now = self._clock()
             self._link_free_at = max(now, self._link_free_at) + (size or DEFAULT_NETBOOT_BYTES) * 8 / bandwidth
@@ -43,7 +44,8 @@ class CopyLimiter:
 
     @contextlib.asynccontextmanager
     async def slot(self, at_once: int) -> AsyncIterator[None]:
-        """Wait until fewer than `at_once` copies run and the link has transferred what they had to copy."""
+        """Hold a slot for one copy during the block. Wait until fewer than `at_once` copies are running, and the
+        bandwidth budget is free."""
         while self._running_count >= at_once or self._budget.seconds_until_free() > 0:
             news, pause = self._slot_freed, self._budget.seconds_until_free()
             with contextlib.suppress(TimeoutError):
@@ -58,7 +60,7 @@ class CopyLimiter:
             news.set()
 
     def spend_bandwidth(self, size: int, bandwidth: int) -> None:
-        """Count a copy of `size` bytes that has started."""
+        """Reserve bandwidth for a copy of `size` bytes that has started, at `bandwidth` bits per second."""
         self._budget.spend(size, bandwidth)
 
 

@@ -1,4 +1,5 @@
-"""The folders that still have the old name of their machine. They wait for a command that may write."""
+"""Encodes which node folders of the flake must still be renamed after their nodes were renamed. They wait for a command
+that may write."""
 
 from __future__ import annotations
 
@@ -8,7 +9,7 @@ from typing import Final
 import msgspec
 
 PENDING_MOVES_KEY: Final = "due-moves"
-"""Journal key. Its value has the name that each folder's machine has now, by the folder's name."""
+"""Journal key of the pending folder renames. Its value maps each folder's name to the new name of its node."""
 
 
 def decode_pending_moves(stored: bytes | None) -> dict[str, str]:
@@ -19,7 +20,8 @@ def decode_pending_moves(stored: bytes | None) -> dict[str, str]:
 
 
 def combine_moves(due: Mapping[str, str], moves: Mapping[str, str]) -> dict[str, str]:
-    """Return the moves that are due after further renames. None is left of a rename that was taken back."""
+    """Merge the new node renames `moves` into the pending folder renames `due`. A rename that was reverted is
+    dropped."""
     combined = {folder: moves.get(owner, owner) for folder, owner in due.items()}
     unsettled = old_and_new_names(due)
     for old, new in moves.items():

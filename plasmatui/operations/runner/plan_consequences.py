@@ -1,4 +1,4 @@
-"""The consequences of a plan that follow from its steps, whatever the operation."""
+"""Estimates from a plan's steps how long each phase takes and whether a node reboots, for any kind of operation."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from plasmatui.operations.kind_registry import command_name_of, kind_of
 from plasmatui.operations.runner.site_access import SiteAccess
 
 LONG_ROLLOUT_SECONDS = 900.0
-"""Seconds from which on a rollout counts as long."""
+"""A rollout that takes longer than this many seconds gets the suggestion of a larger `--batch`."""
 
 
 class ConsequenceEstimator:
-    """Adds phases and reboots to the plans of one operation's nodes."""
+    """Adds to each node's plan the usual duration of its phases, and whether the node reboots."""
 
     def __init__(self, order: Order, site: SiteAccess) -> None:
         self._site = site
@@ -30,8 +30,8 @@ class ConsequenceEstimator:
         self._phase_times_by_steps: dict[tuple[object, ...], dict[str, float]] = {}  # most nodes have the same steps
 
     def with_consequences(self, plan: NodePlan) -> NodePlan:
-        """Return the plan with its phases, and with whether it reboots. An operation that has read the node's system
-        knows better whether it reboots."""
+        """Return the plan with its phase durations, and with whether the node reboots. If the operation has already
+        determined the reboot from the node's system, that answer is kept."""
         key = tuple((step.id, step.waits) for step in plan.steps)
         if key not in self._phase_times_by_steps:
             stated = self._site.inventory().policy.phase_times
@@ -54,8 +54,8 @@ class ConsequenceEstimator:
 
 
 def with_batch_suggestion(plan: Plan, site: SiteAccess) -> Plan:
-    """Add to a long plan the smallest doubling of its batch that makes it short, up to a quarter of its nodes.
-    Voters and canaries still go alone, so there may be none that helps."""
+    """Add to a long rollout's plan the suggestion of a larger `--batch`. The batch is doubled until the rollout is
+    short, up to a quarter of the nodes. Voters and canaries still go alone, so no batch may help."""
     order, waves_of = plan.order, kind_of(plan.order).waves
     if not isinstance(order, UpdateOrder | RebootOrder | RollbackOrder) or waves_of is None:
         return plan

@@ -1,5 +1,5 @@
-"""What a plan rests on, and whether that still holds. The engine compares at the start of an operation, and again
-before it disrupts a node."""
+"""Records the facts that a plan assumes about each node (its basis), and checks whether they still hold. The engine
+checks at the start of an operation, and again before it disrupts a node."""
 
 from __future__ import annotations
 
@@ -39,14 +39,15 @@ from plasmatui.operations.runner.node_in_use import (
 from plasmatui.operations.runner.site_access import SiteAccess
 
 WIPED_KEY_PREFIX: Final = "wiped:"
-"""Journal key prefix, before a node's name: the mark of the last operation that destroyed data on it."""
+"""Prefix of the journal key with the mark of the last operation that destroyed data on a node. The node's name follows
+it."""
 
 NO_LOCK_DIGEST: Final = "-"
 
 IDLE, BUSY = "idle", "busy"
 
 MAX_READING_AGE: Final = 5.0
-"""Seconds during which a node's use is not asked for again."""
+"""Seconds for which a reading of whether a node is in use stays valid."""
 
 _DIFFERENCE_TEXT_BY_FIELD: Final = {
     "entry": "its entry in the inventory has changed",
@@ -57,11 +58,12 @@ _DIFFERENCE_TEXT_BY_FIELD: Final = {
     "system": "a different machine answers at its address",
     "running": "its system has been changed",
 }
-"""What a difference in each digest of a basis means."""
+"""The message for a change in each field of a `Basis`."""
 
 
 class PlanContract:
-    """Observes, describes and compares the nodes of one operation.
+    """Records the facts that one operation's plan assumes about its nodes, and reports when a node no longer matches
+    them.
 
     Args:
         count: number of its nodes.
@@ -111,8 +113,8 @@ class PlanContract:
         self._use_readings |= {node: (time.monotonic(), use) for node, use in uses.items()}
 
     def identity_problem(self, node: str, system: str = "") -> Problem | None:
-        """Return why the operation might reach another machine than the one that was meant, or would end the engine's
-        own host. Otherwise return None."""
+        """Return a problem if the node may be a different machine from the one in the inventory, or if the operation
+        would stop or wipe the engine's own host. Otherwise return None."""
         return _prefix_with_node(node, self._find_identity_problem(node, system))
 
     def _find_identity_problem(self, node: str, system: str) -> Problem | None:
@@ -135,8 +137,8 @@ class PlanContract:
         return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
 
     def own_host_problem(self, node: str, effects: Collection[Effect]) -> Problem | None:
-        """Return why these effects must not reach a node: it is the engine's host, so the operation could never
-        finish."""
+        """Return a problem if the node is the engine's own host and `effects` would stop or wipe it, since the
+        operation could then never finish. Otherwise return None."""
         if {Effect.STOPS_MACHINE, Effect.DESTROYS}.isdisjoint(effects) or not self._site.identities.is_own_host(node):
             return None
         way = f"Reboot it last, by hand: `plasmatui drain {node}`, `systemctl reboot`, `plasmatui undrain {node}`."
@@ -149,7 +151,8 @@ class PlanContract:
         return Problem("refused", f"it is the engine's own host, so it is never rebooted, switched off or wiped. {way}")
 
     async def check_bmc_identity(self, node: str, since: float) -> Problem | None:
-        """Ask the node's BMC which machine it has. Return why that is not the node's, or None.
+        """Read the machine's identity from the node's BMC. Return a problem if it is a different machine from the one
+        in the inventory, else None.
 
         Args:
             since: an answer after this monotonic time is new enough.
@@ -165,7 +168,8 @@ class PlanContract:
         return self.identity_problem(node) or Problem(FINDING, f"{node}: {first.text}")
 
     def why_refused(self, node: str, system: str = "") -> Problem | None:
-        """Return why the operation must not run on a node from its beginning, or None."""
+        """Return why the operation must not start on the node, such as a wrong identity or a node in use, or None if it
+        may."""
         return _prefix_with_node(node, self.why_refused_without_name(node, system))
 
     def why_refused_without_name(self, node: str, system: str = "", *, begun: bool = False) -> Problem | None:
@@ -204,7 +208,7 @@ class PlanContract:
         return msgspec.structs.replace(plan, basis=self.current_basis(node), summary=summary)
 
     def current_basis(self, node: str) -> Basis:
-        """Return what a plan for the node rests on now. Contacts nothing."""
+        """Return the node's current `Basis`: digests of the facts that a plan for it depends on. Contacts nothing."""
         site = self._site
         if node not in site.inventory().nodes:
             return Basis(entry=_digest(None))
@@ -244,9 +248,9 @@ class PlanContract:
         return tuple(each.kind.value for each in hazards)
 
     def describe_differences(self, node: str, confirmed: Basis, system: str = "") -> tuple[str, ...]:
-        """Return in words how the node differs from what was confirmed. What is unknown on either side is no
-        difference, and neither is work that has left the node, a lock that has ended, or that somebody has given the
-        node the very `system` that it is to get."""
+        """Describe each way in which the node now differs from the `confirmed` basis. Values that are unknown on either
+        side do not count. Neither do workloads that have left, a lock that has ended, or a switch to the target
+        `system`."""
         now, state = self.current_basis(node), self._site.state(node)
         if now.protocol != confirmed.protocol:
             now = msgspec.structs.replace(now, bmc="")
@@ -263,15 +267,16 @@ class PlanContract:
         return tuple(found)
 
     def complete_basis(self, node: str, confirmed: Basis) -> Basis:
-        """Return a confirmed basis with its unknown parts as they are now. The last reading of its system may be
-        old, so that stays unknown."""
+        """Return the `confirmed` basis with its unknown fields filled in from the node's current state. The running
+        system is not filled in, because its last reading may be old."""
         now = msgspec.structs.replace(self.current_basis(node), running="")
         if self._kind.is_rollout:
             now = msgspec.structs.replace(now, hazards=None)
         return msgspec.structs.replace(now, **msgspec.to_builtins(confirmed))
 
     def service_history_of(self, node: str) -> ServiceHistory:
-        """Return what decides whether a retry keeps steps of the node."""
+        """Return the node's `ServiceHistory`, which decides whether a retry may keep the steps that were already
+        done."""
         return service_history(node, self._known_use(node), self._site)
 
     def steps_kept_by_retry(self, row: NodeRecord) -> tuple[StepRecord, ...]:
@@ -279,7 +284,7 @@ class PlanContract:
         return kept_steps(self.steps_of(row.node), row, self.service_history_of(row.node))
 
     def note_wipe(self, node: str) -> None:
-        """Note that the node's data is being destroyed."""
+        """Forget the identity of the node's old system, because its data is being destroyed."""
         self._site.identities.forget_wiped_system(node, replaced=self._kind.allows_new_hardware)
 
     def _known_use(self, node: str) -> NodeUse:
@@ -307,7 +312,8 @@ class PlanContract:
         return any(step.settles for step in self.steps_of(node))
 
     def steps_of(self, node: str) -> tuple[Step, ...]:
-        """Return the node's steps as far as the operation's options and the inventory decide them."""
+        """Return the node's steps as planned from the order and the inventory alone, without the node's current
+        state."""
         inventory, known = self._site.inventory(), self._steps_cache.get(node)
         if known is None or known[0] is not self.order or known[1] is not inventory:
             steps = self._kind.steps(self.order, node, self._stateless_site) if node in inventory.nodes else ()
@@ -331,15 +337,17 @@ def _active_lock_of(state: NodeState) -> NodeLock | None:
 
 
 def entry_is_outdated(node: str, site: SiteAccess) -> bool:
-    """Whether the engine keeps a node's old entry for an operation, although the file has another."""
+    """Whether the node's entry has changed in the inventory file, while the engine still keeps the old entry for a
+    running operation."""
     used = site.inventory()
     latest = site.latest_inventory() if site.latest_inventory is not None else used
     return latest is not used and _relevant_entry_parts(latest, node) != _relevant_entry_parts(used, node)
 
 
 class _DriverIndependentBmcs:
-    """Describes calls to BMCs without what a driver learns at its login, such as a Redfish path: that is no change of
-    the plan. The entry has the address."""
+    """A stand-in for `BmcAccess` that describes BMC calls without details that a driver learns at login, such as a
+    Redfish path. Those must not count as a change of the plan. The digest of the inventory entry covers the BMC's
+    address."""
 
     def why_unusable(self, node: str) -> None:
         return None
@@ -349,8 +357,8 @@ class _DriverIndependentBmcs:
 
 
 def _relevant_entry_parts(inventory: Inventory, name: str) -> object:
-    """Return a node's entry without what decides neither which machine is reached nor what is done to it: its tags and
-    location, and how its BMC is spoken to. Its services and its installer have digests of their own."""
+    """Return the parts of a node's inventory entry that decide which machine is reached and what is done to it. Its
+    tags, its location and its BMC driver are left out. Its services and its installer have their own digests."""
     if (entry := inventory.entry(name)) is None:
         return None
     node = msgspec.structs.replace(inventory.nodes[name], tags=(), rack="", unit=None, bmc_driver="")
@@ -379,6 +387,6 @@ def _digest(value: object) -> str:
 
 
 def _command_as_in_0_10(command: str) -> str:
-    """Return a step's command as 0.10.0 showed it. A confirmed plan has a digest of these, so with other words the
-    waiting nodes of its operation would count as changed."""
+    """Return a step's command as version 0.10.0 worded it. A confirmed plan stores a digest of its commands, so new
+    wording would make the waiting nodes of an older operation count as changed."""
     return command.replace("cat /run/plasmatui-run-MARK/output.*", "journalctl --identifier=plasmatui-run-MARK")

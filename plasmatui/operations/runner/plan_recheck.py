@@ -57,11 +57,12 @@ class PlanRecheck:
             raise NodeFailedError(problem.id, problem.message)
 
     async def check_before_disruption(self, basis: Basis, accept: Callable[[Basis], None]) -> None:
-        """Return when the node is as `basis` describes it, or a person has accepted the difference.
+        """Check that the node still matches `basis`. If it differs, ask the operator, and pass the new basis to
+        `accept` if they continue.
 
         Raises:
             NodeFailedError: "identity-mismatch", "locked", "refused".
-            NodeLeftError: the operation was cancelled during the question.
+            NodeCancelledError: the operation was cancelled during the question.
         """
         node = self._node
         while True:

@@ -59,8 +59,8 @@ async def make_plan(
     *,
     retry: bool = False,
 ) -> Plan:
-    """Return what `order` would do to each of `nodes`. Changes nothing, but may query nodes and raft groups.
-    `claims`: for each node."""
+    """Return the plan of `order` for each of `nodes`. This changes no node, but may query nodes and raft groups.
+    `claims` says for each node whether another operation holds it."""
     with snapshot():
         return await _make_plan(order, nodes, pace, site, claims, retry=retry)
 
@@ -146,7 +146,7 @@ async def _make_plan(
 
 
 async def with_guard_verdict(plan: Plan, site: SiteAccess) -> Plan:
-    """Return a plan with what the guards say now, in place of what they have said before."""
+    """Ask the guards again, and return `plan` with their new verdict and notes in place of the old ones."""
     plans = tuple(node for node in plan.nodes if not node.skipped)
     refused, notes, verdict = await _ask_guards(plan.order, plans, _disrupted_nodes(plans), site)
     return msgspec.structs.replace(
@@ -162,8 +162,8 @@ async def with_guard_verdict(plan: Plan, site: SiteAccess) -> Plan:
 async def find_refusals(
     order: Order, site: SiteAccess, claims: Mapping[str, Claim]
 ) -> dict[str, Problem | GuardRefusal]:
-    """Return why a plan would skip or refuse each of these nodes. It applies the rules of `make_plan`, but asks only
-    the guards: nothing is built, and nothing logs in to the nodes for their own sake."""
+    """Return why a plan would skip or refuse each node in `claims`. This applies the rules of `make_plan`, but queries
+    only the guards: it builds nothing, and logs in to a node only if a guard does."""
     kind, contract = kind_of(order), PlanContract(order, site, len(claims))
     found: dict[str, Problem | GuardRefusal] = {}
     for node, claim in claims.items():
@@ -192,7 +192,8 @@ def _is_routine(kind: OperationKind, site: SiteAccess) -> bool:
 async def _ask_guards(
     order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[str, ...], site: SiteAccess
 ) -> GuardJudgement:
-    """Ask the guards. Where both refuse a node, the quorum guard is named: overriding a workload would not help."""
+    """Return the combined verdict of the quorum guard and the workload guards. If both refuse a node, the quorum
+    guard's reason is given, because overriding a workload would not help."""
     kind = kind_of(order)
     if kind.custom_guard is not None:
         return await kind.custom_guard(disturbed, site)
@@ -216,7 +217,8 @@ async def _ask_guards(
 
 
 async def _ssh_agent_notes(plans: tuple[NodePlan, ...], site: SiteAccess) -> tuple[str, ...]:
-    """Warn that the operation outlives the user's login, but its keys do not. The first node stands for all."""
+    """Return a warning if the operation's SSH logins need the user's ssh-agent, which ends at logout while the
+    operation continues. Only the first node is checked."""
     if not os.environ.get(agents.VARIABLE):  # spares loading SSH and resolving the node
         return ()
     node = next((plan.node for plan in plans for step in plan.steps if step.command.startswith("ssh ")), "")
@@ -248,8 +250,8 @@ def why_skipped(kind: OperationKind, node: str, site: SiteAccess, claim: Claim) 
 
 
 def _blame_running_operation(plan: NodePlan, claim: Claim) -> NodePlan:
-    """Return a skipped node's plan with the operation that works on it as the reason, if there is one. What the node
-    answers meanwhile, such as an installer's host key, would mislead."""
+    """If a node was skipped while another operation works on it, give that operation as the reason. The original
+    reason, such as an installer's host key, would mislead."""
     holder = claim.holder if plan.skipped and claim.access is NodeAccess.WAITS else 0
     if not holder:
         return plan
@@ -268,7 +270,8 @@ def _initial_node_plan(kind: OperationKind, order: Order, node: str, site: SiteA
 
 
 async def find_powered_off(nodes: Sequence[str], site: SiteAccess) -> tuple[str, ...]:
-    """Return those of `nodes` whose BMC says off now. One that does not answer soon counts as it was last seen."""
+    """Ask the BMCs, and return the `nodes` that are powered off. If a BMC does not answer in time, the last known power
+    state is used."""
 
     async def power(node: str) -> Power:
         try:
@@ -283,8 +286,8 @@ async def find_powered_off(nodes: Sequence[str], site: SiteAccess) -> tuple[str,
 
 
 def _explain_missing_system(plan: NodePlan, off: tuple[str, ...], kind: OperationKind, site: SiteAccess) -> NodePlan:
-    """Say that a node is off or in its installer, instead of the SSH error that follows from that. Other reasons
-    stay."""
+    """If a node was skipped for an SSH error because it is off or in its installer, give that as the reason instead.
+    Other plans are returned unchanged."""
     if (plan.error or plan.cause) not in _SSH_UNREACHABLE_ERRORS:
         return plan
     if plan.node not in off:
@@ -298,8 +301,8 @@ def _explain_missing_system(plan: NodePlan, off: tuple[str, ...], kind: Operatio
 
 
 def _skip_if_refused(plan: NodePlan, objection: Problem | None) -> NodePlan:
-    """Skip a node if there is an objection. It explains more than whatever the operation's own
-    `OperationKind.complete_plans` found."""
+    """Return a plan that skips the node if there is an `objection`, else `plan`. The objection replaces any reason from
+    `OperationKind.complete_plans`, because it explains more."""
     if objection is None:
         return plan
     return NodePlan(plan.node, skipped=objection.message, error=plan.error if plan.skipped else objection.id)
@@ -310,7 +313,7 @@ def _skipped_plan(node: str, problem: Problem) -> NodePlan:
 
 
 def format_pace_options(choice: PaceChoice) -> str:
-    """Return the options of the command line that make this choice, each after a blank."""
+    """Return `choice` as command-line options, each with a leading space, such as ` --parallel 4`."""
     chosen: dict[str, float] = msgspec.to_builtins(choice)
     return "".join(f" --{name.replace('_', '-')} {value:g}" for name, value in chosen.items())
 

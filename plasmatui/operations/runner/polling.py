@@ -1,4 +1,4 @@
-"""The one loop with which steps wait for a state."""
+"""`PollLoop`, the polling loop that all steps use to wait for a state."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ class PollLoop:
     """A polling loop for `async for`. The first round runs at once, then one every `interval` seconds. The last begins
     when `timeout` seconds have passed. Without a timeout, the step's own timeout ends the loop.
 
-        async for poll in Polls(1.0, timeout=60.0):
+        async for poll in PollLoop(1.0, timeout=60.0):
             if await is_up():
                 return
         raise NodeFailedError(...)

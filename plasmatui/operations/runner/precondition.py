@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 MAX_EVIDENCE_AGE: Final = 2.0
-"""Seconds for which evidence holds if nothing has made the node wait."""
+"""Seconds for which a checked precondition stays valid, provided that the node has not waited since."""
 
 
 class Precondition:
-    """The evidence on which the next steps rest.
+    """A condition that the next disruptive steps depend on, with the time at which it was last checked.
 
     Args:
         why_not: observes the node again, and returns why the steps are no longer needed, or "".
@@ -25,8 +25,9 @@ class Precondition:
         self._checked_for_step = ""
 
     def holds_for(self, step: str, waits: int) -> bool:
-        """Whether the evidence is still fresh enough for a step. Evidence that was renewed for a step outlasts the
-        guard's last answer, which may take some seconds."""
+        """Whether the last check is still valid for `step`: the node has not waited since, and the check is recent. A
+        check that was made for this same step does not expire, because the guard's answer after it may take some
+        seconds."""
         return waits == self._wait_count and (
             step == self._checked_for_step or time.monotonic() - self._checked_at < MAX_EVIDENCE_AGE
         )

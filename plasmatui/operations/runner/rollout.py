@@ -46,16 +46,16 @@ def group_into_waves(
 
 @dataclass
 class OneAtATime:
-    """Lets the nodes of an operation take a step one after the other. `stopped_by` is the node on which the step has
-    not helped, or ""."""
+    """A lock with which the nodes of an operation run a step one after the other. `stopped_by` is the node on which
+    that step did not help, or "". Later nodes then do not try it."""
 
     stopped_by: str = ""
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
 class WaveScheduler:
-    """The turns of one operation's nodes. A wave starts when all nodes are ready and the waves before it are done.
-    If a node does not finish, nothing more starts.
+    """Decides when each node of an operation has its turn. A wave starts when all nodes are ready and the waves before
+    it are done. If a node fails or is cancelled, no further wave starts.
 
     Args:
         waves: all nodes of the operation; empty if nodes do not take turns.
@@ -87,7 +87,7 @@ class WaveScheduler:
 
     @property
     def stop_reason(self) -> str:
-        """Return why nothing more starts, or ""."""
+        """Return why the rollout has stopped, or "" if it has not."""
         return self._stop_reason
 
     def wave_of(self, node: str) -> frozenset[str]:
@@ -95,7 +95,7 @@ class WaveScheduler:
         return frozenset(self._waves[self._wave_index_by_node[node]] if node in self._wave_index_by_node else (node,))
 
     def nodes_before(self, node: str) -> tuple[str, ...]:
-        """Return the nodes of the waves before this node's, except those that have tried nothing."""
+        """Return the nodes in the waves before this node's, except those that ended without being changed."""
         earlier = (each for wave in self._waves[: self._wave_index_by_node.get(node, 0)] for each in wave)
         return tuple(each for each in earlier if each not in self._untried)
 
@@ -112,20 +112,24 @@ class WaveScheduler:
         return f"wave {place + 1} of {len(self._waves)}, {left} node{'' if left == 1 else 's'} ahead"
 
     def mark_ready(self, node: str) -> None:
-        """Mark a node as ready: all its steps that disrupt nothing are done."""
+        """Mark a node as ready for its turn, because its preparatory steps are done. The first wave starts when all
+        nodes are ready."""
         self._unready.discard(node)
         self._advance()
 
     def mark_withdrawn(self, node: str) -> None:
-        """Let the others continue if this node ends as cancelled: a person took it out."""
+        """Mark a node that a person has taken out of the operation, so that its cancellation does not stop the
+        rollout."""
         self._withdrawn.add(node)
 
     def mark_exempt(self, node: str) -> None:
-        """Let the others continue however this node ends, and never take it for a canary: nothing was tried on it."""
+        """Mark a node on which the change was not tried, so that its failure does not stop the rollout, and it does not
+        count as a canary."""
         self._exempt_nodes.add(node)
 
     def mark_ended(self, node: NodeRecord) -> None:
-        """Mark a node's part as ended."""
+        """Record that a node's part has ended, and start the next wave if it is due. A failed or cancelled node stops
+        the rollout, unless it is exempt or withdrawn."""
         name = node.node
         if name not in self._wave_index_by_node:
             return
@@ -144,8 +148,9 @@ class WaveScheduler:
         self._advance()
 
     async def wait_for_turn(self, node: str, show_progress: Callable[[str], None]) -> str:
-        """Wait for a node's turn. Return "", or why its turn will never come. `show_progress` is called repeatedly with
-        what it waits for, once its wave is the next: a thousand nodes must not each report every node that ends."""
+        """Wait for a node's turn. Return the reason if the rollout has stopped, else an empty string. `show_progress`
+        is called repeatedly only once the node's wave is next, so that a thousand waiting nodes do not each report
+        every node that ends."""
         shown = ""
         for event in (self._first_wave_started, self._up_next_events[node]):
             if self._wave_index_by_node[node] > 1 and not self._up_next_events[node].is_set():
@@ -160,7 +165,7 @@ class WaveScheduler:
         return self._stop_reason
 
     def _advance(self) -> None:
-        """Start the next wave, if all nodes are ready and none has its turn."""
+        """Start the next wave, if all nodes are ready and the current wave has ended."""
         if self._unready or self._current_nodes or self._stop_reason:
             return
         if self._needs_regrouping and self._regroup is not None:

@@ -22,27 +22,28 @@ from plasmatui.operations.runner.step_history import StepHistory
 from plasmatui.trace.surprises import check_skipped
 
 MAX_HAZARD_READING_AGE: Final = 10.0
-"""Seconds for which a reading of a node needs no repetition."""
+"""Seconds for which a reading of a node's storage and units is recent enough for a hazard check."""
 
 READING_TIMEOUT: Final = 300.0
-"""Seconds for which a disruption waits for a reading. Monitoring gives a login 60 s, and each of its batches of
-programs up to 75 s if one of them hangs (`remote/isolated_queries.py`)."""
+"""Seconds that a disruptive step waits for a new reading of the node's storage and units. Monitoring gives a login 60
+s, and each of its batches of programs up to 75 s if one of them hangs (`remote/isolated_queries.py`)."""
 
 SLOW_READING_NOTICE_DELAY: Final = 5.0
-"""Seconds after which the node's row says what it is waiting for."""
+"""Seconds after which the node's row shows that it is waiting for a reading of its storage and units."""
 
 _DISRUPTIVE_EFFECTS: Final = (Effect.MOVES_WORK, Effect.INTERRUPTS, Effect.STOPS_MACHINE)
 
 _CHANGED_SYSTEM_HAZARDS: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
-"""If one of these arises after the plan of a rollout, `PlanRecheck` has already asked about the changed system."""
+"""Hazards that mean that the node's system has changed. A rollout ignores them, because `PlanRecheck` has already asked
+about a change since the plan."""
 
 _HAZARDS_OF_TOUCHED_NODE: Final = (HazardKind.CONSOLE_IN_USE, HazardKind.STOPPED_SERVICE, HazardKind.LOST_STORAGE)
-"""The hazards that still count once the rollout has touched a node. The others are its own doing, or concern a node
-that is down."""
+"""The hazards that still count once the rollout has disrupted a node. The rollout causes the others itself, or they
+apply only to a node that is down."""
 
 
 class RolloutWork(Protocol):
-    """The part of `NodeWork` that says what has happened to a node so far."""
+    """The part of `NodeWork`'s interface that `RolloutHazards` needs: the node's record, step history and waits."""
 
     node: str
     site: SiteAccess
@@ -59,7 +60,8 @@ def effects_on_success(steps: Collection[Step]) -> set[Effect]:
 
 
 async def read_storage_and_units(node: str, site: SiteAccess, timeout: float) -> None:
-    """Let monitoring read a node now. If that takes too long, its last reading stands."""
+    """Make monitoring read the node's storage and units now. After `timeout` seconds, give up and keep the previous
+    reading."""
     try:
         async with asyncio.timeout(timeout):
             await site.monitoring.read_system(node)
@@ -88,7 +90,8 @@ def _is_only_unmounted(part: Part) -> bool:
 
 
 class RolloutHazards:
-    """Keeps the evidence for one node fresh, and distinguishes the rollout's own effects from those of others."""
+    """Finds the hazards on one node of a rollout. It reads the node again when the last reading is stale, and ignores
+    what the rollout itself has caused."""
 
     def __init__(self, work: RolloutWork) -> None:
         self._work = work
@@ -112,7 +115,8 @@ class RolloutHazards:
         return self._work.wait_count != self._waits_at_last_check or not any(map(_is_activation, begun))
 
     async def read_hazards(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
-        """Return the node's hazards. It is read first, unless that was just done and showed none."""
+        """Return the node's hazards. Read its storage and units again first, unless the last reading is recent and
+        leaves no doubt."""
         work = self._work
         commands = sum(map(_runs_users_command, self._started_steps(steps)))
         has_command_run = commands != self._commands_at_last_check

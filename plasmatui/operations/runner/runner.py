@@ -88,7 +88,7 @@ class BusyWith:
 
 
 class Runner:
-    """The operations of one engine.
+    """Plans, starts and controls all operations of one engine.
 
     Args:
         first_number: number of the next operation.
@@ -143,7 +143,8 @@ class Runner:
         by: str = "",
         origin: Origin = NOWHERE,
     ) -> Plan:
-        """Return what `start` would do, or `retry`. For `progress`, `output` and `read_only`, see `SiteAccess`."""
+        """Return the plan for running `order` on `nodes`, without starting it. With `retry`, plan a retry. For
+        `progress`, `output` and `read_only`, see `SiteAccess`."""
         chosen = msgspec.structs.replace(self._pace_for(order, pace), **msgspec.to_builtins(choice))
         site = dataclasses.replace(
             self._site, show_plan_progress=progress, show_plan_output=output, read_only=read_only
@@ -166,12 +167,13 @@ class Runner:
         return await find_refusals(order, site, self._check_claims(order, nodes))
 
     def possible_effects(self, order: Order, node: str) -> tuple[Effect, ...]:
-        """Return what the steps of an operation may do to a node."""
+        """Return the distinct effects of all steps that `order` may run on `node`."""
         steps = PlanContract(order, self._site).steps_of(node)
         return tuple(sorted({step.effect for step in steps}))
 
     async def read_blockers(self, node: str) -> tuple[Blocker, ...]:
-        """Ask a node what blocks its restart. One that cannot be asked has no blockers."""
+        """Ask a node what blocks its restart, such as a running package upgrade. Return no blockers if it cannot be
+        asked."""
         return await read_node_blockers(node, self._site) or ()
 
     async def with_flake_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
@@ -179,15 +181,15 @@ class Runner:
         return order if flake_of(order) else (await lock_flake_for_order(order, nodes, self._site))[0]
 
     async def recheck_guards(self, plan: Plan) -> Plan:
-        """Return a plan that was made earlier, with what the guards say now."""
+        """Ask the guards again about a plan that was made earlier, and return it with their new verdict."""
         with snapshot():
             return await with_guard_verdict(plan, self._site)
 
     async def plan_differences(
         self, order: Order, bases: Mapping[str, Basis], failed: Collection[NodeRecord] = ()
     ) -> tuple[str, ...]:
-        """Return why a confirmed plan no longer holds: one line for each difference, with its nodes. `failed`: the rows
-        that the operation retries."""
+        """Return why a confirmed plan is no longer valid: one line for each difference, with the nodes that it affects.
+        For a retry, `failed` has the node records of the failed operation."""
         if has_foreign_flake_lock(order, self._site):
             return ("the inventory's `flake` has changed since the plan was made",)
         rows = {row.node: row for row in failed}
@@ -226,7 +228,7 @@ class Runner:
         unattended: bool = False,
     ) -> OperationRecord:
         """Start an operation. Nodes that cannot take part are listed as failed, with the reason. For nodes that another
-        operation holds, see `claims`.
+        operation holds, see `node_claims.py`.
 
         Args:
             override: a person overrode all guards. overridden: only those of these workloads.
@@ -236,7 +238,7 @@ class Runner:
             bases, unattended: see `wire.StartOrder`.
 
         Raises:
-            StoppingError: the engine is stopping.
+            EngineStoppingError: the engine is stopping.
         """
         nodes = tuple(dict.fromkeys(nodes))
         contract = PlanContract(order, self._site)
@@ -256,7 +258,8 @@ class Runner:
         )
 
     async def next_number(self) -> int:
-        """Return an operation number that no engine has used; 0 if this engine counts for itself."""
+        """Return an operation number that no coordinated engine has used. Return 0 if this engine is not coordinated
+        with others, and numbers its operations itself."""
         return await self._site.coordinator.number(self._next_local_number - 1)
 
     def retry(
@@ -277,7 +280,7 @@ class Runner:
 
         Raises:
             UnknownOperationError: the operation has not ended, or no node of it failed.
-            StoppingError: the engine is stopping.
+            EngineStoppingError: the engine is stopping.
         """
         again = failed_nodes(record)
         if not record.state.ended or not again:
@@ -339,7 +342,8 @@ class Runner:
         return run.record
 
     def cancel_queued_nodes(self, number: int, by: str, origin: Origin) -> None:
-        """Cancel what still waits for another operation, because the command that started this one has ended."""
+        """Cancel this operation's nodes that are still queued behind another operation. Called when its CLI command has
+        ended."""
         run = self._runs.get(number)
         if run is not None and not self._closed and (nodes := taken_back(run.record)):
             text = (
@@ -349,8 +353,8 @@ class Runner:
             run.cancel_nodes(frozenset(nodes), "its command ended")
 
     def operations_on(self, nodes: Collection[str]) -> dict[tuple[int, str, bool], list[str]]:
-        """Return the operations that have not ended for some of `nodes`: their number, their short description, and
-        whether they have touched the nodes that are listed with them."""
+        """Group `nodes` by the unfinished operations on them. Each key has an operation's number, its short
+        description, and whether it has gone too far on those nodes for a lock to stop it."""
         found: dict[tuple[int, str, bool], list[str]] = {}
         for node in nodes:
             for run in map(self._runs.__getitem__, self._lending.unfinished_operations_on(node)):
@@ -379,7 +383,8 @@ class Runner:
         return run.record
 
     def on_host_resumed(self, seconds: float) -> None:
-        """Hold the operations if this host was suspended for a long time: nobody expects them to continue."""
+        """Hold all operations if this host was suspended for more than `MAX_DOWNTIME_FOR_RESUME` seconds, because
+        nobody expects them to continue by then."""
         for number, run in self._runs.items():
             if seconds > MAX_DOWNTIME_FOR_RESUME and not run.header.held:
                 run.hold(
@@ -388,8 +393,8 @@ class Runner:
                 )
 
     async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
-        """Stop for good and start nothing more. Operations that another engine can resume are left as they are. In
-        others, running steps get `timeout` seconds and are then marked as uncertain."""
+        """Shut the runner down. Resumable operations are suspended for the next engine. In the others, running steps
+        get `timeout` seconds to finish, and are then marked as uncertain."""
         self._closed = True
         self._identify_lights.close()
         runs = tuple(self._runs.values())
@@ -417,13 +422,15 @@ class Runner:
         return {node: self._lending.check_claim(claimant, node, now) for node in nodes}
 
     def _queue_basis_fields(self, node: str, claim: Claim) -> dict[str, int]:
-        """Return the parts of a basis that are about other operations."""
+        """Return the `Basis` fields that name the operation which the node is queued behind, or which a power command
+        cuts into."""
         if claim.access is NodeAccess.WAITS:
             return {"behind": max(claim.holder, *self._lending.unfinished_operations_on(node), 0)}
         return {"awaited": claim.holder} if claim.access is NodeAccess.CUTS_IN else {}
 
     def _queue_differences(self, order: Order, node: str, confirmed: Basis, claim: Claim) -> tuple[str, ...]:
-        """Return what other operations have begun or ended with a node since its power command was planned."""
+        """For a power command, describe what other operations have done with the node since the plan, such as booting
+        it or starting to wait for it."""
         if not isinstance(order, PowerOrder):
             return ()
         awaited = self._queue_basis_fields(node, claim).get("awaited", 0)
@@ -526,8 +533,8 @@ class Runner:
     def _admit_for_retry(
         self, order: Order, node: NodeRecord, contract: PlanContract, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
-        """Admit a node as `_admit_node` does, with the steps that the confirmed plan keeps. Without a confirmed plan,
-        keep those that count now."""
+        """Return a node's initial record for a retry, as `_admit_node` does, with the finished steps that the confirmed
+        plan keeps. Without a confirmed plan, keep the steps that are still valid now."""
         confirmed = (bases or {}).get(node.node, Basis()).kept
         last = last_record_by_step(node.steps).values()
         kept = (
@@ -539,7 +546,7 @@ class Runner:
         return msgspec.structs.replace(admitted, steps=kept, served=contract.service_history_of(node.node).times)
 
     def wake(self) -> None:
-        """Check waiting operations again, because nodes were released."""
+        """Wake the operations that are waiting for nodes, because some nodes were released."""
         self._lending.wake_waiters()
 
     def _on_run_done(self, number: int, task: asyncio.Task[None]) -> None:

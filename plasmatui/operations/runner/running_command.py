@@ -1,4 +1,5 @@
-"""While a command of `reboot --run` runs, no operation reboots its node over SSH, or activates a system on it.
+"""Checks that no command of an earlier `reboot --run` is still running, before a node is rebooted over SSH or gets
+another system.
 
 No override skips this. The processes that a command leaves behind only make its node busy (`hazard_check.py`).
 """
@@ -14,7 +15,7 @@ from plasmatui.remote.node_command import COMMAND_UNITS_GLOB
 
 
 async def require_no_running_command(work: NodeWork) -> None:
-    """Ask the node, and raise `NodeFailedError` while a command runs."""
+    """Ask the node over SSH, and raise `NodeFailedError` if a command of `reboot --run` is still running on it."""
     blockers = await read_command_blockers(system_host(work))
     if any(each.kind is BlockerKind.COMMAND for each in blockers):
         text = f"{work.node}: the command of an earlier `reboot --run` is still running"
@@ -23,7 +24,7 @@ async def require_no_running_command(work: NodeWork) -> None:
 
 
 async def require_earlier_command_ended(work: NodeWork) -> None:
-    """Raise `NodeFailedError` while a command runs. A node is asked only if it has had a command, and was not seen to
-    be healthy since."""
+    """Raise `NodeFailedError` if a command of `reboot --run` is still running. The node is asked only if it has had
+    such a command, and has not been seen healthy since."""
     if work.site.state(work.node).may_write_firmware:
         await require_no_running_command(work)

@@ -1,4 +1,4 @@
-"""The engine and the external systems, as operations reach them."""
+"""`SiteAccess`, through which operations reach the engine, the inventory, BMCs, SSH and the cluster's services."""
 
 from __future__ import annotations
 
@@ -60,7 +60,8 @@ async def _no_recording(node: str, until: float, limit: int) -> tuple[int, bytes
 
 @dataclass(frozen=True)
 class SiteAccess:
-    """The engine and the external systems, as operations use them.
+    """Everything that operations use outside themselves: the engine's state, the inventory, BMCs, SSH and the cluster's
+    services.
 
     Attributes:
         inventory: the one in use now.
@@ -84,7 +85,7 @@ class SiteAccess:
         show_plan_progress: while a plan is made, shows what it waits for. None: nobody will read the plan.
         show_plan_output: while a plan is made, takes what its programs print.
         read_only: the plan is for a client that may change nothing, so it writes no file of the site.
-        console_since: returns what a node's console printed since a Unix time; at most so many bytes, the last ones.
+        console_since: returns what a node's console printed since a Unix time; at most the last `limit` bytes.
         console_until: the same up to a Unix time, after the offset of the first byte.
         program_info: what programs of this host reported about themselves, by path and modification time.
             `program_info_lock` is held during the query, so that each program is asked only once.

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 
 def running_installer_host(work: NodeWork) -> Host:
-    """Return the installer that the node runs now, trusted by the fingerprints on its serial console, or after
-    kexec by the host key of the old system.
+    """Return the SSH host of the installer that the node is running. Its host key must match the fingerprints on the
+    serial console, or after kexec the host key of the old system.
 
     Raises:
         CommandError: "ssh-refused": no address is known, or the inventory requires a fingerprint and none was seen.
@@ -26,8 +26,8 @@ def running_installer_host(work: NodeWork) -> Host:
 
 
 def installer_host(site: SiteAccess, node: str, boot: str) -> Host:
-    """Return the installer that a node runs now, trusted by the fingerprints on its serial console. `boot` names the
-    boot where the inventory accepts any key (`host_keys: accept-new`)."""
+    """Return the SSH host of the installer that the node is running, pinned to the fingerprints on its serial console.
+    Without any, `host_keys: accept-new` accepts a new key for the boot that the label `boot` names."""
     from plasmatui.remote.console_fingerprints import Fingerprint
     from plasmatui.remote.host_key_policy import AcceptNew, PinnedKeys
 
@@ -36,6 +36,6 @@ def installer_host(site: SiteAccess, node: str, boot: str) -> Host:
 
 
 def system_host(work: NodeWork) -> Host:
-    """Return the installed system of the node. Raises `CommandError` "ssh-refused": the node or its address is
-    unknown."""
+    """Return the SSH host of the node's installed system. Raises `CommandError` "ssh-refused" if the node or its
+    address is unknown."""
     return work.site.hosts().system(work.node)

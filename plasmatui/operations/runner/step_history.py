@@ -21,7 +21,7 @@ def _was_started(step: StepRecord) -> bool:
 
 
 class StepHistory:
-    """The started steps of one node's part.
+    """Looks up which steps an operation has started on one node, in this run and in an earlier, interrupted one.
 
     Args:
         prior: the last record of each step in an earlier run, by step id.
@@ -35,7 +35,8 @@ class StepHistory:
         self._clock_offset = time.time() - time.monotonic()
 
     def note_clock(self) -> None:
-        """Begin to measure `seconds_clock_set_back`."""
+        """Store the current offset between the wall clock and the monotonic clock, from which `seconds_clock_set_back`
+        is measured."""
         self._clock_offset = time.time() - time.monotonic()
 
     @property
@@ -106,7 +107,7 @@ class StepHistory:
         self._earlier_records = {id_: step for id_, step in self._earlier_records.items() if id_ not in ids}
 
     def forget_before(self, moment: float) -> None:
-        """Ignore the steps that were begun before a moment, in any run: a later part of the operation uses them
-        again."""
+        """Ignore all steps that began before `moment` (Unix seconds), in any run, so that a later part of the operation
+        can run the same step ids again."""
         self._ignore_before = moment
         self._earlier_records = {id_: step for id_, step in self._earlier_records.items() if step.begin >= moment}

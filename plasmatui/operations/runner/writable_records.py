@@ -19,11 +19,12 @@ from plasmatui.model.wire import Problem
 from plasmatui.operations.runner.site_access import SiteAccess
 
 MIN_FREE_BYTES = 1 << 20
-"""Bytes that must be free for the records of an installation."""
+"""Bytes that must be free in the engine's directory before a step may destroy data, so that its records can be
+written."""
 
 
 async def why_records_unwritable(steps: Iterable[Step], site: SiteAccess) -> Problem | None:
-    """Return why a file that the steps write cannot be written, or None."""
+    """Return a problem if `steps` need the journal or the inventory file and that cannot be written, else None."""
     steps = tuple(steps)
     if any(step.destroys for step in steps):
         why = await site.recorder.why_unwritable() or await asyncio.to_thread(_why_directory_unwritable, site.jobs_dir)

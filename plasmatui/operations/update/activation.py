@@ -1,4 +1,4 @@
-"""Runs and follows an activation on a node, in its own systemd unit."""
+"""Runs NixOS's `switch-to-configuration` on a node in its own systemd unit, and follows it until it ends."""
 
 from __future__ import annotations
 
@@ -38,10 +38,11 @@ START_TIMEOUT: Final = trials.ARM_DELAY / 3
 """Seconds during which the command that starts an activation is sent again if it has not reached the node."""
 
 BUSY_RETRY_INTERVAL, BUSY_RETRY_TIMEOUT = 5.0, 300.0
-"""Seconds between and for attempts while another activation holds NixOS's lock, which does not wait by itself."""
+"""Seconds between attempts, and for all attempts, while another activation holds NixOS's lock.
+`switch-to-configuration` does not wait for that lock by itself."""
 
 ACTIVATION_REFUSED_ERROR: Final = "activation-refused"
-"""Id of the error of an activation that ended before it changed anything. It says nothing about how the system runs."""
+"""Error id of an activation that ended before it changed anything. It does not mean that the new system is faulty."""
 
 _TIMED_OUT_EXIT_CODE: Final = 128 + signal.SIGTERM
 """The exit code of an activation that systemd has ended after `trials.ACTIVATION_TIMEOUT`."""
@@ -51,7 +52,7 @@ Argvs = Sequence[Sequence[str]]
 
 @dataclass(frozen=True)
 class ActivationResult:
-    """An activation that has ended. `results_after`: the results of the programs that were run after it."""
+    """The outcome of a finished activation. `results_after` has the results of the programs that were run after it."""
 
     outcome: SwitchOutcome
     exit_code: int = 0
@@ -60,14 +61,14 @@ class ActivationResult:
 
 
 def activation_unit_name(work: NodeWork, toplevel: str, action: str) -> str:
-    """Return the name of an activation's unit. It contains the system, so that an old unit of another activation is not
-    mistaken for this one."""
+    """Return the name of an activation's unit. It contains part of the system's store hash, so that an old unit of
+    another activation is not mistaken for this one."""
     return f"plasmatui-update-{work.operation_mark}-{action}-{toplevel.rpartition('/')[2][:8]}.service"
 
 
 async def activate(work: NodeWork, toplevel: str, action: str) -> ActivationResult:
-    """Let a system write the boot loader ("boot") or activate it ("test"), and wait for the end. If
-    the node refuses to activate it live, nothing is changed.
+    """Run `switch-to-configuration` of the system `toplevel`, and wait until it ends. The `action` "boot" writes the
+    boot loader, and "test" activates the system. If the node refuses a live activation, nothing is changed.
 
     Raises: as `activate_with_commands`.
     """
@@ -81,8 +82,9 @@ async def activate(work: NodeWork, toplevel: str, action: str) -> ActivationResu
 async def activate_with_commands(
     work: NodeWork, toplevel: str, action: str, before: Argvs = (), after: Argvs = ()
 ) -> ActivationResult:
-    """Activate a system as `activate` does, with programs before and after it, in one SSH command. The caller releases
-    the unit with its next command: in this one, its result could be lost with the connection.
+    """Activate a system as `activate` does, and run the programs `before` and `after` it in the same SSH command. The
+    caller must remove the activation's unit in a later command: if this one did, a lost connection could lose the
+    result.
 
     Raises:
         NodeFailedError: `ACTIVATION_REFUSED_ERROR`: another activation did not end in time, or the node refused this
@@ -114,7 +116,8 @@ async def start_activation(
     *,
     unreachable_timeout: float = 0.0,
 ) -> ActivationResult | None:
-    """Start an activation and follow it. Its result and its errors are those of `wait_for_activation`."""
+    """Start an activation in the systemd `unit`, and wait until it ends. Returns and raises as
+    `wait_for_activation`."""
     same_bus = () if action == "boot" else (StopIfFails(switching.check_same_dbus_argv(toplevel)),)
     launch = (remove_unit_argv(unit), StopIfFails(trials.activate_argv(unit, toplevel, action)))
     work.show_progress("switch-to-configuration is running")
@@ -163,7 +166,8 @@ async def _run_on_node(work: NodeWork, programs: Argvs) -> list[Completed]:
 async def wait_for_activation(
     work: NodeWork, unit: str, after: Argvs = (), *, unreachable_timeout: float = 0.0, known: Sequence[Completed] = ()
 ) -> ActivationResult | None:
-    """Follow the unit until it ends. Return None if the node knows no such unit.
+    """Wait until the activation in the systemd `unit` ends, log its output, and return its result. Return None if the
+    node has no such unit.
 
     Args:
         unreachable_timeout: seconds after which to give up on a node that does not answer; 0: the step's timeout,
@@ -217,8 +221,8 @@ async def _is_node_lost(work: NodeWork, unreachable_for: float, unreachable_time
 
 
 async def require_success_before_gate(work: NodeWork, done: ActivationResult, before: HealthBaseline) -> None:
-    """Check an activation as `require_success` does, when the health gate follows it. The gate waits for failed units
-    to recover. It cannot see a start job that has failed, so such a unit must run by now."""
+    """Check an activation as `require_success` does, but leave failed units to the health gate that follows, which
+    waits for them to recover. The gate cannot see a failed start job, so such a unit must be running by now."""
     outcome = done.outcome
     unstarted = [name for name in outcome.unstarted if not before.excuses_failure_of(name)]
     units = await read_units(system_host(work), unstarted, QUERY_TIMEOUT) if unstarted else UnitsSnapshot()
@@ -227,7 +231,8 @@ async def require_success_before_gate(work: NodeWork, done: ActivationResult, be
 
 
 async def require_success(work: NodeWork, done: ActivationResult, excused: Collection[str] = ()) -> None:
-    """Accept an activation that has worked, that needs a reboot, or whose only failures are of these units.
+    """Raise `NodeFailedError` unless the activation has succeeded, only needs a reboot, or has failed only in `excused`
+    units.
 
     Raises: as `activate_with_commands`.
     """

@@ -1,4 +1,5 @@
-"""What a node's boot loader starts: one system for a single boot, and the default, with no choice left behind."""
+"""Sets what a node's boot loader starts, either for one boot or as the default, and clears leftover one-time
+choices."""
 
 from __future__ import annotations
 
@@ -30,7 +31,8 @@ def point_profile_argv(target: TargetSystem) -> MustSucceed:
 
 
 async def read_boot_loader(work: NodeWork, default: str, before: Argvs = ()) -> BootLoader:
-    """Run programs, and return the boot loader then. `default`: a system that it has an entry for."""
+    """Run the programs `before` on the node, and then read and return its boot loader's state. `default` is a system
+    that the boot loader has an entry for."""
     results = await run_batch_with_retries(
         system_host(work), (*before, *boot_loader.READ_LOADER_ARGVS), timeout=QUERY_TIMEOUT
     )
@@ -38,7 +40,8 @@ async def read_boot_loader(work: NodeWork, default: str, before: Argvs = ()) -> 
 
 
 async def _write_boot_loader(work: NodeWork, default: str, before: Argvs) -> BootLoader:
-    """Run programs, let a system write the boot loader with itself as the default, and read that back."""
+    """Run the programs `before`, write the boot loader with the system `default` as its default, and return the boot
+    loader's state afterwards."""
     done = await activate_with_commands(work, default, "boot", before, boot_loader.READ_LOADER_ARGVS)
     return (
         boot_loader.parse_loader([each.out for each in done.results_after], default)
@@ -89,7 +92,8 @@ async def prepare_one_time_boot(work: NodeWork, change: SystemChange, state: Boo
 
 
 async def _select_for_one_boot(work: NodeWork, change: SystemChange, found: BootLoader) -> str:
-    """Select the new system for one boot, if the old one is read back as the default. Return why not, or ""."""
+    """Select the new system for the next boot only, after checking that the old one is still the default. Return the
+    reason if that fails, else an empty string."""
     old = change.old
     entry = found.entry_for(change.system_to_run) or found.entry_for(
         change.new.system, change.new.generation or _newest_generation(found)
@@ -121,14 +125,14 @@ def _newest_generation(found: BootLoader) -> int:
 
 
 def clear_efi_choices_argvs(work: NodeWork) -> Argvs:
-    """Return the programs that undo what `prepare_one_time_boot` chose in EFI variables; they fail with GRUB. Run them
-    before the boot loader is written: from 26.05 on, NixOS names its default in the same variable."""
+    """Return the commands that clear the EFI variables which `prepare_one_time_boot` has set. They fail with GRUB. Run
+    them before the boot loader is written, because NixOS 26.05 and later stores its default in the same variable."""
     pinned = (boot_entries.set_default_argv(""),) if work.history.started_at("boot-once") else ()
     return (boot_entries.boot_once_argv(""), *pinned)
 
 
 async def make_boot_default(work: NodeWork, target: TargetSystem, runs: str) -> None:
-    """Make a system the profile's and the boot loader's default without activating it. Raises: as
+    """Point the system profile and the boot loader's default to `target`, without activating it. Raises as
     `verify_boot_default`."""
     written = await _write_boot_loader(
         work, target.system, (point_profile_argv(target), *clear_efi_choices_argvs(work))
@@ -140,8 +144,9 @@ async def make_boot_default(work: NodeWork, target: TargetSystem, runs: str) -> 
 
 
 async def force_boot_default(work: NodeWork, target: TargetSystem, runs: str) -> None:
-    """Make a system that has an entry already the default, as `make_boot_default` does. If its boot loader cannot be
-    written, as with a full /boot, only the default is changed, which needs no free space. The record then says so.
+    """Make `target`, which already has a boot entry, the default, as `make_boot_default` does. If the boot loader
+    cannot be rewritten, as with a full /boot, change only its default entry, which needs no free space, and note that
+    in the record.
 
     Raises: as `make_boot_default`.
     """
@@ -190,7 +195,8 @@ async def _overwrite_grub_default(work: NodeWork, entry_id: str) -> None:
 
 
 async def verify_boot_default(work: NodeWork, found: BootLoader, target: TargetSystem, runs: str) -> None:
-    """Make sure that a system, or its specialisation `runs`, boots next. `found`: the loader that it has just written.
+    """Check that `target`, or its specialisation `runs`, boots next, and correct the boot loader if not. `found` is the
+    boot loader's state as it was just written.
 
     Raises:
         NodeFailedError: "bootloader-failed".
@@ -233,7 +239,8 @@ async def _verify_grub_default(work: NodeWork, found: BootLoader, target: Target
 
 
 async def _clear_efi_overrides(work: NodeWork, found: BootLoader, number: int, *systems: str) -> BootLoader:
-    """Clear the EFI variables if they make another system boot. Return the loader then."""
+    """Clear systemd-boot's EFI variables if they would boot another system than one of `systems`. Return the boot
+    loader's state afterwards."""
     for reset in (boot_entries.boot_once_argv(""), boot_entries.set_default_argv("")):
         if not found.boots_by_default(number, *systems):
             work.log(_describe_wrong_default(found, number))
@@ -242,7 +249,8 @@ async def _clear_efi_overrides(work: NodeWork, found: BootLoader, number: int, *
 
 
 async def _pin_default_in_efi(work: NodeWork, found: BootLoader, number: int, default: str) -> BootLoader:
-    """Make a system boot by default by the EFI variable, if nothing else does. Return the loader then."""
+    """Set systemd-boot's EFI variable to make the system `default` boot by default, unless it already does. Return the
+    boot loader's state afterwards."""
     if found.boots_by_default(number, default) or (entry := found.entry_for(default, number)) is None:
         return found
     return await read_boot_loader(work, default, (boot_entries.set_default_argv(entry.id),))

@@ -1,4 +1,5 @@
-"""Reads, with one SSH command, what decides whether a node reboots for a system, and whether it can roll back."""
+"""Reads a node's generations, boot loader and booted kernel in one SSH command. They decide whether a new system needs
+a reboot, and whether that can be rolled back."""
 
 from __future__ import annotations
 
@@ -52,7 +53,8 @@ class BootState:
         return OldSystem.from_facts(self.facts, self.generations)
 
     def why_no_rollback(self, old: OldSystem, configuration_limit: int | None = None) -> str:
-        """Return why the node could not boot the new system once and return; "" if it can."""
+        """Return why the node could not fall back to `old` after a one-time boot of the new system, or "" if it
+        could."""
         return boot_loader.why_no_rollback(self.loader, old.as_boot_trial(), self.generations, configuration_limit)
 
 
@@ -62,13 +64,14 @@ def describe_no_rollback(why: str) -> str:
 
 
 def boot_changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:
-    """Return the commands that print the boot parts of the booted system and of another one on the node; see
-    `parse_boot_changes`."""
+    """Return the commands that print the boot parts, such as kernel and initrd, of the booted system and of `toplevel`;
+    see `parse_boot_changes`."""
     return (*boot_parts.read_on_node_argvs(boot_parts.BOOTED_SYSTEM_PATH), *boot_parts.read_on_node_argvs(toplevel))
 
 
 def parse_boot_changes(results: Sequence[Completed], new: BootParts | None = None) -> tuple[Change, ...]:
-    """Return what a boot of the other system would change. `new`: its parts, if it is not on the node."""
+    """Return which boot parts, such as kernel or initrd, differ between the booted system and the new one, from the
+    results of `boot_changes_argvs`. Pass `new` if the new system is not on the node yet."""
     outputs = [each.out for each in results]
     return boot_parts.boot_changes(
         boot_parts.parse_node_output(*outputs[:2]), new or boot_parts.parse_node_output(*outputs[2:4])
@@ -76,14 +79,16 @@ def parse_boot_changes(results: Sequence[Completed], new: BootParts | None = Non
 
 
 async def read_boot_changes(host: Host, toplevel: str) -> tuple[Change, ...]:
-    """Return what a boot of a system on the node would change. Raises `CommandError`."""
+    """Return which boot parts, such as kernel or initrd, would change if the node booted `toplevel`. Raises
+    `CommandError`."""
     return parse_boot_changes(
         await run_batch_with_retries(host, boot_changes_argvs(toplevel), timeout=QUERY_TIMEOUT, sudo=False)
     )
 
 
 async def read_boot_state(node: str, site: SiteAccess, new: str, parts: BootParts | None = None) -> BootState:
-    """Read the state for a change to the system `new`. `parts`: those of `new`, if it is not on the node.
+    """Read the node's `BootState` for a change to the system `new`, and store its generations in the journal. Pass the
+    boot `parts` of `new` if that is not on the node yet.
 
     Raises: as `read_nixos_facts`.
     """

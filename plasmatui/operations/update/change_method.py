@@ -1,4 +1,4 @@
-"""What a change of system rests on: how it is done, the old system for a rollback, and the target."""
+"""Data types for switching a node's system: the method, the old system for a rollback, and the target."""
 
 from __future__ import annotations
 
@@ -17,25 +17,27 @@ from plasmatui.nix.boot_loader import TrialBoot
 from plasmatui.operations.health_gate.verdict import HealthBaseline
 
 NOT_RECOVERED_ERROR = "not-recovered"
-"""Id of the error of a system that is no worse than the one before, but did not cure the node."""
+"""Error id for a system that is no worse than the previous one, but did not make the node healthy."""
 
 
 class ChangePurpose(Enum):
-    """What a change is for. It decides what happens if the node is no worse than before, but not healthy."""
+    """Why a node's system is changed. This decides what happens if the node is no worse afterwards, but still not
+    healthy."""
 
     ROUTINE = "change"
-    """Services that ran unhealthy before may stay so."""
+    """A normal update or rollback. Services that were running but unhealthy before may stay unhealthy."""
 
     RESCUE = "rescue"
-    """A person rolls an unhealthy node back: the target stays, and the operation fails."""
+    """A person rolls an unhealthy node back. If it stays unhealthy, it keeps the target system, and the operation
+    fails."""
 
     RECOVERY_ATTEMPT = "attempt"
-    """`recover` tries whether the target helps: it is undone."""
+    """`recover` tests whether the target system helps. If it does not, the change is undone."""
 
 
 @dataclass(frozen=True)
 class ChangeMethod:
-    """How a node gets another system.
+    """Options for switching a node to another system: reboot rule, drain, timeouts and rollback.
 
     Attributes:
         is_for_next_boot: the system only becomes the boot default. Nothing is disrupted, and nothing tried.
@@ -60,7 +62,8 @@ class ChangeMethod:
     ignore_units: tuple[str, ...] = ()
 
     def will_reboot(self, changes: Sequence[consequences.Change] | None, *, live: bool = True) -> Reboot:
-        """Return whether the node reboots. Plan, warnings and operation all ask this.
+        """Return whether the change reboots the node. The plan, its warnings and the operation all use this, so they
+        agree.
 
         Args:
             changes: what a boot of the new system would change; None while that is not known.
@@ -73,7 +76,8 @@ class ChangeMethod:
         return Reboot.UNKNOWN if changes is None else Reboot.NO
 
     def has_nothing_to_change(self, facts: SystemFacts, changes: Sequence[consequences.Change], new: str) -> bool:
-        """Whether a node runs the system `new`, boots it next, and needs no reboot. Plan and operation ask this."""
+        """Whether the node already runs the system `new`, boots it next, and needs no reboot. Both the plan and the
+        operation use this."""
         return facts.base == facts.next == new and self.will_reboot(changes) is Reboot.NO
 
     @property
@@ -84,7 +88,7 @@ class ChangeMethod:
 
 
 class OldSystem(msgspec.Struct, frozen=True):
-    """What a node ran before a change, and returns to.
+    """The system that a node ran before a change, to which a rollback returns.
 
     Attributes:
         number: the generation that the system profile points to after a rollback.
@@ -99,7 +103,8 @@ class OldSystem(msgspec.Struct, frozen=True):
 
     @classmethod
     def from_facts(cls, facts: SystemFacts, known: Sequence[system_history.HistoryEntry] | None = None) -> OldSystem:
-        """Return what a node runs. Without its generations, the running system is taken to be one of them."""
+        """Return the node's current system as an `OldSystem`. If the generations `known` are not given, assume that the
+        running system is one of them."""
         entry = system_history.generation_of(known or (), facts.base, facts.generation)
         default = facts.base if entry is not None or known is None else facts.next
         number = entry.number if entry is not None and not entry.profile else facts.generation
@@ -114,7 +119,8 @@ class OldSystem(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class TargetSystem:
-    """The system that a node gets. `generation`: its generation in the system profile; 0: it is added as the newest."""
+    """The system that a node is switched to. `generation` is its number in the system profile, or 0 if it is added as a
+    new generation."""
 
     system: str
     generation: int = 0
@@ -122,7 +128,7 @@ class TargetSystem:
 
 @dataclass(frozen=True)
 class SystemChange:
-    """One node's change of system.
+    """The data of one node's switch from its old system to a new one.
 
     Attributes:
         system_to_run: what is activated: the target's system, or its specialisation of the name that ran before.
@@ -143,8 +149,8 @@ class SystemChange:
 
     @property
     def live_trial_baseline(self) -> HealthBaseline:
-        """What the live trial is compared with. A unit may need the new kernel, as those of a GPU's driver do, so
-        units are judged after the reboot if the node can return from it."""
+        """The health baseline for the trial activation. If a trial boot follows, it ignores all failed units, which are
+        judged after the reboot instead: a unit may need the new kernel, as those of a GPU driver do."""
         return (
             msgspec.structs.replace(self.health_before, ignored=("*",)) if self.has_trial_boot else self.health_before
         )

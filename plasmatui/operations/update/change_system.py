@@ -1,4 +1,5 @@
-"""The one way to change a node's system. The update, rollback and recover operations only choose the target.
+"""Switches a node to another system. The update, rollback and recover operations all use this, and only choose the
+target.
 
 The target is pinned against garbage collection, the node is drained, and the system is tried so that it can be rolled
 back: a `test` activation with the node's own timer, or a one-time boot. It becomes permanent only after the health
@@ -72,7 +73,8 @@ _STILL_ON_TRIAL_TEXT = "it will run the new system until its next boot. Run the 
 
 
 class StartingState(msgspec.Struct, frozen=True):
-    """What a change reads at the node's turn; see `SystemChange`."""
+    """The node's state when its turn comes, before anything is changed. It is saved for a resume; see
+    `SystemChange`."""
 
     old: OldSystem
     runs: str
@@ -178,7 +180,8 @@ def _delete_old_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 def has_change_begun(work: NodeWork) -> bool:
-    """Whether the change had its turn before the engine restarted. It must then be finished."""
+    """Whether the node's drain has begun, or an earlier engine has started to switch its system. The change must then
+    be finished without waiting for its turn again."""
     return work.history.has_begun_drain() or any(map(work.history.was_started_earlier, _NODE_CHANGING_STEPS))
 
 
@@ -216,14 +219,14 @@ async def change_system(
     state: BootState | None = None,
     entry_limit: int | None = None,
 ) -> None:
-    """Give the node another system, or leave it with the one that it runs. Call it inside `pinned_against_gc`.
+    """Switch the node to the system `target`, and roll back if that is unhealthy. Call this inside `pinned_against_gc`.
 
     Args:
         state: the node's boot state, if it was read just now. entry_limit: see `boot_loader.why_no_rollback`.
 
     Raises:
         NodeFailedError: with the reason, and what the node runs now.
-        NodeLeftError: the operation was cancelled before the node was disrupted.
+        NodeCancelledError: the operation was cancelled before the node was disrupted.
     """
     if any(map(work.history.was_started_earlier, _NODE_CHANGING_STEPS)):
         work.commit()
@@ -297,7 +300,8 @@ def _is_running_new_system(work: NodeWork, change: SystemChange) -> bool:
 
 
 async def _try_new_system(work: NodeWork, change: SystemChange) -> str:
-    """Try the new system live, by a reboot, or both. Return what is still wrong on a node that is being rescued."""
+    """Try the new system by a live activation, a one-time boot, or both, each with a health gate. Return the remaining
+    problems of an unhealthy node that is being rolled back, else ""."""
     method = change.method
     if work.history.was_done_earlier("pin-old") or not work.committed:
         await work.run_change_step("pin-old", lambda: _pin_and_mark_old_system(work, change))
@@ -332,7 +336,7 @@ async def _pin_and_mark_old_system(work: NodeWork, change: SystemChange) -> None
 
 
 async def _handle_failed_change(work: NodeWork, change: SystemChange, error: NodeFailedError) -> NodeFailedError:
-    """Roll the node back, with these exceptions:
+    """Roll the node back after `error`, and return the error to report. There is no rollback in these cases:
 
     - If the node is healthy and only its reboot was refused, it keeps the new system.
     - If it was refused for lost storage or a stopped service, it stays on trial. A rollback would start its services.
@@ -374,8 +378,8 @@ async def _handle_failed_change(work: NodeWork, change: SystemChange, error: Nod
 
 
 async def _undo_preparations(work: NodeWork, change: SystemChange, error: NodeFailedError) -> NodeFailedError:
-    """Remove the timer and restore the profile after a change whose activation never started. No other activation is
-    tried: the same lock or check would stop it."""
+    """Disarm the rollback timer and restore the system profile after a refused activation, and return the error to
+    report. No other activation is tried, because the same lock or check would refuse it."""
     old = change.old
     try:
         if work.history.started_at("arm"):
@@ -397,7 +401,8 @@ async def _undo_preparations(work: NodeWork, change: SystemChange, error: NodeFa
 
 
 async def _make_permanent(work: NodeWork, change: SystemChange, *, live: bool) -> None:
-    """Make the new system the profile's and the boot default. `live`: it runs, and has passed the gate."""
+    """Point the system profile and the boot default to the new system. `live` means that it is already running, and has
+    passed the health gate."""
     if keep := work.site.inventory().policy.keep_generations:
         await work.run_change_step("delete-old", lambda: _delete_old_generations(work, change, keep))
     await work.run_change_step("switch", lambda: _write_new_default(work, change, live=live))
@@ -420,7 +425,8 @@ async def _delete_old_generations(work: NodeWork, change: SystemChange, keep: in
 
 
 async def _write_new_default(work: NodeWork, change: SystemChange, *, live: bool) -> None:
-    """Write the boot loader. The system is not activated again: that would repeat its scripts and one-time jobs.
+    """Write the boot loader with the new system as its default, and mark that system as good if it runs healthy. It is
+    not activated again, which would repeat its scripts and one-time jobs.
 
     Raises:
         NodeFailedError: "bootloader-failed", and as `require_still_on_trial`.
@@ -440,7 +446,8 @@ async def _write_new_default(work: NodeWork, change: SystemChange, *, live: bool
 
 
 async def _verify_new_system(work: NodeWork, change: SystemChange, *, live: bool) -> None:
-    """Check that the new system boots next, and that it runs if it should. Put the result into the record.
+    """Check that the new system boots next and, with `live`, that it is running. Write the result into the node's
+    record.
 
     Raises:
         NodeFailedError: "generation-drift".

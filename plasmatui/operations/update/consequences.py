@@ -1,5 +1,5 @@
-"""What a change of system will do to a node: whether it reboots, how it can roll back, which services restart, and what
-a reboot or a new SSH port needs from a person."""
+"""Predicts for the plan what a new system does to a node: whether it reboots, how it can roll back, and which services
+restart. Also warns if a reboot or a new SSH port needs the user's action."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ NIXOS_OPTIONS_TO_READ: Final = (
     ),
     *hidden_networks.NETWORK_OPTIONS,
 )
-"""The options of the new configuration that this module reads."""
+"""The NixOS options that are evaluated from the new configuration, for this module's warnings."""
 
 
 def with_reboot_and_rollback(
@@ -114,7 +114,8 @@ def lost_fallback_warning(state: BootState, options: Mapping[str, Any], keep: in
 
 
 async def with_service_restarts(plan: NodePlan, method: ChangeMethod, toplevel: str, site: SiteAccess) -> NodePlan:
-    """Add the services that a live activation restarts, reloads and stops. Raises `CommandError`."""
+    """Add to `plan` the services that a live activation of `toplevel` would restart, reload or stop. Raises
+    `CommandError`."""
     if method.is_for_next_boot or method.reboot_rule is RebootRule.INSTEAD:
         return replace(plan, consequences=replace(plan.consequences, restarts=()))
     if not (new := await asyncio.to_thread(unit_changes.read_unit_files, toplevel)):
@@ -134,8 +135,9 @@ async def with_service_restarts(plan: NodePlan, method: ChangeMethod, toplevel: 
 def configuration_warnings(
     order: UpdateOrder, options: Mapping[str, Any], reboots: Reboot, ssh_port: int, *, unlocks: bool = False
 ) -> tuple[str, ...]:
-    """Return what a person must know before a node gets this configuration. It is reached on `ssh_port` now. `unlocks`
-    means that the engine can open its disk."""
+    """Return warnings about the new configuration's `options`: a changed SSH port, automatic upgrades, and the effects
+    of a reboot. `ssh_port` is the port on which the node is reached now. `unlocks` means that the engine can unlock its
+    disk."""
     found = []
     ports = options.get(_SSH_PORTS_OPTION)
     # A forwarded port is not sshd's own, so only a node that is reached on 22 is known to lose its login.
@@ -151,7 +153,8 @@ def configuration_warnings(
 
 
 async def node_warnings(node: str, site: SiteAccess, options: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return the warnings about a configuration for which the node may have to be asked."""
+    """Return the warnings about a configuration that may need a query of the node: missing colmena keys, and ignored
+    network settings."""
     return await missing_key_warnings(node, site, options) + await _network_warnings(node, site, options)
 
 
@@ -180,7 +183,8 @@ async def missing_key_warnings(node: str, site: SiteAccess, options: Mapping[str
 
 
 def reboot_warnings(options: Mapping[str, Any], *, unlocks: bool = False) -> list[str]:
-    """Return what a reboot loses or asks for, from options of the configuration."""
+    """Return warnings if a reboot with these NixOS `options` loses colmena's keys in /run, or may ask for a LUKS
+    passphrase."""
     keys, devices, key_files, crypttab = (
         _option_values_by_name(options, name)
         for name in (_KEY_DIRS_OPTION, _LUKS_DEVICES_OPTION, _LUKS_KEY_FILES_OPTION, _CRYPTTAB_OPTION)

@@ -1,5 +1,5 @@
-"""What the engine remembers of a node's generations. Their marks are stored on the node's root file system, which
-cannot be read when the node no longer boots."""
+"""Keeps the engine's own record of each node's generations: their marks, and which ones have booted. The node stores
+its marks on its root file system, which cannot be read when it no longer boots."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from plasmatui.nix.system_history import HistoryEntry, generation_of
 from plasmatui.operations.runner.interfaces import KeyValueStore
 
 GENERATIONS_KEY_PREFIX: Final = "generations:"
-"""Journal key prefix, before a node's name."""
+"""Prefix of the journal key with a node's `KnownGenerations`. The node's name follows it."""
 
 MAX_BOOTED_SYSTEMS: Final = 10
-"""Booted systems that are remembered for each node. Boot menus rarely have entries for more."""
+"""Maximum number of successfully booted systems to remember per node. Boot menus rarely have entries for more."""
 
 
 class SuccessfulBoot(msgspec.Struct, frozen=True):
-    """The last boot of a system that ended in a login.
+    """The most recent boot of a system after which an SSH login succeeded.
 
     Attributes:
         seen: Unix seconds of that login.
@@ -38,7 +38,7 @@ class SuccessfulBoot(msgspec.Struct, frozen=True):
 
 
 class KnownGenerations(msgspec.Struct, frozen=True):
-    """The generations of one node.
+    """The engine's record of one node's generations: their marks, and which ones have booted or failed.
 
     Attributes:
         marks: by system.
@@ -77,7 +77,7 @@ def load_known_generations(node: str, memory: KeyValueStore) -> KnownGenerations
 
 
 def note_generations(node: str, memory: KeyValueStore, history: Sequence[HistoryEntry]) -> None:
-    """Remember all generations, as they were just read from the node."""
+    """Store in the journal the marks and numbers of the generations in `history`, which was just read from the node."""
     known = load_known_generations(node, memory)
     booted = dict(known.booted)
     for system, boot in known.booted.items():
@@ -88,7 +88,8 @@ def note_generations(node: str, memory: KeyValueStore, history: Sequence[History
 
 
 def note_marks(node: str, memory: KeyValueStore, marks: Mapping[str, Mark]) -> None:
-    """Remember marks that are being set on the node."""
+    """Store in the journal the `marks` that are being set on the node's systems. A good mark also clears the failed
+    attempts of `recover`."""
     known = load_known_generations(node, memory)
     if Mark.GOOD in marks.values():
         known = known.without_attempts()
@@ -98,7 +99,8 @@ def note_marks(node: str, memory: KeyValueStore, marks: Mapping[str, Mark]) -> N
 
 
 def note_booted_system(node: str, memory: KeyValueStore, facts: SystemFacts) -> None:
-    """Remember that the node's booted system does boot, and which one it boots next."""
+    """Store in the journal that the system in `facts.booted` has booted successfully, and which system the node boots
+    next."""
     known = load_known_generations(node, memory)
     has_booted_default = facts.booted == facts.running and facts.base == facts.next
     default = facts.booted if has_booted_default else facts.next  # the booted one may be its specialisation

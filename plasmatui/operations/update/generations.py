@@ -1,4 +1,5 @@
-"""The generations of an installed system and their marks, read from the node."""
+"""Reads a NixOS node's running system and generations over SSH, and marks systems on it as good, rejected or
+untried."""
 
 from __future__ import annotations
 
@@ -29,11 +30,11 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 QUERY_TIMEOUT = 60.0
-"""Seconds for one query: nixos-rebuild starts slowly."""
+"""Seconds for one SSH query of a node. This is generous, because nixos-rebuild starts slowly."""
 
 
 async def read_nixos_facts(node: str, site: SiteAccess) -> SystemFacts:
-    """Return what the node runs.
+    """Read over SSH which system the node runs, record that, and return it. The node must run NixOS.
 
     Raises:
         CommandError: the node cannot be queried.
@@ -77,7 +78,8 @@ def parse_marked_generations(node: str, results: Sequence[Completed]) -> tuple[H
 
 
 async def resolve_system_paths(host: Host, paths: list[str]) -> list[str]:
-    """Return the system that each path leads to, "" where there is none. Raises `CommandError`."""
+    """Resolve each of `paths` on the node to the store path of a NixOS system, or to "" if it leads to none. Raises
+    `CommandError`."""
     if not paths:
         return []
     ran = await run_with_retries(
@@ -90,8 +92,8 @@ async def resolve_system_paths(host: Host, paths: list[str]) -> list[str]:
 
 
 async def mark_systems(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Sequence[str]] = ()) -> None:
-    """Run programs, and mark systems on the node. A full disk must not fail a change that has worked, so a mark that
-    fails is only logged."""
+    """Run the programs `before`, and then set `marks` on the node and in the journal. A mark that cannot be written is
+    only logged, because a full disk must not fail a change that has worked."""
     note_marks(work.node, work.site.memory, marks)
     programs = (*before, *(system_history.set_mark_argv(path, word) for path, word in marks.items()))
     results = await run_batch_with_retries(system_host(work), programs, timeout=QUERY_TIMEOUT) if programs else []

@@ -1,4 +1,5 @@
-"""The health gates of a change: which of them judges what, for an update and for the rescue of an unhealthy node."""
+"""Runs the health gate after a node's system was switched. Its criteria differ between the live trial and the reboot,
+and between an update and the rollback of an unhealthy node."""
 
 from __future__ import annotations
 
@@ -34,8 +35,8 @@ from plasmatui.remote.units import read_units
 
 
 async def pass_health_gate(work: NodeWork, change: SystemChange, step: str, *, is_last: bool) -> str:
-    """Run a step that waits until the node is healthy. Return what is still wrong on a node that is being rescued, or
-    "". `is_last` means that no reboot can follow."""
+    """Run `step`, which waits until the node is healthy. Return the remaining problems of an unhealthy node that is
+    being rolled back, else "". `is_last` means that no reboot can follow."""
     # Once the system is verified, the node may have its work again, and must not be rolled back without a drain.
     if work.history.was_done_earlier("verify-system") and work.history.was_done_earlier(step):
         work.record_as_done_earlier(step)
@@ -86,8 +87,8 @@ async def _wait_until_healthy(work: NodeWork, change: SystemChange, *, is_last: 
 
 
 async def check_deferred_units(work: NodeWork, change: SystemChange) -> None:
-    """Check the units that were to be checked after a reboot, when it turns out that the reboot cannot be rolled
-    back."""
+    """Check now the units whose check was deferred until after the reboot. Call this when the reboot turns out to have
+    no rollback."""
     if change.has_trial_boot and work.history.started_at("see-health"):
         await wait_for_healthy_node(
             work,
@@ -100,7 +101,8 @@ async def check_deferred_units(work: NodeWork, change: SystemChange) -> None:
 
 
 async def _require_units_started(work: NodeWork, change: SystemChange) -> None:
-    """Check the units whose start job has failed in the live trial. They are only inactive, so no gate sees them."""
+    """Raise `NodeFailedError` if a unit whose start job failed in the live trial has still not started. Such a unit is
+    only inactive, so the health gate does not see it."""
     names = [name for name in live_trial_result(work).unstarted if not change.health_before.excuses_failure_of(name)]
     if not names or not change.has_trial_boot:
         return
@@ -118,8 +120,8 @@ async def _require_units_started(work: NodeWork, change: SystemChange) -> None:
 def _problems_unless_unit_failed(
     judge: ProblemFinder, sample: HealthSample, before: HealthBaseline
 ) -> list[HealthProblem]:
-    """Return what `judge` finds, or nothing if the unit of a service has failed. The unit of a service may need the new
-    kernel too, and the node's other services may need that one."""
+    """Return the problems that `judge` finds, or none if a service's unit has failed. That unit may need the new
+    kernel, and other services may depend on it, so the check is left until after the reboot."""
     return [] if any(sample.unit_state(name) == "failed" for name in sample.unit_by_service) else judge(sample, before)
 
 

@@ -1,4 +1,5 @@
-"""New packages for an update: the offer to renew the flake's lock, what that changes, and writing the new lock.
+"""Implements `update --renew-lock`: suggests it in the plan, lists the inputs that change, and saves the new
+flake.lock.
 
 The plan renews a copy of the flake (`runner/flake_locking.py`). The flake's own lock is replaced only when a node has
 the new system, so a refused plan or a failed canary leaves it as it was.
@@ -23,11 +24,12 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 
 OFFER_RENEWAL_AGE: Final = 7 * 86400.0
-"""Age in seconds of a generated flake's packages from which a plan offers new ones, even if it has other changes."""
+"""If a generated flake's nixpkgs is older than this many seconds, the plan suggests `--renew-lock`, even if it has
+other changes."""
 
 ENDED_RELEASE_AGE: Final = 31 * 86400.0
-"""Age in seconds from which the newest nixpkgs of a branch suggests that its release has ended. A living one moves
-every week."""
+"""If even the newest nixpkgs of a branch is older than this many seconds, its release has probably reached end of life.
+A supported branch changes every week."""
 
 MAX_LISTED_INPUTS: Final = 6
 
@@ -53,7 +55,8 @@ def why_lock_not_renewed(order: UpdateOrder) -> str:
 
 
 def with_lock_notes(order: UpdateOrder, plans: tuple[NodePlan, ...]) -> tuple[NodePlan, ...]:
-    """Add to the first plan what the renewal changes, or the offer of one."""
+    """Add notes to the first node's plan that list the inputs which `--renew-lock` changes, or that suggest this
+    option."""
     flake, taking = flake_of(order), [plan for plan in plans if not plan.skipped]
     if flake is None or not taking:
         return plans
@@ -86,8 +89,8 @@ def _describe_pin(pin: Pin) -> str:
 
 
 async def save_renewed_lock(work: NodeWork, *, changed: bool) -> None:
-    """Run the step of `write_lock_steps`. The node has its system by now, so a lock that cannot be written only
-    warns."""
+    """Write the renewed flake.lock into the user's flake, if this node was `changed` with it. This runs
+    `write_lock_steps`. The node is already updated, so a failure to write only gives a warning."""
     flake = work.flake
     if not work.is_planned(WRITE_LOCK_STEP) or flake is None or (renewal := flake.renewal) is None:
         return
@@ -120,7 +123,8 @@ def _flake_directory(site: SiteAccess) -> Path:
 
 
 def _replace_lock_file(flake: LockedFlake, renewal: Renewal, path: Path) -> str:
-    """Replace the lock that the plan has renewed. Return why it was left alone, or "". Raises OSError."""
+    """Overwrite the flake.lock at `path` with the renewed one, unless somebody has changed it since the plan. Return
+    the reason in that case, else an empty string. Raises OSError."""
     new, now = lockfile.stored_lock_path(flake).read_bytes(), lockfile.read_lock(path)
     if now == new:
         return ""

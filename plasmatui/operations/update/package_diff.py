@@ -1,4 +1,5 @@
-"""Compares a node's new system with what it has: for the plan, and for the node's log."""
+"""Previews an update: builds each node's new system, and compares its packages with the current ones, for the plan and
+for the node's log."""
 
 from __future__ import annotations
 
@@ -48,7 +49,8 @@ from plasmatui.remote.retrying import run_with_retries
 CLOSURE_READ_TIMEOUT: Final = 120.0
 
 COMPARISON_TIMEOUT: Final = 10.0
-"""Seconds for which the plan of a rollback waits for its packages. nix lists a system in less than one."""
+"""Seconds that the plan of a rollback waits for the package lists. nix lists a system's closure in less than a
+second."""
 
 MAX_PACKAGES_IN_PLAN: Final = 12
 
@@ -68,7 +70,8 @@ def list_changes_step(node: str) -> Step:
 async def log_package_changes(
     work: NodeWork, order: UpdateOrder, method: ChangeMethod, toplevel: str, options: Mapping[str, Any] | None
 ) -> None:
-    """Run `list_changes_step`. A failed comparison does not stop the update, and loses no warning.
+    """Log which packages the system `toplevel` changes, and record warnings about its configuration. This runs
+    `list_changes_step`. If the comparison fails, the update continues, and the warnings are still given.
 
     Args:
         options: those of `consequences.NIXOS_OPTIONS_TO_READ`; None if an earlier engine has built the system.
@@ -134,15 +137,16 @@ async def with_update_preview(
 def _group_shared_details(
     nodes_by_texts: Mapping[tuple[str, ...], set[str]], remaining: Sequence[str]
 ) -> Iterator[tuple[str, list[SharedDetail]]]:
-    """Yield each group of texts once, with the first of the nodes that it is true of."""
+    """For each group of texts, yield the first of the `remaining` nodes that it applies to, and the texts as details
+    that name all those nodes."""
     for texts, nodes in nodes_by_texts.items():
         if names := tuple(node for node in remaining if node in nodes):
             yield names[0], [SharedDetail(names, fold(names), text) for text in texts]
 
 
 class _UpdatePreview:
-    """Builds and compares the systems of a plan. `nodes_by_note` and `nodes_by_detail` have the nodes for each group of
-    texts."""
+    """Builds each node's new system for a plan, and compares it with the current one. `nodes_by_note` and
+    `nodes_by_detail` map each group of texts to the nodes that it applies to."""
 
     def __init__(self, order: UpdateOrder, method: ChangeMethod, site: SiteAccess, count: int) -> None:
         self.nodes_by_note: dict[tuple[str, ...], set[str]] = {}
@@ -241,7 +245,8 @@ class _UpdatePreview:
 
 
 async def with_package_diff_on_node(plan: NodePlan, running: str, target: str, site: SiteAccess) -> NodePlan:
-    """Add the packages that differ between two systems which the node has. A rollback does not depend on that."""
+    """Add to `plan` the packages that differ between the systems `running` and `target`, which are both on the node. If
+    the comparison fails, only say so, since a rollback does not depend on it."""
     if plan.skipped or site.show_plan_progress is None:  # nobody reads the plan
         return plan
     programs = (closure_argv("nix", running), closure_argv("nix", target))

@@ -38,7 +38,8 @@ RETURN_AFTER_ROLLBACK_TIMEOUT = 180.0
 POLL_INTERVAL = 1.0
 
 REARM_DELAY = trials.ARM_DELAY / 3
-"""Seconds after which the rollback timer is armed again before the trial begins."""
+"""If more than this many seconds have passed since the rollback timer was armed, it is armed again before the
+activation."""
 
 
 class _GuardedQuestion(StopIfFails, MustAnswer):
@@ -59,7 +60,7 @@ def self_recovery_timeout(method: ChangeMethod) -> float:
 
 
 class LiveTrialResult(msgspec.Struct, frozen=True):
-    """What later steps need to know of the activation; see `why_not_activated_live` and `SwitchOutcome`."""
+    """The saved result of the trial activation, for later steps; see `why_not_activated_live` and `SwitchOutcome`."""
 
     refusal: str = ""
     unstarted: tuple[str, ...] = ()
@@ -67,7 +68,8 @@ class LiveTrialResult(msgspec.Struct, frozen=True):
 
 
 def live_trial_result(work: NodeWork) -> LiveTrialResult:
-    """Return what the step `test` has stored. Versions up to 0.6.0 stored the refusal alone."""
+    """Return the saved result of the trial activation, the step `test`. Versions up to 0.6.0 saved only the refusal's
+    text."""
     stored = work.saved_step_value("test", object) or ""
     return LiveTrialResult(stored) if isinstance(stored, str) else msgspec.convert(stored, LiveTrialResult)
 
@@ -120,8 +122,8 @@ def live_trial_steps(method: ChangeMethod, node: str) -> tuple[Step, ...]:
 
 
 async def run_live_trial(work: NodeWork, change: SystemChange) -> None:
-    """Run the steps of `live_trial_steps`. If the node refuses a live switch (`why_not_activated_live`), it is left
-    unchanged.
+    """Activate the new system with a rollback timer armed, check SSH, and disarm the timer. This runs
+    `live_trial_steps`. If the node refuses a live switch (`why_not_activated_live`), it is left unchanged.
 
     Raises:
         NodeFailedError: the activation failed, or the node rolled back by itself.
@@ -164,7 +166,8 @@ async def _arm_activate_disarm(work: NodeWork, change: SystemChange, begin: floa
 
 
 async def _has_rolled_back(work: NodeWork, change: SystemChange) -> bool:
-    """Whether the node runs the old system again, and not because it was reset."""
+    """Whether the node runs the old system again without having rebooted, as it does after its rollback timer has
+    fired."""
     try:
         async with asyncio.timeout(trials.ACTIVATION_TIMEOUT):
             facts = await _wait_until_settled(work)
@@ -174,8 +177,8 @@ async def _has_rolled_back(work: NodeWork, change: SystemChange) -> bool:
 
 
 async def _forget_expired_trial(work: NodeWork, change: SystemChange) -> None:
-    """Repeat the trial after a restart of the engine if nobody disarmed the timer in time: the node rolled back
-    although nothing was wrong."""
+    """Forget the trial's steps, so that they run again, if the rollback timer fired while no engine was running. The
+    node then rolled back although nothing was wrong."""
     armed, disarmed = work.history.last_record("arm"), work.history.last_record("disarm")
     if armed is None or (disarmed is not None and disarmed.result is not None):
         return
@@ -233,7 +236,8 @@ async def _follow_earlier_trial(work: NodeWork, change: SystemChange, outcomes: 
 async def _check_trial_outcome(
     work: NodeWork, change: SystemChange, done: ActivationResult | None, outcomes: list[SwitchOutcome]
 ) -> None:
-    """Add the outcome of a trial to `outcomes`. Raises: as `require_success_before_gate`.
+    """Check the finished trial activation `done`, and append its outcome to `outcomes`. Raises as
+    `require_success_before_gate`.
 
     A trial does not wait for another tool's activation: after that, the timer would lead back to the wrong system.
     """
@@ -273,7 +277,8 @@ async def _check_new_ssh_connection(work: NodeWork, change: SystemChange) -> Non
 
 
 async def _wait_until_settled(work: NodeWork) -> SystemFacts:
-    """Wait for a trial or rollback in progress, and return the system that runs then."""
+    """Wait until neither the trial activation nor the automatic rollback is running, and return the node's system
+    facts."""
     programs = (
         generations.unit_state_argv(trial_unit_name(work)),
         trials.check_not_rolling_back_argv(rollback_unit_name(work)),
@@ -300,8 +305,9 @@ def _is_unit_running(shown: Completed) -> bool:
 
 
 async def _remove_rollback_units(work: NodeWork, *then: MustSucceed) -> None:
-    """Remove the rollback, unless it is in progress, and the trial. systemd keeps a stopped unit for as long as another
-    names it in After=, so the trial must go after its rollback, and before a new one."""
+    """Remove the systemd units of the rollback timer and of the trial, and run the commands `then`. Raise
+    `NodeFailedError` if the rollback is already running. systemd keeps a stopped unit while another names it in After=,
+    so the trial's unit must be removed after the old rollback unit, and before a new one is created."""
     back = rollback_unit_name(work)
     release = generations.remove_unit_argv(trial_unit_name(work))
     programs = (

@@ -1,5 +1,5 @@
-"""Waits for the boot of a system on trial. If the machine never got as far as starting it, a power cycle gives it its
-trial."""
+"""Waits for the one-time boot of a new system. If the machine hangs before it starts that system, it is power-cycled
+once, so that the system is still tried."""
 
 from __future__ import annotations
 
@@ -52,12 +52,13 @@ def force_boot_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 def trial_boot_timeline(work: NodeWork) -> BootTimeline | None:
-    """Return the boot in which the new system is to start."""
+    """Return the timeline of the one-time boot of the new system, or None if that boot has not begun."""
     return boot_started_by(work, "reboot", FORCE_BOOT_STEP)
 
 
 async def wait_for_trial_boot(work: NodeWork, change: SystemChange, old_boot: str) -> None:
-    """Run the step "wait-system", and those of `force_boot_steps` if they are needed. Raises: as `wait_for_boot`."""
+    """Wait until the node answers on SSH after its trial reboot. If it hangs before the new system starts, restart it
+    once through its BMC (`force_boot_steps`). Raises as `wait_for_boot`."""
 
     async def wait() -> None:
         await wait_for_boot(
@@ -129,7 +130,8 @@ def _may_be_untried(boot: BootTimeline | None) -> bool:
 
 
 async def _is_shutting_down(work: NodeWork, old_boot: str) -> bool:
-    """Whether the old system is past saving. One that has not begun its shutdown, or has ended it, keeps its power."""
+    """Whether the boot `old_boot` is stuck in its shutdown, so that its power may be cut. False if it has not begun to
+    shut down, or if the node has already rebooted."""
     host = system_host(work)
     try:
         if await host.read_boot_id() != old_boot:

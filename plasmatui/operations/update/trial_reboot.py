@@ -1,5 +1,5 @@
-"""Reboots into a new kernel so that it can be rolled back: boot it once, watch it, and only then make it the
-default."""
+"""Reboots a node into its new system for one boot only, so that a failed boot falls back to the old one. The system
+becomes the default only later."""
 
 from __future__ import annotations
 
@@ -43,7 +43,8 @@ REBOOT_TIMEOUT = 1800.0
 """Seconds from the reboot to SSH. Servers test their memory for minutes."""
 
 INHIBIT_DELAY = 6.0
-"""Seconds after which a requested reboot has begun: programs may delay it by five (logind.conf, InhibitDelayMaxSec)."""
+"""Seconds within which a requested reboot must have begun. Inhibitors may delay it by 5 s (logind.conf,
+InhibitDelayMaxSec)."""
 
 _REBOOT_ARGV = ("systemctl", "reboot")
 _REBOOT_BYPASSING_LOGIND_ARGV = ("systemctl", "start", "--no-block", "--job-mode=replace-irreversibly", "reboot.target")
@@ -66,7 +67,7 @@ class RebootDecision(msgspec.Struct, frozen=True):
 
 
 def reboot_case(method: ChangeMethod) -> Case | None:
-    """Return the case in which the steps of a reboot run, None if they always do."""
+    """Return `Case.REBOOT` if the reboot steps run only when a reboot is needed, or None if they always run."""
     return Case.REBOOT if method.reboot_rule is RebootRule.AUTO else None
 
 
@@ -135,7 +136,8 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
 
 
 async def run_trial_reboot(work: NodeWork, change: SystemChange) -> bool:
-    """Run the steps of `trial_reboot_steps`. Return whether the node was rebooted.
+    """Boot the new system once, if a reboot is needed or requested, and return whether the node was rebooted. This runs
+    `trial_reboot_steps`.
 
     Raises:
         NodeFailedError: "refused": the guard does not allow the reboot now; a boot's finding if the boot stopped.
@@ -187,7 +189,8 @@ async def run_trial_reboot(work: NodeWork, change: SystemChange) -> bool:
 async def _require_unchanged_by_others(
     work: NodeWork, change: SystemChange, facts: SystemFacts | None = None
 ) -> SystemFacts:
-    """Return what the node runs before its reboot. Raises: as `require_still_on_trial`."""
+    """Check before the reboot that nobody else has changed the node's system, and return its facts. Raises as
+    `require_still_on_trial`."""
     facts = await require_no_foreign_change(work, change, facts)
     if work.history.started_at("see-health"):
         await require_still_on_trial(work, change, facts)
@@ -200,7 +203,8 @@ async def read_boot_id(work: NodeWork) -> str:
 
 
 async def request_reboot(work: NodeWork, boot: str = "") -> None:
-    """Tell the node to reboot, which ends the boot with the id `boot`. A new id shows later that it happened."""
+    """Send the node the command to reboot, without waiting for the new boot. This commits the node's part. With the
+    current boot id as `boot`, a command that was lost is sent again."""
     await require_earlier_command_ended(work)
     work.commit()
     remember_current_boot(work)

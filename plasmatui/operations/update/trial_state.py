@@ -1,4 +1,5 @@
-"""Whether a node is still as a change has left it. It may reset, and other tools may give it a system at any time."""
+"""Checks that a node still runs the system on trial. At any time, the node may reset, or another tool may deploy a
+different system."""
 
 from __future__ import annotations
 
@@ -11,7 +12,7 @@ from plasmatui.operations.update.generations import read_nixos_facts
 
 
 def system_on_trial(work: NodeWork, change: SystemChange) -> SystemInBoot:
-    """Return the new system, in the boot in which it was last activated or booted."""
+    """Return the new system, with the id of the boot in which it was last activated or booted."""
     step = "check-system" if work.history.started_at("wait-system") else "arm"
     return SystemInBoot(change.system_to_run, (work.saved_step_value(step, SystemInBoot) or SystemInBoot()).boot_id)
 
@@ -19,8 +20,8 @@ def system_on_trial(work: NodeWork, change: SystemChange) -> SystemInBoot:
 async def require_no_foreign_change(
     work: NodeWork, change: SystemChange, facts: SystemFacts | None = None
 ) -> SystemFacts:
-    """Check that nobody else has given the node a system, and return what it runs. Each step calls this before it
-    changes the node's system, or reboots it.
+    """Check that nobody else has deployed another system to the node, and return its system facts. Each step calls this
+    before it changes the node's system, or reboots it.
 
     Raises:
         NodeFailedError: "generation-drift": somebody else has given it a system.

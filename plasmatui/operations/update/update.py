@@ -131,7 +131,8 @@ async def update(work: NodeWork, order: UpdateOrder) -> None:
 
 
 async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
-    """Return whether the node was changed."""
+    """Build and copy the node's new system, and switch to it at the node's turn. Return whether the node was
+    changed."""
     if order.ssh_port:
         system_host(work).fallback_port = order.ssh_port
     old = await work.run_cached_read_step("read-system", lambda: _read_old_system(work), OldSystem)
@@ -177,7 +178,8 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
 
 @contextlib.contextmanager
 def _naming_earlier_rejection(work: NodeWork, state: BootState | None) -> Iterator[None]:
-    """Put an earlier rejection of the new system into the log and the result: with -y, nobody has read the plan."""
+    """If the new system was rejected on this node before, add a warning to the log and to the block's result or error.
+    With -y, nobody has read that warning in the plan."""
     if state is None or state.new_mark is not Mark.REJECTED:
         yield
         return
@@ -208,7 +210,7 @@ async def _try_read_boot_state(work: NodeWork, target: TargetSystem) -> BootStat
 
 
 def _finish_if_unchanged(work: NodeWork, order: UpdateOrder, state: BootState | None, target: TargetSystem) -> bool:
-    """Whether the node has nothing to change. If so, say that in its record."""
+    """If the node already runs `target` and has nothing to change, record that and return True."""
     if state is None or not _change_method(order).has_nothing_to_change(state.facts, state.boot_changes, target.system):
         return False
     work.update_record(
