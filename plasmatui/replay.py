@@ -24,11 +24,11 @@ from plasmatui.nix.failures import (
     find_failure,
     find_ignored_boot_loader_failure,
 )
-from plasmatui.nix.fleet_output import LineAttributor
-from plasmatui.nix.lines import display_line, is_noise
+from plasmatui.nix.multi_node_output import LineAttributor
+from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
+from plasmatui.nix.output_lines import display_line, is_noise
 from plasmatui.nix.output_tail import is_finished
 from plasmatui.nix.plain_output import plain_text_lines
-from plasmatui.nix.progress import NixosAnywhereParser
 from plasmatui.watch.bundle.bundle import INSTALLATIONS, Bundle, BundleError, BundleFile, read_bundle
 from plasmatui.watch.bundle.replay import replay_bundle
 

@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui.bmc.controller import Backoff, BmcError, Console
 from plasmatui.bmc.fleet import Fleet
-from plasmatui.bmc.wakeup import WakeupEvent
+from plasmatui.bmc.single_waiter_event import WakeupEvent
 from plasmatui.model.event import ConsoleChanged, Event
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power

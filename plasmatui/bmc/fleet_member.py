@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui.bmc.controller import Backoff, BmcError, BmcTarget, Controller
 from plasmatui.bmc.retries import relogin_delay, retry_while_busy
-from plasmatui.bmc.wakeup import WakeupEvent
+from plasmatui.bmc.single_waiter_event import WakeupEvent
 from plasmatui.model.event import BmcChanged, Event, Payload, PowerSeen
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import BmcState

@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.base.proxies import direct_environment
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
-from plasmatui.bmc.power_cycle import switch_off_and_on
+from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
 from plasmatui.inventory.inventory import PowerCommands
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading

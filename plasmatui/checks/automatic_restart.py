@@ -18,8 +18,8 @@ from plasmatui.model.facts import SystemKind
 from plasmatui.model.messages import group_messages
 from plasmatui.model.power_report import RestorePolicy
 from plasmatui.remote.facts import read_facts
-from plasmatui.remote.self_restart import SelfRestartSettings, Watchdog, read_self_restart
-from plasmatui.storage.unlocking import UnlockMethod, read_unlock_method
+from plasmatui.remote.panic_watchdog_settings import SelfRestartSettings, Watchdog, read_self_restart
+from plasmatui.storage.unlock_method import UnlockMethod, read_unlock_method
 
 SUGGESTED_WATCHDOG_TIMEOUT: Final = 300
 """Watchdog timeout in seconds to suggest, the same as in a generated flake. Other projects raised theirs to this value

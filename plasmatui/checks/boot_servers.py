@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui import units
-from plasmatui.checks import host, http, tftp
+from plasmatui.checks import http_boot_files, management_host, tftp
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult
 from plasmatui.model.pxe import PxeService
@@ -37,19 +37,19 @@ async def check_services(context: CheckContext) -> tuple[PxeService, ...]:
     if pxe.server is None and not pxe.builtin:
         return ()
     units = {
-        "dhcp": host.dhcp_unit(pxe.dhcp),
-        "tftp": host.tftp_unit(context.inventory),
-        "http": host.http_unit(context.inventory),
+        "dhcp": management_host.dhcp_unit(pxe.dhcp),
+        "tftp": management_host.tftp_unit(context.inventory),
+        "http": management_host.http_unit(context.inventory),
         "boot-service": "plasmatui-serve",
     }
-    here = pxe.builtin or await asyncio.to_thread(host.is_own_address, str(pxe.server))
+    here = pxe.builtin or await asyncio.to_thread(management_host.is_own_address, str(pxe.server))
     states = await read_unit_states(tuple(units.values())) if here else {}
     work = {
-        "dhcp": (pxe.dhcp, host.check_dhcp_port),
+        "dhcp": (pxe.dhcp, management_host.check_dhcp_port),
         "tftp": (pxe.tftp.engine, lambda context: tftp.check_responds(context, TFTP_TIMEOUT)),
         "http": (units["http"], _check_http),
-        "boot-service": (pxe.boot_service, http.check_boot_service_health),
-        "images": ("", http.check_images),
+        "boot-service": (pxe.boot_service, http_boot_files.check_boot_service_health),
+        "images": ("", http_boot_files.check_images),
     }
 
     async def one(name: str) -> PxeService:
@@ -69,8 +69,8 @@ async def check_services(context: CheckContext) -> tuple[PxeService, ...]:
 
 
 async def _check_http(context: CheckContext) -> CheckResult:
-    connected = await http.check_port(context)
-    return await http.check_boot_script(context) if connected.state is OK else connected
+    connected = await http_boot_files.check_port(context)
+    return await http_boot_files.check_boot_script(context) if connected.state is OK else connected
 
 
 async def read_unit_states(units: tuple[str, ...]) -> dict[str, str]:
@@ -80,7 +80,7 @@ async def read_unit_states(units: tuple[str, ...]) -> dict[str, str]:
     names = tuple(f"{unit}.service" for unit in units)
     argv = ("systemctl", "show", "--property=Id,LoadState,ActiveState", "--", *names)
     try:
-        _, out, _ = await host.run_program(argv, SYSTEMCTL_TIMEOUT)
+        _, out, _ = await management_host.run_program(argv, SYSTEMCTL_TIMEOUT)
     except OSError:  # no systemctl, or TimeoutError
         return {}
     return parse_unit_states(units, out.decode("utf-8", "replace"))

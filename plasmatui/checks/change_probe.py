@@ -13,7 +13,7 @@ from typing import Final
 
 from plasmatui.checks import filesystems
 from plasmatui.checks.cpu_memory import ARC_STATS_PATH
-from plasmatui.remote.unit_endings import STABLE_RUN_SECONDS
+from plasmatui.remote.unit_crash_detection import STABLE_RUN_SECONDS
 from plasmatui.remote.units import Unit, is_ignored
 
 PROBE_LIFETIME: Final = 900

@@ -11,7 +11,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.reachability import PeerPort, probe_ports, running_voters
+from plasmatui.checks.node_to_node_ports import PeerPort, probe_ports, running_voters
 from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, skipped
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.model.command import CommandError

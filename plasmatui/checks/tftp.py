@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.host import is_udp_port_in_use, tftp_unit
+from plasmatui.checks.management_host import is_udp_port_in_use, tftp_unit
 from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult, combine_results, skipped
 from plasmatui.pxe.preflight import loader
 from plasmatui.pxe.preflight.tftp import LIMIT, Fetched, TftpError, fetch

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from plasmatui.base.cards import read_card
 from plasmatui.engine.interfaces import ProblemError
-from plasmatui.engine.operations.frozen_entries import FrozenEntries
-from plasmatui.engine.router_addresses import RouterAddresses, with_router_addresses
+from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries
+from plasmatui.engine.router_assigned_addresses import RouterAddresses, with_router_addresses
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.inventory.loader import load

@@ -25,52 +25,52 @@ from plasmatui.engine.health.connections import NodeConnections
 from plasmatui.engine.health.hardware_monitor import HardwareMonitor
 from plasmatui.engine.health.ignored_sensors import IgnoredSensorRequests
 from plasmatui.engine.health.monitoring_for_operations import MonitoringForOperations
+from plasmatui.engine.health.possible_raft_members import UndeclaredMembers
 from plasmatui.engine.health.quorum_guard import QuorumGuard
 from plasmatui.engine.health.service_monitor import ServiceMonitor
 from plasmatui.engine.health.system_monitor import SystemMonitor
-from plasmatui.engine.health.undeclared_clusters import UndeclaredMembers
 from plasmatui.engine.health.why_off import WhyOffMonitor
 from plasmatui.engine.health.workload_monitor import WorkloadMonitor
 from plasmatui.engine.identity.identity_reader import IdentityReader
 from plasmatui.engine.identity.known_machines import KnownMachines
-from plasmatui.engine.identity.node_files import NodeFiles
+from plasmatui.engine.identity.node_folder_mover import NodeFiles
 from plasmatui.engine.identity.rename_tracker import RenameTracker
 from plasmatui.engine.operations.failed_operations import FailedOperations
-from plasmatui.engine.operations.frozen_entries import FrozenEntries
+from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
 from plasmatui.engine.operations.inventory_changes import InventoryChanges
 from plasmatui.engine.operations.lifecycles import LifecycleTracker
+from plasmatui.engine.operations.next_step_checks import PlanChecks
 from plasmatui.engine.operations.pending_plans import PendingPlans
-from plasmatui.engine.operations.plan_checks import PlanChecks
 from plasmatui.engine.operations.recorder import JournalRecorder
 from plasmatui.engine.operations.step_logs import StepLogs, prune_periodically
-from plasmatui.engine.process.description import EngineDescription
+from plasmatui.engine.process.engine_status import EngineDescription
 from plasmatui.engine.process.idleness import IdleTimer
 from plasmatui.engine.process.loop_meter import LoopMeter
 from plasmatui.engine.process.lost_journal import LostJournalNotice, describe_missing_journal
-from plasmatui.engine.process.memory import trim_memory_periodically
+from plasmatui.engine.process.memory_tuning import trim_memory_periodically
 from plasmatui.engine.process.metrics_port import MetricsPort
 from plasmatui.engine.process.other_engines import detect_other_engine, load_or_create_engine_id
 from plasmatui.engine.process.previous_engine import PreviousEngine
-from plasmatui.engine.process.process import EngineStartError, notify_systemd, watchdog_interval
+from plasmatui.engine.process.process_setup import EngineStartError, notify_systemd, watchdog_interval
 from plasmatui.engine.process.suspension import SuspensionDetector
 from plasmatui.engine.process.syslog_forwarder import SyslogForwarder
 from plasmatui.engine.process.tasks import BackgroundTasks
-from plasmatui.engine.pxe import PxeRequests, boot_servers_notice
+from plasmatui.engine.pxe_requests import PxeRequests, boot_servers_notice
 from plasmatui.engine.remote_commands import RemoteCommands
-from plasmatui.engine.router_addresses import with_router_addresses
+from plasmatui.engine.router_assigned_addresses import with_router_addresses
 from plasmatui.engine.server.access import Gatekeeper
 from plasmatui.engine.server.requests import RequestHandler
 from plasmatui.engine.server.server import Server
 from plasmatui.engine.server.shared_socket import SharedSocket
-from plasmatui.engine.shells import ShellRequests
+from plasmatui.engine.ssh_shell_requests import ShellRequests
 from plasmatui.engine.state.change_batch import MAX_KEPT_EVENTS
 from plasmatui.engine.state.installed_systems import InstalledSystems
 from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
-from plasmatui.engine.state.past import PastRequests
+from plasmatui.engine.state.past_state_requests import PastRequests
 from plasmatui.engine.state.store import Store
-from plasmatui.engine.team.consoles import TeamConsoles
+from plasmatui.engine.team.console_takeover import TeamConsoles
 from plasmatui.engine.team.shared_facts import SharedFacts
 from plasmatui.engine.team.shared_store import open_shared_store
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges

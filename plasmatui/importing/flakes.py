@@ -25,9 +25,9 @@ from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
 from plasmatui.nix.evaluation import ConfigurationFinder, evaluate, options_nix_function
 from plasmatui.nix.flake import ConfigurationLocation
-from plasmatui.nix.images import NETBOOT_PREFIX
+from plasmatui.nix.netboot_images import NETBOOT_PREFIX
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
-from plasmatui.remote.connecting import ConnectionOpener
+from plasmatui.remote.connection_opener import ConnectionOpener
 from plasmatui.remote.target import Role, SshTarget, split_host
 
 T = TypeVar("T")

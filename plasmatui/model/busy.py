@@ -1,4 +1,4 @@
-"""What a node itself says against a restart. `remote/busy.py` asks it."""
+"""What a node itself says against a restart. `remote/reboot_blockers.py` asks it."""
 
 from enum import StrEnum
 

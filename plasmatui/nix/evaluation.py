@@ -14,7 +14,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
 from plasmatui.nix.evaluation_queue import ShowText, evaluation_queue
 from plasmatui.nix.flake import ConfigurationLocation
-from plasmatui.nix.programs import ProgramResult, run_local
+from plasmatui.nix.local_programs import ProgramResult, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 
 EVALUATION_TIMEOUT: Final = 600.0

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from plasmatui.nix.programs import KILLED_EXIT_CODES, ProgramResult
+from plasmatui.nix.local_programs import KILLED_EXIT_CODES, ProgramResult
 
 INITIAL_HEAP_BYTES: Final = 1 << 30
 """Initial size of nix's heap. With it, a plain system needs no garbage collection, which saves a quarter of the CPU."""

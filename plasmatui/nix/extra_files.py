@@ -32,10 +32,10 @@ from plasmatui.inventory import initrd, values
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import create_key_store, lacks_its_secrets, node_secrets, private_folder
 from plasmatui.nix import key_placement
+from plasmatui.nix.age_recipients import ssh_public_key_of
 from plasmatui.nix.job import remove_all
 from plasmatui.nix.key_paths import KeyLocations
 from plasmatui.nix.key_placement import FilesByPath, PlacedFile
-from plasmatui.nix.recipients import ssh_public_key_of
 from plasmatui.paths import make_directory
 from plasmatui.text import clean_line
 

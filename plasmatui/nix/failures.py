@@ -19,9 +19,9 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Stage
 from plasmatui.nix import output_tail
 from plasmatui.nix.failure_rules import all_rules, rules_by_file
+from plasmatui.nix.local_programs import KILLED_EXIT_CODES
 from plasmatui.nix.output_tail import ERROR_RE, NEXT_STEP_RE, SOFT_ERROR_RE, OutputTail
 from plasmatui.nix.plain_output import JOURNAL_STAMP_PATTERN, plain_text_lines
-from plasmatui.nix.programs import KILLED_EXIT_CODES
 from plasmatui.nix.rules.rule import FailurePlace, LineSource, Rule
 
 MAX_ANALYSED_LINES: Final = 400

@@ -12,9 +12,9 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.pools import pool_obstacles
+from plasmatui.nix.disks.zfs_import_check import pool_obstacles
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.text import clean_line
 
 GENERATE_CONFIG_ARGV: Final = ("nixos-generate-config", "--no-filesystems", "--show-hardware-config")

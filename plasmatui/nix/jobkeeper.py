@@ -30,7 +30,7 @@ from plasmatui.nix.job import (
     remove_all,
 )
 from plasmatui.nix.jobstarter import STARTED_REPLY
-from plasmatui.nix.mask import OutputMasker
+from plasmatui.nix.secret_masking import OutputMasker
 
 MAX_LOG_BYTES: Final = 32 << 20
 """Bytes of output that are written as they arrive. Of later output, only the last `KEPT_TAIL_BYTES` bytes are kept."""

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from plasmatui.nix.lines import LineSplitter, display_line, is_noise
+from plasmatui.nix.output_lines import LineSplitter, display_line, is_noise
 from plasmatui.nix.plain_output import PlainTextConverter
 from plasmatui.text import clean_line, clean_text
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from plasmatui.nix.age_recipients import can_decrypt, recipients_of, ssh_public_key_of
 from plasmatui.nix.key_paths import KeyLocations, SecretsDecryptor
-from plasmatui.nix.recipients import can_decrypt, recipients_of, ssh_public_key_of
 from plasmatui.text import clean_line
 
 DISABLE_CHECK_HINT = "`install: {check_keys: false}` in the inventory turns this check off"

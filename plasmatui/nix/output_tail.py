@@ -13,7 +13,7 @@ from typing import Final
 
 from plasmatui.knowledge.suspicion import suspicious
 from plasmatui.model.words import Stage
-from plasmatui.nix.lines import is_noise
+from plasmatui.nix.output_lines import is_noise
 from plasmatui.nix.rules.rule import FailurePlace, LineSource
 
 _SUCCESS_MARK_RE: Final = re.compile(

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from plasmatui.nix.lines import display_line
+from plasmatui.nix.output_lines import display_line
 from plasmatui.text import clean_line
 
 MAX_LINE_CHARS: Final = 500

@@ -11,15 +11,15 @@ from typing import Final
 
 from plasmatui.bmc import protocol_detection
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
+from plasmatui.bmc.fallback_controller import NO_FALLBACK_ERRORS
 from plasmatui.bmc.ipmi.controller import IpmiController
 from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.bmc.redfish.certificates import PresentedCertificate as PresentedCertificate
 from plasmatui.bmc.redfish.certificates import fetch_certificate
 from plasmatui.bmc.redfish.controller import RedfishController
 from plasmatui.bmc.redfish.parse import HOST_INTERFACE_LABEL, text_at
-from plasmatui.bmc.redfish.readings import SeveralSystemsError
+from plasmatui.bmc.redfish.system_queries import SeveralSystemsError
 from plasmatui.bmc.redfish.tls import TlsContexts
-from plasmatui.bmc.two_drivers import NO_FALLBACK_ERRORS
 from plasmatui.inventory import values
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.inventory.inventory import Inventory
@@ -206,7 +206,7 @@ async def certificates(
     Args:
         heard: called with the number done so far. told: called with the reason if a jump host fails.
     """
-    from plasmatui.remote.tunnels import Tunnels  # asyncssh takes a fifth of a second
+    from plasmatui.remote.jump_host_tunnels import Tunnels  # asyncssh takes a fifth of a second
 
     found: dict[str, PresentedCertificate | None] = {}
     turns, tunnels = asyncio.Semaphore(AT_ONCE), Tunnels(inventory.ssh)

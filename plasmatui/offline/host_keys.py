@@ -10,7 +10,7 @@ from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.sections.nodes import Places
 from plasmatui.paths import NoHomeError, engine_paths
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.installed_host_keys import HostKeyFile
 
 
 def _report(inventory: Inventory, places: Places, problems: Problems) -> None:

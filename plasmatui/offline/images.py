@@ -21,7 +21,7 @@ from plasmatui.base.files import link_atomic, write_atomic
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
-from plasmatui.nix.images import (
+from plasmatui.nix.netboot_images import (
     LOG_FILE_NAME,
     BuiltImage,
     ImageBuildError,

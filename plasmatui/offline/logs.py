@@ -18,7 +18,7 @@ from plasmatui.knowledge import log_formats
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.catalogue import Entry
 from plasmatui.nix.failures import MAX_ANALYSED_LINES, is_explained_by_rule, last_clean_lines
-from plasmatui.nix.fleet_output import MULTI_NODE_TOOLS, detect_tool, nodes_in
+from plasmatui.nix.multi_node_output import MULTI_NODE_TOOLS, detect_tool, nodes_in
 from plasmatui.replay import join_installations
 from plasmatui.units import first_few
 from plasmatui.watch.bundle.brought import gather

@@ -13,7 +13,7 @@ from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Effect, Phase
-from plasmatui.nix.lines import LineSplitter, display_line
+from plasmatui.nix.output_lines import LineSplitter, display_line
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.local_jobs import StepJob

@@ -10,7 +10,12 @@ from typing import TYPE_CHECKING
 
 from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
-from plasmatui.remote.answers import NoAnswerError, failed_without_reason, has_unexplained_failure, retry_until_answered
+from plasmatui.remote.inconclusive_results import (
+    NoAnswerError,
+    failed_without_reason,
+    has_unexplained_failure,
+    retry_until_answered,
+)
 from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.text import last_lines
 from plasmatui.trace import traced

@@ -19,7 +19,7 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
-from plasmatui.remote.shutdowns import last_entry_argv
+from plasmatui.remote.shutdown_evidence import last_entry_argv
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

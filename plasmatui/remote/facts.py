@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import BOOT_ID, Identity, SystemFacts, SystemKind
 from plasmatui.paths import lock
-from plasmatui.remote.answers import multi_query_argv, retry_until_answered, script_errors_of
+from plasmatui.remote.inconclusive_results import multi_query_argv, retry_until_answered, script_errors_of
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises

@@ -20,13 +20,13 @@ from plasmatui.base.quoting import for_login_shell
 from plasmatui.base.routing import source_towards
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
 from plasmatui.model.facts import BOOT_ID as BOOT_ID  # released under this module
-from plasmatui.remote import files
-from plasmatui.remote.answers import retry_until_answered
+from plasmatui.remote import file_copy_commands
 from plasmatui.remote.channel import LiveInput, OutputCallback, OutputCollector, RunningProgram
-from plasmatui.remote.connecting import ConnectionOpener, Route, is_connection_broken
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.connection_opener import ConnectionOpener, Route, is_connection_broken
 from plasmatui.remote.fence import STALE_TOKEN_MESSAGE, STALE_TOKEN_STATUS, wrap_in_fence
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy
+from plasmatui.remote.inconclusive_results import retry_until_answered
 from plasmatui.remote.output_stream import OutputRelay, OutputSink
 from plasmatui.remote.shared_connection import SharedConnection
 from plasmatui.remote.ssh_wrapper import write_wrapper
@@ -248,7 +248,7 @@ class Host:
             CommandError: as `run`.
         """
         content = data if isinstance(data, bytes) else await asyncio.to_thread(data.read_bytes)
-        argv = files.put_argv(path, mode, len(content), secrets.token_hex(4))
+        argv = file_copy_commands.put_argv(path, mode, len(content), secrets.token_hex(4))
         with withheld(f"upload of {path}"):
             done = await self.run(argv, timeout=timeout, input=content, sudo=sudo)
         if done.status != 0:
@@ -265,7 +265,9 @@ class Host:
             CommandError: as `run`; id "command-failed": the file has more than `max_bytes` bytes.
         """
         with withheld(f"download of {path}"):
-            done = await self.run(files.get_argv(path), timeout=timeout, sudo=sudo, check=True, most=max_bytes)
+            done = await self.run(
+                file_copy_commands.get_argv(path), timeout=timeout, sudo=sudo, check=True, most=max_bytes
+            )
         if done.left_out and len(done.out) >= max_bytes:
             raise CommandError(
                 "command-failed", f"{self.node}: {clean_line(path, 200)} has more than {max_bytes} bytes"

@@ -9,12 +9,12 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connecting import CONNECT_LIMIT, ConnectionOpener
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.connection_opener import CONNECT_LIMIT, ConnectionOpener
 from plasmatui.remote.console_fingerprints import Fingerprint, fingerprint_of
 from plasmatui.remote.host import Host
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.remote.jump_hosts import JumpHost
 from plasmatui.remote.target import Role, SshTarget, kexec_target, other_host_target, target_of
 

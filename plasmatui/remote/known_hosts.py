@@ -11,7 +11,7 @@ import asyncssh
 from plasmatui.base.files import stamp_of
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.text import clean_line
 
 __all__ = ["HostKeyFile", "KnownHosts", "default_known_hosts", "stamp_of"]  # scripts import two of them from here

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from plasmatui.model.switch_ports import SwitchPort
-from plasmatui.remote.answers import multi_query_argv
+from plasmatui.remote.inconclusive_results import multi_query_argv
 from plasmatui.text import clean_line
 
 _BOUNDED_COMMAND_TEMPLATE: Final = "timeout 3 {} | head -c 500000"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from plasmatui.model.command import CommandFailedError, Completed
-from plasmatui.remote.answers import (
+from plasmatui.remote.inconclusive_results import (
     SYSTEMD_UNAVAILABLE_RE,
     NoAnswerError,
     has_unexplained_failure,

@@ -11,7 +11,7 @@ import asyncssh
 
 from plasmatui.model.command import CommandError
 from plasmatui.remote.channel import CLOSE_TIMEOUT, RunningProgram
-from plasmatui.remote.connecting import OpenConnection
+from plasmatui.remote.connection_opener import OpenConnection
 
 CHANNEL_WAIT_TIMEOUT: Final = 60.0
 """Seconds to wait for a free channel, or the program's own timeout if that is longer."""

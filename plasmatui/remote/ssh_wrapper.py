@@ -13,7 +13,7 @@ from typing import Final
 
 from plasmatui.base.files import write_atomic
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connecting import Route
+from plasmatui.remote.connection_opener import Route
 from plasmatui.remote.jump_hosts import quote_config_value
 
 SERVER_ALIVE_INTERVAL: Final = 15

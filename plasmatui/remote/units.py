@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
-from plasmatui.remote.answers import SYSTEMD_UNAVAILABLE_RE, NoAnswerError, retry_until_answered
+from plasmatui.remote.inconclusive_results import SYSTEMD_UNAVAILABLE_RE, NoAnswerError, retry_until_answered
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from plasmatui.model.health import (
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Power, Severity
 from plasmatui.report import glyphs
-from plasmatui.report.disks import disks_summary
+from plasmatui.report.disk_health import disks_summary
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.node import describe_stage

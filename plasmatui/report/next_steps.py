@@ -55,7 +55,7 @@ from plasmatui.model.words import OperationState, Power, Severity
 from plasmatui.report.merged_steps import merge_steps
 from plasmatui.report.merged_steps import merge_steps as merged  # noqa: F401 - released here
 from plasmatui.report.operation import is_queued
-from plasmatui.report.operation_steps import (
+from plasmatui.report.operation_next_steps import (
     after_failure,
     command_step,
     failed_by_power_loss,
@@ -65,7 +65,12 @@ from plasmatui.report.operation_steps import (
     step_while_running,
 )
 from plasmatui.report.outages import describe_common_factors
-from plasmatui.report.repair_steps import command_at_most_once, manual_step_for_finding, step_for_cause, step_for_faults
+from plasmatui.report.repair_next_steps import (
+    command_at_most_once,
+    manual_step_for_finding,
+    step_for_cause,
+    step_for_faults,
+)
 from plasmatui.report.switch_ports import describe_last_known_ports
 
 READING_AFTER_ELECTION_DELAY: Final = 20.0

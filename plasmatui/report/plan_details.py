@@ -18,7 +18,7 @@ from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.progress import Estimate, buildable, estimate, expected, rounded_time
 from plasmatui.model.system import Disk, flake_of
 from plasmatui.model.words import Power, without_node
-from plasmatui.report.disks import STYLE_BY_DISK_CONDITION
+from plasmatui.report.disk_health import STYLE_BY_DISK_CONDITION
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.plan_steps import describe_pace

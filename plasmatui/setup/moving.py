@@ -14,7 +14,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 from plasmatui.model.command import CommandError
 from plasmatui.paths import engine_paths, portable, site_known_hosts
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.setup.nix import tools_directory
 
 _SITE_FILE: Final = re.compile(r"(/.+)/(id_ed25519|passwords/[^/]+|flake)")

@@ -18,7 +18,7 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.inventory import values
 from plasmatui.inventory.inventory import Ssh
-from plasmatui.nix.reproduced_network import ReproducedNetwork, reproduce_network
+from plasmatui.nix.network_to_inventory import ReproducedNetwork, reproduce_network
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
 from plasmatui.remote.known_hosts import default_known_hosts
 from plasmatui.setup.flake import SSH_TIMEOUT, Candidate, DisksError, read_candidates

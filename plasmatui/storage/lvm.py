@@ -13,7 +13,7 @@ from plasmatui.model.health import DISK_FULL, MIRROR_DEGRADED
 from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
 from plasmatui.nix.raid_status import NOT_INSTALLED_EXIT_CODE
 from plasmatui.remote.isolated_queries import output_of, why_failed
-from plasmatui.storage.space import is_full
+from plasmatui.storage.full_threshold import is_full
 from plasmatui.text import clean_line
 
 LVM: Final = "lvm"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
 from plasmatui.nix import raid_status
-from plasmatui.remote.answers import failed_without_reason, retry_until_answered
+from plasmatui.remote.inconclusive_results import failed_without_reason, retry_until_answered
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.storage import zfs
 from plasmatui.storage.fstab import FstabEntry, parse_fstab
@@ -172,4 +172,4 @@ if not TYPE_CHECKING:
         """These names were released under this module. It does not depend on the one that has them now."""
         if name not in ("Holdings", "lost"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(importlib.import_module("plasmatui.storage.expected"), name)
+        return getattr(importlib.import_module("plasmatui.storage.expected_storage"), name)

@@ -14,7 +14,7 @@ from plasmatui.base import sent
 from plasmatui.base.proxies import direct_environment
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.command import CommandError, Completed, shown
-from plasmatui.nix.programs import run_local
+from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace import private, surprises

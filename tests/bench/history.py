@@ -22,11 +22,11 @@ from unittest import mock
 
 from plasmatui.client import EngineClient, connect
 from plasmatui.client.errors import EngineUnreachableError
-from plasmatui.engine.consoles import recording
+from plasmatui.engine.consoles import recording_segments
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.operations import step_logs
-from plasmatui.engine.process import memory
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process import memory_tuning
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.journal import pruning
 from plasmatui.model import wire
@@ -193,7 +193,7 @@ async def _serve(path: Path) -> None:
 
     kind_registry.KINDS_BY_ORDER_TYPE[UpdateOrder] = dataclasses.replace(kind, run_node=update, complete_plans=None)
     make_directories(paths := engine_paths(path))
-    memory.tune_heap_and_gc()
+    memory_tuning.tune_heap_and_gc()
     engine = await Engine.start(paths, load(path), backend, idle=0)
     stopped = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopped.set)
@@ -206,7 +206,7 @@ if __name__ == "__main__":
     if sys.argv[2:] == ["short"]:
         pruning.MAX_BYTES //= 10
         lines.LineStore.__init__.__defaults__ = (lines.CAP // 10,)
-        memory.TRIM_INTERVAL = 1.0  # once a day
+        memory_tuning.TRIM_INTERVAL = 1.0  # once a day
         step_logs.MAX_KEPT_BYTES, step_logs.PRUNE_INTERVAL = 5_000_000, 10.0
-        recording.SegmentFiles.__init__.__kwdefaults__["size"] = 4096
+        recording_segments.SegmentFiles.__init__.__kwdefaults__["size"] = 4096
     asyncio.run(_serve(Path(sys.argv[1])))

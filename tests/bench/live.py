@@ -15,7 +15,7 @@ from plasmatui.checks.change_probe import PROBE_ARGV, probe_script
 from plasmatui.engine.health.change_probes import MAX_SMALL_SITE_NODES, SMALL_SITE_INTERVAL, ChangeProbes
 from plasmatui.engine.health.connections import NodeConnections
 from plasmatui.engine.health.periodic_checks import TICK_INTERVAL
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
 from plasmatui.remote.host import Host

@@ -16,8 +16,8 @@ from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
-from plasmatui.nix.lines import LineSplitter, display_line
-from plasmatui.nix.progress import NixosAnywhereParser
+from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
+from plasmatui.nix.output_lines import LineSplitter, display_line
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
 from plasmatui.operations.runner.local_jobs import StepJob

@@ -11,7 +11,7 @@ from pathlib import Path
 from unittest import mock
 
 from plasmatui.client import EngineClient, connect_or_start
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.ranges import fold
 from plasmatui.journal.sqlite import SqliteJournal

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from plasmatui.engine.boots.boot_watch import BootWatchHub
-from plasmatui.engine.process.memory import tune_heap_and_gc
+from plasmatui.engine.process.memory_tuning import tune_heap_and_gc
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, LogSource
 from plasmatui.journal.boots import BootJournal

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from plasmatui.cli.main import run
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.words import Power
 from plasmatui.paths import engine_paths

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from plasmatui.checks.usage import USAGE_ARGV
-from plasmatui.engine.health.activity import MAX_CPU_SAMPLES, ActivityReadings
-from plasmatui.engine.health.sensor_summary import machine_temperature, machine_watts
+from plasmatui.engine.health.resource_usage import MAX_CPU_SAMPLES, ActivityReadings
+from plasmatui.engine.health.temperature_and_watts import machine_temperature, machine_watts
 from plasmatui.model import wire
 from plasmatui.model.bmc import SensorReading
 from tests.engine import test_on_call

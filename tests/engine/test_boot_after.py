@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from plasmatui.model.boot import BootTimeline, SignalKind, StageSpan
 from plasmatui.model.operation import StepRecord
 from plasmatui.model.words import Stage, StepResult
-from plasmatui.operations.power.started_boot import boot_started_by, remember_current_boot
+from plasmatui.operations.power.boot_after_command import boot_started_by, remember_current_boot
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.step_history import StepHistory
 from plasmatui.watch.timeline import Correlator

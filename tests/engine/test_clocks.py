@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.engine.health.clocks import NodeClocks, parse_offset
+from plasmatui.engine.health.clock_skew import NodeClocks, parse_offset
 from plasmatui.model.event import FindingRaised
 
 NOW = 1_800_000_000.0

@@ -7,7 +7,7 @@ import pytest
 from plasmatui.model.diagnosis import Boot, Cause, Evidence
 from plasmatui.model.health import is_no_member
 from plasmatui.model.repairs import TREATMENTS, Repair, Treatment
-from plasmatui.operations.recover.fresh_readings import NodeCondition
+from plasmatui.operations.recover.node_condition import NodeCondition
 
 
 def test_only_direct_evidence_has_a_command_as_its_step():

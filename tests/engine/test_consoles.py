@@ -15,7 +15,7 @@ import pytest
 from plasmatui.engine.consoles import consoles as module
 from plasmatui.engine.consoles import recorder
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.consoles.recording import SegmentFiles, _open_private
+from plasmatui.engine.consoles.recording_segments import SegmentFiles, _open_private
 from plasmatui.engine.interfaces import ClientId, ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
@@ -110,7 +110,7 @@ async def test_readers_get_the_past_and_every_byte_after_it(rig: Rig) -> None:
 
 
 async def test_history_from_disk_and_memory(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("plasmatui.engine.consoles.recording.MEMORY_TAIL_BYTES", 1000)
+    monkeypatch.setattr("plasmatui.engine.consoles.recording_segments.MEMORY_TAIL_BYTES", 1000)
     whole = b"".join(b"%07d\n" % number for number in range(2000))
     for place in range(0, len(whole), 160):
         rig.hub.on_data("a", whole[place : place + 160])

@@ -25,7 +25,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import OperationState, Power, PowerAction
-from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanContract
 from plasmatui.operations.runner.rollout import WaveScheduler, group_into_waves
 from tests.engine.conftest import until
 from tests.engine.test_rollout import changed

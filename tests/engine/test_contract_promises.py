@@ -25,10 +25,10 @@ from plasmatui.model.operation import (
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import PowerAction
-from plasmatui.operations.runner import plan_contract
+from plasmatui.operations.runner import plan_assumptions
 from plasmatui.operations.runner.interfaces import IdentityCheckDepth, NoIdentities, VolatileStore
 from plasmatui.operations.runner.node_in_use import NodeUse
-from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX, PlanContract
+from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX, PlanContract
 
 INVENTORY = """version: 1
 cluster: {name: lab}
@@ -51,7 +51,7 @@ class Machine(NoIdentities):
         self.site = dataclasses.replace(
             site, identities=self, state=self._state, memory=self.memory, latest_inventory=None
         )
-        patch.setattr(plan_contract, "read_node_use", self._use)
+        patch.setattr(plan_assumptions, "read_node_use", self._use)
 
     def _state(self, node):
         paths = dict.fromkeys(("running", "base", "next"), self.system)
@@ -149,7 +149,7 @@ async def test_a_node_that_has_left_the_inventory_has_changed(machine):
         assert PlanContract(PROVISION, site).describe_differences("n1", basis) == (
             "its entry in the inventory has changed",
         )
-        assert plan_contract.entry_is_outdated("n1", site) == ("latest_inventory" in gone)
+        assert plan_assumptions.entry_is_outdated("n1", site) == ("latest_inventory" in gone)
 
 
 async def test_which_evidence_stops_which_order(machine):

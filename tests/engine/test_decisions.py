@@ -9,7 +9,7 @@ from plasmatui.engine.alerts.scheduler import AlertScheduler
 from plasmatui.engine.health.hardware_monitor import HardwareMonitor
 from plasmatui.engine.identity import identity_reader
 from plasmatui.engine.identity.known_machines import KnownMachines
-from plasmatui.engine.identity.node_files import NodeFiles
+from plasmatui.engine.identity.node_folder_mover import NodeFiles
 from plasmatui.engine.operations.failed_operations import _without_superseded_nodes
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.node import BmcState, NodeState, PowerState

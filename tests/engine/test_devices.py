@@ -6,7 +6,7 @@ import asyncio
 from dataclasses import replace
 
 from plasmatui.bmc.controller import BmcTarget, target_of
-from plasmatui.engine.devices import make_devices
+from plasmatui.engine.hardware_backend import make_devices
 from plasmatui.inventory.inventory import BmcConsole, BmcEntry, Inventory, PowerCommands
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device

@@ -10,7 +10,7 @@ from plasmatui.model.event import FindingRaised
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Severity
-from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
+from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
 from plasmatui.remote.units import units_argv
 from tests.engine import test_on_call
 from tests.engine.test_on_call import ROUND, verdict

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from plasmatui.engine.boots import pending_writes
+from plasmatui.engine.boots import journal_write_buffer
 from plasmatui.engine.boots.boot_watch import BootWatchHub
 from plasmatui.engine.boots.signal_ordering import SignalOrdering
 from plasmatui.engine.state.store import Store
@@ -61,7 +61,7 @@ async def test_a_flood_waits_for_a_slow_journal_and_loses_no_signal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     disk = SlowDisk(monkeypatch)
-    monkeypatch.setattr(pending_writes, "MAX_PENDING_SIGNALS", 50)
+    monkeypatch.setattr(journal_write_buffer, "MAX_PENDING_SIGNALS", 50)
     monkeypatch.setattr(SignalOrdering, "push", _at_once)
     monkeypatch.setattr(sqlite, "MAX_PENDING", 100)  # a dropped row would be one of these
     log = tmp_path / "access.log"

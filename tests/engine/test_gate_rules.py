@@ -12,7 +12,7 @@ from plasmatui.cluster.result import ServiceHealth
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Health
 from plasmatui.operations.health_gate import gate
-from plasmatui.operations.health_gate.judged_system import SystemInBoot
+from plasmatui.operations.health_gate.same_boot_check import SystemInBoot
 from plasmatui.operations.health_gate.verdict import (
     HealthBaseline,
     HealthSample,
@@ -21,9 +21,9 @@ from plasmatui.operations.health_gate.verdict import (
     find_preexisting_problems,
     why_not_working,
 )
-from plasmatui.remote.unit_endings import RunOutcomes
+from plasmatui.remote.unit_crash_detection import RunOutcomes
 from plasmatui.remote.units import Unit, UnitsSnapshot
-from plasmatui.storage.expected import Holdings
+from plasmatui.storage.expected_storage import Holdings
 from plasmatui.storage.presence import StoragePresence
 from tests.support.stepwork import StepWork, answer, failure_of
 

@@ -14,9 +14,9 @@ from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.health_gate import gate
-from plasmatui.operations.health_gate.judged_system import SystemInBoot
+from plasmatui.operations.health_gate.same_boot_check import SystemInBoot
 from plasmatui.operations.health_gate.verdict import HealthSample
-from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID
+from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID
 from plasmatui.remote.units import read_units
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.node_summary import node_status

@@ -14,7 +14,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.engine.boots.boot_tracker import BootTracker
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.engine.server import outbound
 from plasmatui.journal import pruning
 from plasmatui.journal.boots import SAMPLES, BootJournal, Duration

@@ -30,8 +30,8 @@ from plasmatui.model.operation import (
     ReplaceOrder,
 )
 from plasmatui.model.words import OperationState, Power
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.layout import Layout
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.operations.install import prerequisites
 from plasmatui.operations.members.membership_checks import why_not_join
 from plasmatui.operations.runner.interfaces import RaftAbsence

@@ -19,7 +19,7 @@ from plasmatui.model.node import Finding, StageState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import Health, Lifecycle, OperationState, Severity, Stage
 from plasmatui.remote.crash_traces import CrashTraces
-from plasmatui.remote.shutdowns import ShutdownEvidence
+from plasmatui.remote.shutdown_evidence import ShutdownEvidence
 from plasmatui.report.alert_message import format_alert_message
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.node_summary import node_status

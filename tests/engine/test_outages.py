@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.health import outage_evidence
-from plasmatui.engine.health.outage_evidence import MAX_GAP_IF_STAYS_OFF, PowerHistory
+from plasmatui.engine.health import power_off_evidence
+from plasmatui.engine.health.power_off_evidence import MAX_GAP_IF_STAYS_OFF, PowerHistory
 from plasmatui.model.power_report import ChassisFlag, PowerEvent, PowerRecord, PowerReport
 from plasmatui.model.why_off import OffReason
 
@@ -38,20 +38,20 @@ class Machine:
 
     def is_seen_on(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
-        self.past = outage_evidence.after_seen_on(
-            outage_evidence.with_running_flags(self.past, flags, self.now), self.now
+        self.past = power_off_evidence.after_seen_on(
+            power_off_evidence.with_running_flags(self.past, flags, self.now), self.now
         )
         return self
 
     def is_unseen_for(self, seconds):
-        self.past = outage_evidence.after_power_unknown(self.past, self.now)
+        self.past = power_off_evidence.after_power_unknown(self.past, self.now)
         return self.wait(seconds)
 
     def reasons(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
         report = PowerReport(flags, self.stays_off, tuple(self.records), self.now + self.skew)
-        self.past, self.why_off = outage_evidence.explain_why_off(
-            outage_evidence.after_seen_off(self.past, self.now), report, self.now
+        self.past, self.why_off = power_off_evidence.explain_why_off(
+            power_off_evidence.after_seen_off(self.past, self.now), report, self.now
         )
         return self.why_off.reasons
 

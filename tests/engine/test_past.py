@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from plasmatui.client import EngineClient, EngineError
-from plasmatui.engine.consoles.recording import Recording, SegmentFiles
+from plasmatui.engine.consoles.recording_segments import Recording, SegmentFiles
 from plasmatui.engine.state import store as stores
-from plasmatui.engine.state.as_of import boot_at, boots_at, operation_at
-from plasmatui.engine.state.past import ReplayedState, replay_events
+from plasmatui.engine.state.past_state_requests import ReplayedState, replay_events
+from plasmatui.engine.state.records_as_of import boot_at, boots_at, operation_at
 from plasmatui.engine.state.reducer import persistent_node_state
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.past import PastJournal

@@ -21,7 +21,7 @@ import plasmatui
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cli import bundle
 from plasmatui.client import NOBODY, EngineClient, EngineError, EngineUnreachableError, connect
-from plasmatui.engine.process.process import EngineStartError
+from plasmatui.engine.process.process_setup import EngineStartError
 from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, Peer
 from plasmatui.inventory.inventory import Access, Inventory
 from plasmatui.journal import schema

@@ -25,7 +25,7 @@ from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.crash_files import install_crash_handlers, write_crash_file
 from plasmatui.engine.process.loop_meter import LoopMeter
 from plasmatui.engine.process.main import import_remaining_modules
-from plasmatui.engine.process.process import (
+from plasmatui.engine.process.process_setup import (
     EngineLock,
     EngineStartError,
     make_directories,
@@ -417,7 +417,7 @@ def test_directories_that_others_may_have_changed_are_refused(private_directorie
 
 
 def test_the_log_rotates_and_stays_private(private_directories: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("plasmatui.engine.process.process.MAX_LOG_BYTES", 2000)
+    monkeypatch.setattr("plasmatui.engine.process.process_setup.MAX_LOG_BYTES", 2000)
     files_for_fatal_errors = []
     monkeypatch.setattr("faulthandler.enable", files_for_fatal_errors.append)
     root = logging.getLogger()

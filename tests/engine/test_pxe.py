@@ -14,9 +14,9 @@ from plasmatui.checks import boot_servers, tftp
 from plasmatui.checks.boot_servers import parse_unit_states
 from plasmatui.cli.main import run
 from plasmatui.client import EngineClient, EngineError
-from plasmatui.engine import pxe
+from plasmatui.engine import pxe_requests
 from plasmatui.engine.interfaces import ProblemError
-from plasmatui.engine.server.shared_answers import CachedAnswer
+from plasmatui.engine.server.answer_cache import CachedAnswer
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
@@ -194,7 +194,7 @@ async def test_a_reading_that_nobody_waits_for_ends(rig: Rig, monkeypatch: pytes
             ended.set()
 
     monkeypatch.setattr(stocks, "check_version", slow)
-    monkeypatch.setattr(pxe, "PROGRESS_INTERVAL", 0.01)
+    monkeypatch.setattr(pxe_requests, "PROGRESS_INTERVAL", 0.01)
     async for item in rig.client.stream(wire.VerifyImage(name)):
         assert isinstance(item, wire.ImageProgress)
         if item.bytes > 1:

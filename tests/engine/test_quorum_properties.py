@@ -26,8 +26,8 @@ from hypothesis.stateful import (
 
 from plasmatui.cluster import members as members_module
 from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.engine.health.possible_raft_members import UndeclaredMembers
 from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX, QuorumGuard
-from plasmatui.engine.health.undeclared_clusters import UndeclaredMembers
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.locks import MemoryLocks
 from plasmatui.journal.memory import Memory
@@ -531,7 +531,7 @@ async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeyp
         await asyncio.Event().wait()
         raise AssertionError
 
-    monkeypatch.setattr("plasmatui.engine.health.undeclared_clusters.POWER_READ_TIMEOUT", 0.01)
+    monkeypatch.setattr("plasmatui.engine.health.possible_raft_members.POWER_READ_TIMEOUT", 0.01)
     assert await UndeclaredMembers(NodeState, hang).possible_members(("n1",)) == ("n1 may be on: its power is unknown",)
 
 

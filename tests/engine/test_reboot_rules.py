@@ -15,10 +15,10 @@ from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.health_gate.verdict import HealthBaseline, HealthProblem
 from plasmatui.operations.reboot import rolling_reboot, run_command
 from plasmatui.operations.reboot.reboot_need import RebootNeed
-from plasmatui.operations.runner import plan_contract
+from plasmatui.operations.runner import plan_assumptions
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.remote import command_scripts, node_command
-from plasmatui.remote.node_command import ChildProcess, CommandOutput, CommandReading, CommandState, NodeCommand
+from plasmatui.remote import detached_command, detached_command_scripts
+from plasmatui.remote.detached_command import ChildProcess, CommandOutput, CommandReading, CommandState, NodeCommand
 from tests.support.stepwork import StepWork, answer, failure_of
 
 YES, NO, UNKNOWN = (RebootNeed(each, "a reason") for each in (Reboot.YES, Reboot.NO, Reboot.UNKNOWN))
@@ -287,7 +287,7 @@ async def test_failure_shows_the_true_last_lines_and_marks_each_gap(work, monkey
 
 async def reading_of(monkeypatch, boot="first", claim="yes", unit="inactive", status="0", children="", output=""):
     printed = (boot, claim, unit, status, children, output, "no")
-    answer(monkeypatch, node_command, run_batch_with_retries=tuple(Completed(0, each.encode()) for each in printed))
+    answer(monkeypatch, detached_command, run_batch_with_retries=tuple(Completed(0, each.encode()) for each in printed))
     return await NodeCommand("mark", "first").read(None, 100)
 
 
@@ -305,7 +305,7 @@ async def reading_of(monkeypatch, boot="first", claim="yes", unit="inactive", st
     ],
 )
 async def test_state_of_a_command_follows_from_its_boot_claim_unit_status_and_children(monkeypatch, seen, state):
-    monkeypatch.setattr(command_scripts, "MAX_READ_BYTES", 100)
+    monkeypatch.setattr(detached_command_scripts, "MAX_READ_BYTES", 100)
     assert (await reading_of(monkeypatch, **seen)).state is state
 
 
@@ -320,19 +320,19 @@ async def test_state_of_a_command_follows_from_its_boot_claim_unit_status_and_ch
     ],
 )
 async def test_reading_goes_on_after_the_last_whole_line(monkeypatch, unit, printed, expected):
-    monkeypatch.setattr(node_command, "MAX_LINE_BYTES", 8)
+    monkeypatch.setattr(detached_command, "MAX_LINE_BYTES", 8)
     assert (await reading_of(monkeypatch, unit=unit, output=printed)).output == expected
 
 
 async def test_command_needs_root(monkeypatch):
-    answer(monkeypatch, node_command, run_batch_with_retries=(Completed(0, b"1000\n"),))
+    answer(monkeypatch, detached_command, run_batch_with_retries=(Completed(0, b"1000\n"),))
     with pytest.raises(CommandError, match="needs root"):
-        await node_command.require_root(Mock())
+        await detached_command.require_root(Mock())
 
 
 def test_waiting_node_of_an_operation_of_0_10_0_has_the_commands_that_were_confirmed():
     assert [
-        (step.id, plan_contract._command_as_in_0_10(step.command)) for step in run_command.command_steps(RUN, "n1")
+        (step.id, plan_assumptions._command_as_in_0_10(step.command)) for step in run_command.command_steps(RUN, "n1")
     ] == [
         ("read-command-boot", "ssh n1 systemctl is-active plasmatui-run.service"),
         ("start-command", "ssh n1 systemd-run --unit=plasmatui-run.service /bin/sh FILE"),

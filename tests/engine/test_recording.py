@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.engine.consoles import recording as module
-from plasmatui.engine.consoles.recording import Chunk, OffsetRange, Recording, SegmentFiles, _open_private
+from plasmatui.engine.consoles import recording_segments as module
+from plasmatui.engine.consoles.recording_segments import Chunk, OffsetRange, Recording, SegmentFiles, _open_private
 
 
 def record(files: SegmentFiles, recording: Recording) -> None:

@@ -15,7 +15,7 @@ from plasmatui.model.operation import NodePlan, RecoverOrder
 from plasmatui.model.words import Power, StepResult
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.recover import last_good_generation, provider_rescue, recover
-from plasmatui.operations.recover.fresh_readings import NodeCondition
+from plasmatui.operations.recover.node_condition import NodeCondition
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from tests.support.states import node

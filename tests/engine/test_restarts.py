@@ -15,7 +15,7 @@ from plasmatui.model.operation import RebootOrder
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
 from plasmatui.model.step import Effect
 from plasmatui.remote.crash_traces import CrashDump, CrashTraces
-from plasmatui.remote.shutdowns import ShutdownEvidence
+from plasmatui.remote.shutdown_evidence import ShutdownEvidence
 from tests.support.states import BOOTED, DEAD_BMC, STOPPED, States, finding
 
 PANIC_LINE = "Kernel panic - not syncing: sysrq triggered crash"

@@ -13,12 +13,12 @@ from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule, StepResult
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.health_gate.gate import DEFAULT_SOAK_SECONDS, UnhealthyError
-from plasmatui.operations.health_gate.judged_system import UNEXPECTED_RESET_ERROR, SystemInBoot
+from plasmatui.operations.health_gate.same_boot_check import UNEXPECTED_RESET_ERROR, SystemInBoot
 from plasmatui.operations.health_gate.verdict import GateFaults, HealthBaseline, HealthProblem
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
 from plasmatui.operations.rollback import automatic_rollback
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.update.change_method import ChangeMethod, SystemChange, TargetSystem
+from plasmatui.operations.update.system_change_types import ChangeMethod, SystemChange, TargetSystem
 from tests.support.states import STOPPED, finding, node
 from tests.support.stepwork import StepWork, answer, failure_of
 

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from plasmatui.engine.interfaces import ProblemError
-from plasmatui.engine.shells import ShellRequests
+from plasmatui.engine.ssh_shell_requests import ShellRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire

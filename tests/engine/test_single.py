@@ -19,9 +19,9 @@ import pytest
 
 from plasmatui.client import EngineUnreachableError, connect, connect_or_start
 from plasmatui.client import attach as client_module
-from plasmatui.engine.process import process as process_module
+from plasmatui.engine.process import process_setup as process_module
 from plasmatui.engine.process.inventory_lock import InventoryLock
-from plasmatui.engine.process.process import EngineAlreadyRunningError, EngineLock, make_directories
+from plasmatui.engine.process.process_setup import EngineAlreadyRunningError, EngineLock, make_directories
 from plasmatui.model import wire
 from plasmatui.paths import EnginePaths, engine_paths
 from plasmatui.paths.lock import Holder, boot_id, holder, this_process

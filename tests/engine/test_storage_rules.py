@@ -12,7 +12,7 @@ from plasmatui.model.command import Completed
 from plasmatui.model.parts import ZFS, Part, PartFault, PartKind, Reading
 from plasmatui.nix.raid_status import MD, DiskNames
 from plasmatui.storage import mount_origin
-from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
+from plasmatui.storage.expected_storage import Holdings, expected_storage, lost, units_of_optional_storage
 from plasmatui.storage.fstab import parse_fstab
 from plasmatui.storage.presence import StoragePresence
 from tests.support.stepwork import answer

@@ -6,8 +6,8 @@ from plasmatui.engine.health.failed_units import UnitHistory
 from plasmatui.engine.health.part_faults import NodeParts, with_reading
 from plasmatui.model.command import Completed
 from plasmatui.model.parts import Part, PartFault, PartKind
-from plasmatui.remote import unit_endings
-from plasmatui.remote.unit_endings import RunOutcomes
+from plasmatui.remote import unit_crash_detection
+from plasmatui.remote.unit_crash_detection import RunOutcomes
 from plasmatui.remote.units import Unit, UnitsSnapshot
 from tests.support.stepwork import answer
 
@@ -135,7 +135,7 @@ def test_unit_that_had_failed_before_the_upgrade_only_warns():
 
 
 def test_unit_with_two_names_is_restarted_once():
-    assert unit_endings.restarts_between(None, job(2)) == {"job": 2}
+    assert unit_crash_detection.restarts_between(None, job(2)) == {"job": 2}
 
 
 @pytest.mark.parametrize(
@@ -149,6 +149,6 @@ def test_unit_with_two_names_is_restarted_once():
 )
 async def test_getty_is_excused_only_if_its_port_is_seen_to_be_missing(monkeypatch, restarts, stty, counts):
     name = "serial-getty@ttyS0.service"
-    answer(monkeypatch, unit_endings, run_isolated_queries=(stty,))
+    answer(monkeypatch, unit_crash_detection, run_isolated_queries=(stty,))
     units = UnitsSnapshot(failed=(name,) if restarts else (), loaded={name: Unit("active", restarts=restarts)})
-    assert await unit_endings.without_portless_gettys(None, units) == (units if counts else UnitsSnapshot())
+    assert await unit_crash_detection.without_portless_gettys(None, units) == (units if counts else UnitsSnapshot())

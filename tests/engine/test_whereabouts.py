@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.engine.identity.pending_moves import NodeDirectory, decide_moves
+from plasmatui.engine.identity.folder_move_decisions import NodeDirectory, decide_moves
 
 
 def directory(folders, owners="", files=None):

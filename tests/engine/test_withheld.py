@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from plasmatui.client import EngineClient, EngineError
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.journal import past
 from plasmatui.journal.records import read_record
 from plasmatui.journal.schema import prepare

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.bmc.consoles import ConsoleSource
-from plasmatui.bmc.lines.network import NetworkConsoleSource
-from plasmatui.bmc.lines.program import ProgramConsoleSource
+from plasmatui.bmc.lines.program_console import ProgramConsoleSource
+from plasmatui.bmc.lines.tcp_console import NetworkConsoleSource
 from tests.support.boot_lab import listens
 from tests.unit.bmc.conftest import until
 

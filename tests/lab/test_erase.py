@@ -24,7 +24,7 @@ from plasmatui.inventory.inventory import Ssh
 from plasmatui.nix.disks import erasing
 from plasmatui.nix.disks.erasing import select_disks
 from plasmatui.operations.install import erase
-from plasmatui.operations.install.disks import read_disks
+from plasmatui.operations.install.disk_checks import read_disks
 from plasmatui.operations.install.erase import read_erase_jobs, read_erase_task, start_erasing
 from plasmatui.operations.runner.polling import PollLoop
 from tests.lab.node.debian import DEBIAN

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.paths import engine_paths
 from tests.support import images
 

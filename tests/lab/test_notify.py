@@ -9,10 +9,10 @@ import pytest
 
 from plasmatui.base import process
 from plasmatui.engine.alerts import notifier, scheduler
-from plasmatui.engine.devices import make_devices
 from plasmatui.engine.engine import Engine
+from plasmatui.engine.hardware_backend import make_devices
 from plasmatui.engine.health import hardware_monitor, periodic_checks
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
 from plasmatui.sim.bmc import sdr

@@ -14,9 +14,9 @@ from plasmatui.flake.generated import generate_again
 from plasmatui.flake.output import render
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import TFTP_SERVERS, load
-from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.hardware import Hardware, Nic, render_hardware_module
+from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 from plasmatui.pxe.render.output import DHCP, Request
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import INVENTORY

@@ -21,12 +21,12 @@ import pytest
 from plasmatui.flake.node_configs import IMAGES
 from plasmatui.inventory.catalogue import DISK_LAYOUTS, SERVICES
 from plasmatui.inventory.loader import load
-from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.configured_nics import NETWORKS_NIX_FUNCTION as NETWORKS
 from plasmatui.nix.configured_nics import ConfiguredNetworks
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.labels import label_clashes
+from plasmatui.nix.disks.partition_label_clashes import label_clashes
 from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 from plasmatui.offline.installer import RELEASE
 from plasmatui.pxe.images.access import KEYS_CREDENTIAL
 from plasmatui.pxe.render import fingerprints

@@ -13,9 +13,9 @@ import pytest
 
 from plasmatui.certs.sshkeys import make_key
 from plasmatui.flake.records import RECORD
-from plasmatui.nix import hidden_networks
-from plasmatui.nix.configuration import configuration_argv, parse_configuration
+from plasmatui.nix import shadowed_networks
 from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.node.lab import ADDRESS
@@ -94,7 +94,7 @@ def test_plan_knows_the_kernel_and_the_settings_that_our_network_hides(node):
     }; }"""
     found = parse_configuration(json.dumps(node(module, QUERY)).encode())
     assert re.fullmatch(r"\d+\.\d+(\.\d+)?", found.kernel)
-    warnings = hidden_networks.ignored_network_warnings(found.options)
+    warnings = shadowed_networks.ignored_network_warnings(found.options)
     assert [text.split()[1] for text in warnings] == ["eno1", "eno2", "eno3", "eno4"]
 
 
@@ -149,9 +149,9 @@ def test_real_networkd_follows_the_recipes_for_a_card_and_a_bridge(node, contain
     plain = node("{ }", UNITS)
     card = node(module_of("Configure a network interface"), UNITS)
     _, bridge, read = node(module_of("Add a bridge"), f"[ (system it) {UNITS} ({QUERY}) ]")
-    assert hidden_networks.ignored_network_warnings(read["options"]) == ()
+    assert shadowed_networks.ignored_network_warnings(read["options"]) == ()
 
-    links = hidden_networks.parse_links(container.ssh(shlex.join(hidden_networks.IP_LINK_ARGV)).encode())
+    links = shadowed_networks.parse_links(container.ssh(shlex.join(shadowed_networks.IP_LINK_ARGV)).encode())
     (name,) = (link.ifname for link in links if link.address == MAC)
     on_card = f"ip -o address show {name} | grep {ADDRESS}/24"
     reload = "systemctl reload systemd-networkd"

@@ -11,11 +11,11 @@ from plasmatui.certs.sshkeys import make_key
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import load
-from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.configured_nics import NETWORKS_NIX_FUNCTION as NETWORKS
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.pools import pool_obstacles
+from plasmatui.nix.disks.zfs_import_check import pool_obstacles
 from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 from plasmatui.nix.reachability import ACCESS_NIX_FUNCTION as ACCESS
 from plasmatui.nix.reachability import AccessSettings, login_obstacles, why_trial_unrepresentative
 from plasmatui.setup.files import Files

@@ -15,7 +15,7 @@ from tests.bench.rack import rack_process
 ENGINE = """
 import sys, time
 from plasmatui.engine.process.inventory_lock import InventoryLock
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.paths import engine_paths
 paths = engine_paths(sys.argv[1])
 make_directories(paths)

@@ -6,7 +6,7 @@ import pytest
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import PowerAction
-from plasmatui.remote.busy import read_blockers
+from plasmatui.remote.reboot_blockers import read_blockers
 from plasmatui.sim.host.units import UnitState
 from tests.sim.test_unattended import press, wait
 from tests.support.quicksite import quick_site

@@ -22,7 +22,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
-from plasmatui.nix.trials import ARM_DELAY
+from plasmatui.nix.trial_commands import ARM_DELAY
 from plasmatui.operations.recover import recover
 from plasmatui.operations.rollback import automatic_rollback
 from plasmatui.operations.update import trial_activation

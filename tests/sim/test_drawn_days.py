@@ -15,7 +15,7 @@ import time
 
 import pytest
 
-from plasmatui.engine.operations.plan_checks import situation_of
+from plasmatui.engine.operations.next_step_checks import situation_of
 from tests.support.days.day import new_day
 from tests.support.days.site import Shape
 from tests.support.operator import step_of

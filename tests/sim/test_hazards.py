@@ -8,7 +8,7 @@ import shlex
 
 import pytest
 
-from plasmatui.engine.operations.plan_checks import situation_of
+from plasmatui.engine.operations.next_step_checks import situation_of
 from plasmatui.model.hazards import HazardKind
 from plasmatui.model.next_step import ByHand, Wait
 from plasmatui.operations.runner.hazard_check import BUSY_TIMEOUT

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from plasmatui.operations.drain import rolling_steps, workloads
+from plasmatui.operations.drain import cordon_workloads, rolling_steps
 from plasmatui.operations.runner import hazard_check
 from plasmatui.sim.host.commands import table
 from plasmatui.storage import presence
@@ -110,7 +110,7 @@ def test_window_that_closes_during_a_hold_is_waited_for(monkeypatch):
 
 def start_slow_drain(scene, hook):
     """Start a reboot whose drain hook calls `hook`. Return when it is moving VMs, which takes a minute."""
-    empty = workloads._WorkloadStepRunner.cordon_until_empty
+    empty = cordon_workloads._WorkloadStepRunner.cordon_until_empty
 
     async def empty_slowly(loop, workload, step, begin):
         await asyncio.sleep(60 if step.service else 0)
@@ -119,8 +119,8 @@ def start_slow_drain(scene, hook):
     async def run_hook(_, step, __):
         hook(step)
 
-    scene.site.patch.setattr(workloads._WorkloadStepRunner, "cordon_until_empty", empty_slowly)
-    scene.site.patch.setattr(workloads._WorkloadStepRunner, "_run_hook", run_hook)
+    scene.site.patch.setattr(cordon_workloads._WorkloadStepRunner, "cordon_until_empty", empty_slowly)
+    scene.site.patch.setattr(cordon_workloads._WorkloadStepRunner, "_run_hook", run_hook)
     with scene.site.quick.inventory.open("a") as inventory:
         inventory.write("hooks: {drain: ['true'], undrain: ['true']}\n")
     number = scene.start("reboot NODE")

@@ -12,7 +12,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import DrainOrder, RecoverOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
 from plasmatui.nix.system_history import MARKS_DIR
-from plasmatui.operations.update.generation_marks import load_known_generations
+from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.sim.host.system import InstalledSystem, make_toplevel
 from plasmatui.sim.servers import boot_files
 from tests.support.operator import Operator, told

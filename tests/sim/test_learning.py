@@ -25,7 +25,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
 from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.operations import booting_nics
+from plasmatui.operations import mac_learning_state
 from plasmatui.operations.power import address_learning
 from plasmatui.operations.power.address_learning import NicOwnership, ownership_of
 from plasmatui.paths import boot_states
@@ -224,7 +224,7 @@ def test_the_cards_of_many_nodes_share_an_edit(monkeypatch: pytest.MonkeyPatch) 
     nodes, edits, apply = [f"node0{number}" for number in range(1, 5)], [], Edit.apply
     with started(dict.fromkeys(nodes, BLANK), nodes=4) as lab:
         monkeypatch.setattr(Edit, "apply", lambda edit: (edits.append(edit.nodes), apply(edit)))
-        monkeypatch.setattr(booting_nics, "EDIT_DELAY_PER_NODE", 1.0)
+        monkeypatch.setattr(mac_learning_state, "EDIT_DELAY_PER_NODE", 1.0)
         lab.done(lab.operator.start(BootOrder(), *nodes))
         assert [lab.entry(node) for node in nodes] == [lab.truth(node) for node in nodes]
         assert len(edits) <= 2, edits
@@ -282,7 +282,7 @@ def test_a_machine_that_waits_for_an_answer_is_in_no_loop() -> None:
         patch.setattr(
             address_learning,
             "evidence_for",
-            lambda each, _: dict.fromkeys(each, booting_nics.OwnerEvidence(frozenset(), "")),
+            lambda each, _: dict.fromkeys(each, mac_learning_state.OwnerEvidence(frozenset(), "")),
         )
         lab.question(lab.operator.start(BootOrder(), "node01"))
         lab.site.do(asyncio.sleep(100))

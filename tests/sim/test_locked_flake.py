@@ -20,10 +20,10 @@ from plasmatui.model import wire
 from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder, UpdateOrder
 from plasmatui.model.system import LockedFlake
 from plasmatui.model.words import OperationState
-from plasmatui.nix import programs
+from plasmatui.nix import local_programs
 from plasmatui.nix.flake import parse_locked_flake
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.install import confirmed_source, install, nix_calls
+from plasmatui.operations.install import install, locked_flake_additions, nix_calls
 from plasmatui.operations.runner import flake_locking
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.sim import toyflake
@@ -123,11 +123,11 @@ def test_failed_renewal_names_its_remedy(rack, monkeypatch):
         if "--refresh" not in argv:
             return await run_local(argv, env, listen, **options)
         listen(b"error: unable to download 'https://api.github.com/x': HTTP error 403\nAPI rate limit exceeded\n")
-        return programs.ProgramResult(1, b"")
+        return local_programs.ProgramResult(1, b"")
 
-    run_local = programs.run_local
+    run_local = local_programs.run_local
     with monkeypatch.context() as patch:
-        patch.setattr(programs, "run_local", rate_limited)
+        patch.setattr(local_programs, "run_local", rate_limited)
         (refused,) = Operator(rack).plan(UpdateOrder(renew_lock=True), "node02").nodes
     assert "access-tokens = github.com=TOKEN" in refused.skipped
 
@@ -180,10 +180,10 @@ def test_unattended_update_builds_with_an_edit_until_the_inventory_needs_that_fi
 def test_installation_keeps_an_edit_and_stops_if_it_learns_something_for_that_file(rack, generated):
     edit(generated, "node04")
     confirmed = Path(Operator(rack).plan(ProvisionOrder(), "node04").order.flake.path)
-    assert confirmed_source._changed_node_files("node04", load(rack.inventory), generated, confirmed) == {}
+    assert locked_flake_additions._changed_node_files("node04", load(rack.inventory), generated, confirmed) == {}
     change_serial_ports(rack)
     with pytest.raises(NodeFailedError, match="somebody has edited"):
-        confirmed_source._changed_node_files("node04", load(rack.inventory), generated, confirmed)
+        locked_flake_additions._changed_node_files("node04", load(rack.inventory), generated, confirmed)
 
 
 def test_plan_and_result_name_the_copy_of_a_file_without_a_digest(rack, generated):
@@ -326,7 +326,7 @@ def evaluations(patch):
 
 
 def test_input_that_the_lock_does_not_name_is_evaluated_for_each_plan(rack, patch, evaluations):
-    operator, run_local = Operator(rack), programs.run_local
+    operator, run_local = Operator(rack), local_programs.run_local
     for _ in range(2):
         operator.plan(UpdateOrder(), "node02")
     assert len(evaluations) == 1
@@ -336,10 +336,12 @@ def test_input_that_the_lock_does_not_name_is_evaluated_for_each_plan(rack, patc
         ran = await run_local(argv, *more)
         locks = {"locks": {"root": "root", "nodes": nodes}}
         return (
-            programs.ProgramResult(0, json.dumps(json.loads(ran.out) | locks).encode()) if "metadata" in argv else ran
+            local_programs.ProgramResult(0, json.dumps(json.loads(ran.out) | locks).encode())
+            if "metadata" in argv
+            else ran
         )
 
-    patch.setattr(programs, "run_local", with_dirty_input)
+    patch.setattr(local_programs, "run_local", with_dirty_input)
     plan = operator.plan(UpdateOrder(next_boot=True), "node02")
     assert "flake.lock does not name the input mods" in " ".join(plan.notes)
     assert (carry_out(rack, plan).state, len(evaluations)) == (DONE, 2)

@@ -17,7 +17,7 @@ from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.drain import rolling_steps
 from plasmatui.operations.reboot import reboot_need, rolling_reboot
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.remote.node_command import NodeCommand
+from plasmatui.remote.detached_command import NodeCommand
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Done

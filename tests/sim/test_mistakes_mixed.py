@@ -21,7 +21,7 @@ from plasmatui.model.operation import BootOrder, PowerOrder, ProvisionOrder, Reb
 from plasmatui.model.step import Effect
 from plasmatui.model.words import PowerAction
 from plasmatui.operations.runner.node_claims import has_touched_node
-from plasmatui.remote.connecting import ConnectionOpener
+from plasmatui.remote.connection_opener import ConnectionOpener
 from plasmatui.sim.machine.machine import Machine
 from tests.support.mistakes import confirm, deploy_elsewhere, move_bmcs, swap
 from tests.support.operator import Operator

@@ -20,7 +20,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.nix.extra_files import ensure_initrd_host_key
-from plasmatui.operations.disk_unlock import passphrase
+from plasmatui.operations.disk_unlock import encrypted_boot_wait
 from plasmatui.operations.power import boot_wait
 from plasmatui.operations.update import trial_reboot
 from plasmatui.sim import toyflake
@@ -148,7 +148,7 @@ def short_waits(monkeypatch):
     """Half an hour of polls would cost seconds of processor time."""
     monkeypatch.setattr(trial_reboot, "REBOOT_TIMEOUT", 120.0)
     monkeypatch.setattr(boot_wait, "BOOT_WAIT_TIMEOUT", 60.0)
-    monkeypatch.setattr(passphrase, "UNLOCK_GRACE", 40.0)
+    monkeypatch.setattr(encrypted_boot_wait, "UNLOCK_GRACE", 40.0)
 
 
 def test_prompt_holds_an_update_past_its_time_limit_and_a_restart_until_the_passphrase_is_typed(node, short_waits):

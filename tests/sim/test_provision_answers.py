@@ -29,7 +29,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.retries import failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request, start_request
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction
-from plasmatui.operations.install import installer_progress, unattended
+from plasmatui.operations.install import answer_file_install, installer_progress
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offers, Phase
 from plasmatui.pxe.service.files import Images
@@ -153,7 +153,7 @@ def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
         (installer_progress, "DIALOG_IDLE_TIMEOUT", 8),
         (installer_progress, "DEAD_INSTALLER_TIMEOUT", 16),
         (installer_progress, "CONSOLE_READ_INTERVAL", 1),
-        (unattended, "REPORT_TIMEOUT", 5),
+        (answer_file_install, "REPORT_TIMEOUT", 5),
     ):
         monkeypatch.setattr(module, name, seconds)
 
@@ -201,7 +201,7 @@ def test_a_machine_that_always_boots_from_the_network_is_installed_once_and_beco
 
 
 def test_busy_node_is_offered_no_installer_until_it_is_free(monkeypatch):
-    install = unattended.install
+    install = answer_file_install.install
 
     async def become_busy_after_the_drain(*arguments):
         await lab.site.rack.rack.set_fault(NODE, "inhibitor")
@@ -209,7 +209,7 @@ def test_busy_node_is_offered_no_installer_until_it_is_free(monkeypatch):
 
     with started(cluster=True) as lab:
         assert_installed(lab, lab.operator.run(ProvisionOrder(), NODE))
-        monkeypatch.setattr(unattended, "install", become_busy_after_the_drain)
+        monkeypatch.setattr(answer_file_install, "install", become_busy_after_the_drain)
         number = lab.operator.start(ReprovisionOrder(), NODE)
         lab.operator.wait(number, "the wait for the node", lambda record: "is busy" in record.nodes[0].message)
         assert lab.offers.get(NODE) is None

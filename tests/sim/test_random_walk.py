@@ -13,7 +13,7 @@ import pytest
 from plasmatui.model import retries
 from plasmatui.model.operation import ServiceHistory
 from plasmatui.operations.drain import drain
-from plasmatui.operations.runner import operation_run, plan_contract
+from plasmatui.operations.runner import operation_run, plan_assumptions
 from tests.support.walk.typist import all_commands
 from tests.support.walk.walker import walker
 
@@ -52,7 +52,7 @@ def test_the_walk_finds_a_drain_that_is_left_out(monkeypatch):
 
 def test_the_walk_finds_a_retry_that_keeps_its_drain_for_too_long(monkeypatch):
     kept_steps = retries.kept_steps
-    for module in (retries, plan_contract, operation_run):
+    for module in (retries, plan_assumptions, operation_run):
         monkeypatch.setattr(module, "kept_steps", lambda steps, row, _: kept_steps(steps, row, ServiceHistory()))
     with walker(1, on=5, voters=3) as walk:
         walk.type("decommission", "node05", "--erase", "--confirm", "node05", "--detach")

@@ -15,7 +15,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.operation import UpdateOrder
 from plasmatui.paths import engine_paths
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.installed_host_keys import HostKeyFile
 from tests.support import manual
 from tests.support.operator import Operator
 from tests.support.quicksite import QuickSite

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from plasmatui.remote import installed_keys
+from plasmatui.remote import installed_host_keys
 from tests.sim.test_site_life import LOGIN, install
 from tests.support.new_site import NewSite
 
@@ -128,12 +128,12 @@ def test_a_new_machine_inherits_nothing(site, retire):
 
 
 def test_result_and_check_say_that_a_full_folder_lacks_the_new_host_key(site, monkeypatch):
-    def write(path, *arguments, real=installed_keys.write_atomic):
+    def write(path, *arguments, real=installed_host_keys.write_atomic):
         if path.parent == site.inventory.parent:
             raise OSError(errno.ENOSPC, "No space left on device")
         real(path, *arguments)
 
-    monkeypatch.setattr(installed_keys, "write_atomic", write)
+    monkeypatch.setattr(installed_host_keys, "write_atomic", write)
     (site.inventory.parent / "secrets/a" / KEY).unlink()
     for line in ("reprovision a --confirm a", "check"):
         done = site.type(line)

@@ -12,7 +12,7 @@ import pytest
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import PowerOrder, ReprovisionOrder
 from plasmatui.model.words import Power, PowerAction
-from plasmatui.operations.install.disks import read_disks
+from plasmatui.operations.install.disk_checks import read_disks
 from plasmatui.operations.runner import facts
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.paths import engine_paths

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from plasmatui.bmc.redfish.sessions import SharedSessions
+from plasmatui.bmc.redfish.shared_sessions import SharedSessions
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import ReprovisionOrder
 from plasmatui.sim.host.commands import table

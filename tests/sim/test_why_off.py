@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.ipmi.requests import IpmiControllerBase
+from plasmatui.bmc.ipmi.controller_base import IpmiControllerBase
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import PowerAction
 from plasmatui.sim.bmc import sdr

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from plasmatui.bmc.fleet_member import Clock
-from plasmatui.engine.devices import Devices
+from plasmatui.engine.hardware_backend import Devices
 from plasmatui.inventory import loader
 from plasmatui.model.words import BmcStatus, ConsoleStatus
 

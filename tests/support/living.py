@@ -12,7 +12,7 @@ from itertools import chain, repeat
 from plasmatui.checks.filesystems import EXT4_ERRORS_ARGV
 from plasmatui.model.command import Completed
 from plasmatui.remote.facts import FACTS_ARGV
-from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
+from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
 from plasmatui.remote.units import units_argv
 from plasmatui.storage import mount_origin
 from tests.support.watched import FACTS, MOUNTS, Machine

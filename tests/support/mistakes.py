@@ -14,7 +14,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.operation import OperationRecord, Plan
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import PowerAction
-from plasmatui.remote.connecting import ConnectionOpener
+from plasmatui.remote.connection_opener import ConnectionOpener
 from plasmatui.sim.host.system import Generation, make_toplevel
 from tests.support.operator import Operator
 from tests.support.rackengine import Bmc

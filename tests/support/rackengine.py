@@ -27,9 +27,9 @@ from plasmatui.base.files import write_atomic
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
 from plasmatui.bmc.ipmi import sockets
 from plasmatui.bmc.ipmi.power_report import build_power_report, parse_chassis_flags, parse_restore_policy
-from plasmatui.engine.devices import Devices
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.hardware_backend import Devices
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
@@ -42,8 +42,8 @@ from plasmatui.model.node import BmcState, ConsoleState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
-from plasmatui.nix import evaluation, evaluation_queue, job, programs
-from plasmatui.operations.install import flake, nix_calls, system_copy
+from plasmatui.nix import evaluation, evaluation_queue, job, local_programs
+from plasmatui.operations.install import nix_calls, system_build, system_copy_progress
 from plasmatui.operations.update import package_diff
 from plasmatui.paths import engine_paths
 from plasmatui.sim.bmc.boot_flags import BootFlags
@@ -338,7 +338,7 @@ def printing() -> Iterator[None]:
 
 def _import_users_of_run_local() -> None:
     """A module that is first imported during a test would keep the stand-in of that test's rack for ever."""
-    top = Path(programs.__file__).parents[2]
+    top = Path(local_programs.__file__).parents[2]
     for path in top.glob("plasmatui/**/*.py"):
         if b"run_local" in path.read_bytes():
             importlib.import_module(".".join(path.relative_to(top).with_suffix("").parts))
@@ -361,7 +361,7 @@ class Programs:
         patch.setattr(sim_nix, "ssh_options", lambda: shlex.split(_ENVIRONMENT.get().get("NIX_SSHOPTS", "")))
         front = sshclient.front_arguments
         patch.setattr(sshclient, "front_arguments", lambda: front(_ENVIRONMENT.get({}).get("PATH")))
-        for module in (evaluation, flake, nix_calls, package_diff, programs, system_copy):
+        for module in (evaluation, system_build, nix_calls, package_diff, local_programs, system_copy_progress):
             patch.setattr(module, "run_local", self._run_local)
         patch.setattr(job, "start_job", self._start)
         patch.setattr(job, "is_alive", lambda process: process.pid in self._running)
@@ -377,11 +377,11 @@ class Programs:
 
     async def _run_local(
         self, argv: Sequence[str], env: Mapping[str, str], on_stderr: Take, *, cwd: Path | None = None
-    ) -> programs.ProgramResult:
+    ) -> local_programs.ProgramResult:
         out = bytearray()
         task = self._begin(argv, env, out.extend, on_stderr)
         try:
-            return programs.ProgramResult(await asyncio.shield(task), bytes(out))
+            return local_programs.ProgramResult(await asyncio.shield(task), bytes(out))
         finally:
             task.cancel()
 

@@ -24,7 +24,7 @@ from plasmatui.model.node import BmcState
 from plasmatui.model.words import BmcStatus, Lifecycle, Power
 from plasmatui.nix import raid_status
 from plasmatui.remote import isolated_queries
-from plasmatui.remote.connecting import CONNECT_LIMIT
+from plasmatui.remote.connection_opener import CONNECT_LIMIT
 from plasmatui.remote.facts import FACTS_ARGV
 from plasmatui.remote.units import units_argv
 from plasmatui.storage import presence, zfs

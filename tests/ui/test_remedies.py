@@ -25,7 +25,7 @@ from plasmatui.model.step import Effect, Step
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.operations.runner.hazard_check import with_hazard_notes
-from plasmatui.report.operation_steps import command_step
+from plasmatui.report.operation_next_steps import command_step
 from plasmatui.ui.dialogs.waiting import WaitingDialog
 from plasmatui.ui.nodes.remedies import RESCUE, label_of, offered, step_for
 from plasmatui.ui.screens.docs import DocsScreen

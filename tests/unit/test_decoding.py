@@ -23,7 +23,7 @@ DECODED_IN_THREADS = """
     backups.manifest.Head backups.manifest.NodeManifest backups.manifest.Part engine.alerts.failed_start._StoredHook
     flake.records.Record journal.sqlite.Event knowledge.LogFormat knowledge.suspicion.Kind model.catalogue.Section
     nix.failure_rules.Rule nix.job.JobInfo nix.job.JobResult nix.lockfile._LockFile nix.lockfile._Metadata
-    operations.update.generation_marks.KnownGenerations paths.lock.Holder paths.symlinks.Linked
+    operations.update.known_generations.KnownGenerations paths.lock.Holder paths.symlinks.Linked
     pxe.builtin.lost_cards._Card pxe.builtin.observed.Sighting pxe.builtin.status.Status pxe.images.store.BuildRecord
     pxe.images.store.Manifest pxe.installers.arrivals.Arrival pxe.installers.offers.Offer pxe.service.once._File
     trace.files.Exchange watch.console.rulebook._Written

@@ -8,8 +8,8 @@ from typing import Final, Protocol
 import msgspec
 
 from plasmatui.bmc.controller import BmcError, BmcTarget
-from plasmatui.bmc.ipmi.rmcp import INVALID_COMMAND_CODES, INVALID_FIELD, NETFN_APP, NETFN_CHASSIS, Reply
 from plasmatui.bmc.ipmi.session import GET_DEVICE_ID
+from plasmatui.bmc.ipmi.status_codes import INVALID_COMMAND_CODES, INVALID_FIELD, NETFN_APP, NETFN_CHASSIS, Reply
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.quirks import NO_BOOT_MODE, TEMPORARY_CODES, UEFI_DISK, Quirk
 from plasmatui.trace import surprises

@@ -12,19 +12,19 @@ from collections.abc import AsyncIterator, Callable
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console
+from plasmatui.bmc.ipmi.controller_base import IPMI_PORT, IpmiControllerBase
 from plasmatui.bmc.ipmi.handshake import LoginHandshake
 from plasmatui.bmc.ipmi.keepalive import KeepAlive
-from plasmatui.bmc.ipmi.requests import IPMI_PORT, IpmiControllerBase
-from plasmatui.bmc.ipmi.rmcp import (
+from plasmatui.bmc.ipmi.session import GET_DEVICE_ID, Session, open_session
+from plasmatui.bmc.ipmi.sockets import Sockaddr
+from plasmatui.bmc.ipmi.sol import SolConsole
+from plasmatui.bmc.ipmi.stale_session import StaleSession
+from plasmatui.bmc.ipmi.status_codes import (
     NETFN_APP,
     LogonError,
     Reply,
     SessionLostError,
 )
-from plasmatui.bmc.ipmi.session import GET_DEVICE_ID, Session, open_session
-from plasmatui.bmc.ipmi.sockets import Sockaddr
-from plasmatui.bmc.ipmi.sol import SolConsole
-from plasmatui.bmc.ipmi.stale_session import StaleSession
 from plasmatui.model.quirks import OPEN_SESSION_LEVEL
 from plasmatui.trace import traced
 from plasmatui.trace.recording import Record

@@ -24,8 +24,13 @@ from pyghmi.ipmi import fru as pyghmi_fru
 
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import pyghmi_fixes
-from plasmatui.bmc.ipmi.rmcp import INSUFFICIENT_PRIVILEGE, INVALID_COMMAND_CODES, Reply, describe_completion_code
-from plasmatui.bmc.readings import empty_bay_reading, number_duplicate_names, unreadable_sensor
+from plasmatui.bmc.ipmi.status_codes import (
+    INSUFFICIENT_PRIVILEGE,
+    INVALID_COMMAND_CODES,
+    Reply,
+    describe_completion_code,
+)
+from plasmatui.bmc.sensor_lists import empty_bay_reading, number_duplicate_names, unreadable_sensor
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.text import clean_line

@@ -15,7 +15,7 @@ from typing import Final
 
 from plasmatui.bmc.ipmi import packets
 from plasmatui.bmc.ipmi.packets import CIPHER_SUITES, CipherSuite, SessionCipher
-from plasmatui.bmc.ipmi.rmcp import (
+from plasmatui.bmc.ipmi.status_codes import (
     ADMINISTRATOR,
     CIPHER_REFUSED_CODES,
     INVALID_FIELD,

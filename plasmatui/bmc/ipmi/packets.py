@@ -13,7 +13,7 @@ from typing import Final
 
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
-from plasmatui.bmc.ipmi.rmcp import NETFN_APP
+from plasmatui.bmc.ipmi.status_codes import NETFN_APP
 
 RMCP_HEADER: Final = b"\x06\x00\xff\x07"  # RMCP version 1.0, no acknowledge, class IPMI
 MIN_PACKET_BYTES: Final = 16

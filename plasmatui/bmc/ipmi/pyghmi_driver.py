@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from plasmatui.base.launch import own_command
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console
-from plasmatui.bmc.ipmi.requests import IPMI_PORT, IpmiControllerBase
-from plasmatui.bmc.ipmi.rmcp import ADMINISTRATOR, Reply
+from plasmatui.bmc.ipmi.controller_base import IPMI_PORT, IpmiControllerBase
 from plasmatui.bmc.ipmi.sol import MAX_QUEUED_BYTES
+from plasmatui.bmc.ipmi.status_codes import ADMINISTRATOR, Reply
 from plasmatui.text import clean_line
 from plasmatui.trace import traced
 

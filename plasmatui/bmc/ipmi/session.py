@@ -15,7 +15,8 @@ from typing import Final
 from plasmatui.bmc.ipmi import packets
 from plasmatui.bmc.ipmi.handshake import LoginHandshake
 from plasmatui.bmc.ipmi.packets import ResponseMessage
-from plasmatui.bmc.ipmi.rmcp import (
+from plasmatui.bmc.ipmi.sockets import Sockaddr, current_socket_pool
+from plasmatui.bmc.ipmi.status_codes import (
     INVALID_COMMAND_CODES,
     NETFN_APP,
     NETFN_CHASSIS,
@@ -25,7 +26,6 @@ from plasmatui.bmc.ipmi.rmcp import (
     Reply,
     SessionLostError,
 )
-from plasmatui.bmc.ipmi.sockets import Sockaddr, current_socket_pool
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 
 log = logging.getLogger(__name__)

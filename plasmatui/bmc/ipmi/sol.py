@@ -15,8 +15,8 @@ from functools import partial
 from typing import Final, Protocol
 
 from plasmatui.bmc.controller import BmcError, BmcTarget
-from plasmatui.bmc.ipmi.rmcp import INVALID_COMMAND_CODES, NETFN_APP, Reply, describe_completion_code
 from plasmatui.bmc.ipmi.session import Session
+from plasmatui.bmc.ipmi.status_codes import INVALID_COMMAND_CODES, NETFN_APP, Reply, describe_completion_code
 
 log = logging.getLogger(__name__)
 

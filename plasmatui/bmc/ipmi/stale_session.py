@@ -11,8 +11,8 @@ import struct
 import time
 from typing import Final
 
-from plasmatui.bmc.ipmi.rmcp import NETFN_APP, SessionLostError
 from plasmatui.bmc.ipmi.session import CLOSE_SESSION, GET_SESSION_INFO, Session
+from plasmatui.bmc.ipmi.status_codes import NETFN_APP, SessionLostError
 
 MIN_SESSION_LIFETIME: Final = 57.0
 """Seconds after its last packet during which a session cannot have timed out, so that its id cannot have been

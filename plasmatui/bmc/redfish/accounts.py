@@ -7,8 +7,8 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError, PasswordChangeError
 from plasmatui.bmc.redfish import parse, resources
+from plasmatui.bmc.redfish.conditional_patch import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
-from plasmatui.bmc.redfish.patching import patch
 from plasmatui.model.quirks import DELL_FIRST_LOGIN
 
 _ACCOUNT_PATH_RE: Final = re.compile(r"/redfish/v1/AccountService/Accounts/[\w-]+")

@@ -8,9 +8,9 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish import parse, resources
+from plasmatui.bmc.redfish.conditional_patch import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RedfishResponse, RefusedError
 from plasmatui.bmc.redfish.parse import Json
-from plasmatui.bmc.redfish.patching import patch
 from plasmatui.bmc.redfish.tasks import QUEUED_TASK_TIMEOUT
 from plasmatui.model.bios import SECURE_BOOT, Bios
 from plasmatui.model.quirks import DELL_JOB_EXISTS

@@ -13,15 +13,15 @@ from functools import partial
 from typing import Final, TypeVar
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, ChassisFlagsCallback, Console, Controller
-from plasmatui.bmc.power_cycle import switch_off_and_on
+from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
 from plasmatui.bmc.redfish import bios as bioses
 from plasmatui.bmc.redfish import boot as boots
-from plasmatui.bmc.redfish import dell, logs, media, parse, power_report, resources
-from plasmatui.bmc.redfish import readings as read
+from plasmatui.bmc.redfish import dell_virtual_cd, logs, media, parse, power_report, resources
+from plasmatui.bmc.redfish import system_queries as read
 from plasmatui.bmc.redfish.accounts import change_password
+from plasmatui.bmc.redfish.conditional_patch import patch
 from plasmatui.bmc.redfish.http import SYSTEMS_PATH, OpenTunnel, RedfishHttp, RedfishResponse, RefusedError
-from plasmatui.bmc.redfish.patching import patch
-from plasmatui.bmc.redfish.sessions import SharedSessions
+from plasmatui.bmc.redfish.shared_sessions import SharedSessions
 from plasmatui.bmc.redfish.tasks import wait_for_task
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.bmc.retries import attempt_timeout, relogin_delay
@@ -158,7 +158,11 @@ class RedfishController:
             system = await self._read_system()
             pending = await self._read_pending_settings(system)
             found = self._boot_override_of(system, pending).device
-            if found is None or found.device is not Device.NONE or await dell.find_idrac(self._http, system) is None:
+            if (
+                found is None
+                or found.device is not Device.NONE
+                or await dell_virtual_cd.find_idrac(self._http, system) is None
+            ):
                 return found
             # The override does not show what Dell's own call has set.
             return None if await media.has_image(self._http, system) else found
@@ -209,7 +213,7 @@ class RedfishController:
                         await self._set_override(boot, has, path, match)
                 return
             elif boot.image and boot.device is Device.CD:
-                idrac = None if boot.persistent else await dell.find_idrac(self._http, system)
+                idrac = None if boot.persistent else await dell_virtual_cd.find_idrac(self._http, system)
                 await media.insert(
                     self._http,
                     system,
@@ -221,7 +225,7 @@ class RedfishController:
                 if idrac is not None:
                     if current is not Device.NONE or (has.can_set_mode and boot.uefi not in (None, has.uefi)):
                         await self._set_override(BootDevice(Device.NONE, uefi=boot.uefi), has, path, match)
-                    await dell.boot_virtual_cd_once(self._http, idrac)
+                    await dell_virtual_cd.boot_virtual_cd_once(self._http, idrac)
                     return
             await self._set_override(boot, has, path, match)
 
@@ -448,7 +452,7 @@ class RedfishController:
             has = self._boot_override_of(system, None) if system else boots.BootOverride()
             call = f"PATCH {path} {json.dumps(boots.candidate_patches(action, has)[0])} {to}"
             if action.image and action.device is Device.CD:
-                if system is not None and dell.is_dell(system) and not action.persistent:
+                if system is not None and dell_virtual_cd.is_dell(system) and not action.persistent:
                     call += ", or Dell's ImportSystemConfiguration where the iDRAC needs it"
                 return f"POST VirtualMedia.InsertMedia {json.dumps({'Image': action.image})}, {call}"
             return f"POST VirtualMedia.EjectMedia, {call}" if action.image == "" else call

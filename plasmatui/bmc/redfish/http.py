@@ -27,7 +27,7 @@ from plasmatui.base.tls import causes
 from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeError
 from plasmatui.bmc.credentials import read_password
 from plasmatui.bmc.redfish import parse
-from plasmatui.bmc.redfish.sessions import Session, SharedSessions
+from plasmatui.bmc.redfish.shared_sessions import Session, SharedSessions
 from plasmatui.bmc.redfish.tls import TlsContexts, presented_fingerprint, why_untrusted
 from plasmatui.bmc.retries import HTTP_TIMEOUT
 from plasmatui.model.command import CommandError

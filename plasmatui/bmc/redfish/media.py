@@ -14,9 +14,9 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError, NoDriveError
 from plasmatui.bmc.redfish import parse, resources
+from plasmatui.bmc.redfish.conditional_patch import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
-from plasmatui.bmc.redfish.patching import patch
 from plasmatui.bmc.redfish.tasks import wait_for_task
 
 _DISC_MEDIA_TYPES: Final = frozenset({"CD", "DVD"})

@@ -17,8 +17,8 @@ from urllib.parse import quote, urlsplit
 
 import msgspec
 
-from plasmatui.bmc.readings import empty_bay_reading
-from plasmatui.bmc.redfish import ipmi_events
+from plasmatui.bmc.redfish import ipmi_event_decoding
+from plasmatui.bmc.sensor_lists import empty_bay_reading
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
 from plasmatui.model.power_report import ChassisFlag, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
@@ -441,7 +441,7 @@ def sel_entry(item: Json, position: int) -> SelEntry:
     numeric id."""
     own = text_at(item, "Id")
     what, which = text_at(item, "SensorType"), text_at(item, "SensorNumber", max_chars=12)
-    event, severity = ipmi_events.describe_event_data(
+    event, severity = ipmi_event_decoding.describe_event_data(
         what, text_at(item, "Message"), deasserted=text_at(item, "EntryCode").startswith("Deassert")
     )
     return SelEntry(

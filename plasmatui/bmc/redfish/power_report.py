@@ -12,7 +12,7 @@ from plasmatui.bmc.power_events import (
     THRESHOLD_EVENT_TYPE,
     classify_power_event,
 )
-from plasmatui.bmc.redfish import ipmi_events, logs, parse, readings
+from plasmatui.bmc.redfish import ipmi_event_decoding, logs, parse, system_queries
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.parse import Json
 from plasmatui.bmc.redfish.resources import read_optional
@@ -49,7 +49,7 @@ _EVENT_BY_VENDOR_MESSAGE: Final = {
 
 async def read_power_report(http: RedfishHttp, system: parse.ComputerSystem) -> PowerReport:
     """Return the system's `PowerReport`. Raises `BmcError` if a log exists and cannot be read."""
-    chassis = await readings.read_first_chassis(http, system)
+    chassis = await system_queries.read_first_chassis(http, system)
     try:
         entries = await logs.read_newest_entries(http, system)
     except BmcError as error:
@@ -79,7 +79,7 @@ async def read_restore_policy(http: RedfishHttp, system: parse.ComputerSystem) -
     settings = parse.object_at(await read_optional(http, system.bios_path), "Attributes")
     if name := next(filter(_RESTORE_SETTING_RE.fullmatch, settings), ""):
         return parse.restore_policy(parse.text_at(settings, name))
-    power = await read_optional(http, parse.link_at(await readings.read_first_chassis(http, system), "Power"))
+    power = await read_optional(http, parse.link_at(await system_queries.read_first_chassis(http, system), "Power"))
     return parse.restore_policy(parse.text_at(power, "Oem", "Lenovo", "PowerRestorePolicy"))
 
 
@@ -88,7 +88,7 @@ def power_event_of(entry: Json) -> PowerEvent | None:
     message text."""
     message, code = parse.text_at(entry, "Message"), parse.text_at(entry, "EntryCode")
     is_deasserted = code.startswith("Deassert")
-    sensor_type = ipmi_events.sensor_type_code(parse.text_at(entry, "SensorType"))
+    sensor_type = ipmi_event_decoding.sensor_type_code(parse.text_at(entry, "SensorType"))
     data = _EVENT_DATA_RE.fullmatch(parse.text_at(entry, "MessageId")) or _EVENT_DATA_RE.fullmatch(message)
     if sensor_type is not None and data is not None:
         usual_type = THRESHOLD_EVENT_TYPE if sensor_type == TEMPERATURE_SENSOR_TYPE else SENSOR_SPECIFIC_EVENT_TYPE

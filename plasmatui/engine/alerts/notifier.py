@@ -18,7 +18,7 @@ from plasmatui.engine.alerts.scheduler import RELAPSE_WINDOW as REMEMBERED  # no
 from plasmatui.engine.alerts.scheduler import RESOLVE_DELAYS_BY_RELAPSES as STEADY  # noqa: F401 - released here
 from plasmatui.engine.alerts.scheduler import AlertScheduler
 from plasmatui.engine.health.machine_monitor import MachineMonitor
-from plasmatui.engine.operations.plan_checks import situation_of
+from plasmatui.engine.operations.next_step_checks import situation_of
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from plasmatui.engine.alerts.same_disk import find_duplicate_faults
+from plasmatui.engine.alerts.duplicate_disk_alerts import find_duplicate_faults
 from plasmatui.engine.health.expected_state import Expected
 from plasmatui.engine.health.machine_monitor import MachineMonitor
 from plasmatui.engine.state.store import Store

@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
-from plasmatui.engine.boots.event_logs import EventLogs
+from plasmatui.engine.boots.bmc_event_logs import EventLogs
 from plasmatui.engine.boots.findings import BootFindings
+from plasmatui.engine.boots.journal_write_buffer import MAX_PENDING_SIGNALS, PendingWrites
 from plasmatui.engine.boots.line_owners import LineOwners
-from plasmatui.engine.boots.pending_writes import MAX_PENDING_SIGNALS, PendingWrites
-from plasmatui.engine.boots.power_commands import PowerCommands
 from plasmatui.engine.boots.power_events import PowerEvents
+from plasmatui.engine.boots.power_on_tracking import PowerCommands
 from plasmatui.engine.boots.signal_ordering import SignalOrdering
 from plasmatui.engine.boots.stage_durations import StageDurations
 from plasmatui.engine.state.store import Store

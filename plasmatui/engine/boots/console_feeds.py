@@ -16,7 +16,7 @@ from plasmatui.watch.lines.store import LineStore
 from plasmatui.watch.sources.base import LogLine
 
 if TYPE_CHECKING:
-    from plasmatui.engine.boots.line_reader import LineReader, TimedChunk
+    from plasmatui.engine.boots.console_line_reader import LineReader, TimedChunk
 
 log = logging.getLogger(__name__)
 
@@ -128,7 +128,7 @@ class ConsoleFeeds:
         now = pieces[-1][0]
         reader = self._readers.get(node)
         if reader is None:
-            from plasmatui.engine.boots.line_reader import LineReader  # its patterns take a while to compile
+            from plasmatui.engine.boots.console_line_reader import LineReader  # its patterns take a while to compile
 
             reader = self._readers[node] = LineReader(node, CONSOLE_SOURCE_PREFIX + node)
         reader.rules = self._boots.console_rules()

@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.engine.boots.boot_tracker import BootTracker
-from plasmatui.engine.boots.own_requests import OwnRequests
+from plasmatui.engine.boots.own_request_filter import OwnRequests
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.journal.records import UNREADABLE
 from plasmatui.model.boot import Signal, SourceState

@@ -70,7 +70,7 @@ class LogFeeds:
         await self._disconnect()
 
     def _commands_for_host(self, host: str) -> Commands:
-        from plasmatui.remote.connections import Connections  # asyncssh is loaded where it is needed only
+        from plasmatui.remote.other_host_connections import Connections  # asyncssh is loaded where it is needed only
 
         if self._ssh_connections is None:
             assert self._inventory is not None, "sources are made from an inventory"
@@ -80,7 +80,7 @@ class LogFeeds:
 
     async def _disconnect(self) -> None:
         if self._ssh_connections is not None:
-            from plasmatui.remote.connections import Connections
+            from plasmatui.remote.other_host_connections import Connections
 
             assert isinstance(self._ssh_connections, Connections)
             await self._ssh_connections.close()

@@ -14,7 +14,7 @@ from plasmatui import units
 from plasmatui.engine.boots.boot_watch import BootWatchHub
 from plasmatui.engine.bundle.bundles import BundleConsole, BundleContent, BundleLog, BundleStepOutput
 from plasmatui.engine.bundle.diagnostics import BmcQuery, with_diagnostics
-from plasmatui.engine.bundle.user_output import (
+from plasmatui.engine.bundle.user_command_redaction import (
     register_private_arguments,
     user_command_steps,
     without_command_arguments,

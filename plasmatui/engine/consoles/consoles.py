@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from plasmatui.engine.consoles.recorder import ConsoleRecorder
-from plasmatui.engine.consoles.recording import SegmentFiles
+from plasmatui.engine.consoles.recording_segments import SegmentFiles
 from plasmatui.engine.interfaces import ClientId, ConsoleSink, OpenConsoles, ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire

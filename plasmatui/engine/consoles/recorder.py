@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from plasmatui.engine.consoles.recording import Chunk, OffsetRange, Recording, SegmentFiles
+from plasmatui.engine.consoles.recording_segments import Chunk, OffsetRange, Recording, SegmentFiles
 
 T = TypeVar("T")
 

@@ -17,7 +17,7 @@ from plasmatui.checks.change_probe import (
     ProbeSnapshot,
     probe_script,
 )
-from plasmatui.engine.health.check_crashes import log_and_ignore_crash
+from plasmatui.engine.health.check_crash_guard import log_and_ignore_crash
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 

@@ -13,7 +13,7 @@ from plasmatui.model import wire
 from plasmatui.model.command import CommandError
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.paths import EnginePaths
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
@@ -79,7 +79,7 @@ class NodeConnections:
 
     async def query(self, node: str, what: str) -> wire.NodeAnswer:
         """Read a node's NixOS generations over SSH. `what` must be "generations" (see `requests.SYSTEM_QUERIES`)."""
-        from plasmatui.operations.update.generations import read_generations
+        from plasmatui.operations.update.generation_queries import read_generations
 
         assert what == "generations"
         try:

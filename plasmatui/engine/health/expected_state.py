@@ -27,7 +27,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.order import traits_of
 from plasmatui.model.step import Effect, Phase, PhaseState
 from plasmatui.model.words import INSTALLED, Lifecycle, OperationState, Power, PowerAction, StepResult
-from plasmatui.operations.update.generation_marks import load_known_generations
+from plasmatui.operations.update.known_generations import load_known_generations
 
 LOGGED_IN_KEY_PREFIX: Final = "logged-in:"
 SWITCHED_OFF_KEY_PREFIX: Final = "off:"

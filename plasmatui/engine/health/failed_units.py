@@ -10,8 +10,13 @@ from typing import Final
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import UNIT_FAILED, UNIT_WARNING
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.remote.restart_rate import RestartRateTracker
-from plasmatui.remote.unit_endings import MIN_RESTARTS_FOR_LOOP, STABLE_RUN_SECONDS, RunOutcomes, restarts_between
+from plasmatui.remote.unit_crash_detection import (
+    MIN_RESTARTS_FOR_LOOP,
+    STABLE_RUN_SECONDS,
+    RunOutcomes,
+    restarts_between,
+)
+from plasmatui.remote.unit_restart_rate import RestartRateTracker
 from plasmatui.remote.units import UnitsSnapshot, is_ignored
 
 UNITS_SOURCE: Final = "units"

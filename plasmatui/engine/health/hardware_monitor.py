@@ -13,7 +13,7 @@ from plasmatui.engine.health.expected_state import Expected
 from plasmatui.engine.health.machine_monitor import MachineMonitor
 from plasmatui.engine.health.part_faults import SENSORS_SOURCE
 from plasmatui.engine.health.periodic_checks import PeriodicChecks
-from plasmatui.engine.health.sensors import SensorSample
+from plasmatui.engine.health.sensor_faults import SensorSample
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire

@@ -14,15 +14,15 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from plasmatui.engine.health.activity import ActivityReadings
 from plasmatui.engine.health.change_probes import ChangeProbes
-from plasmatui.engine.health.check_crashes import CrashGuard
+from plasmatui.engine.health.check_crash_guard import CrashGuard
 from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX, Expectations, disrupts_machine
 from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX as LOGGED_IN  # noqa: F401 - released here
 from plasmatui.engine.health.life_signs import LifeSignMonitor
 from plasmatui.engine.health.missed_updates import MissedUpdates
 from plasmatui.engine.health.part_faults import NodeParts, convert_legacy_findings, findings_by_id, with_reading
 from plasmatui.engine.health.repair_attempts import RepairAttempts
+from plasmatui.engine.health.resource_usage import ActivityReadings
 from plasmatui.engine.health.restart_monitor import RestartMonitor
 from plasmatui.engine.health.switch_ports import SwitchPorts
 from plasmatui.engine.state.store import Store
@@ -50,7 +50,7 @@ from plasmatui.model.words import INSTALLED, Health, OperationState, Power, Seve
 from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX
 from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX as PARTS  # noqa: F401 - released here
 from plasmatui.operations.recover.migration_risk import note_working_services
-from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX
+from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX
 from plasmatui.text import clean_line
 
 FINDINGS_KEY_PREFIX: Final = "findings:"

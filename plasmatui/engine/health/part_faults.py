@@ -12,7 +12,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import DISK_FULL, MIRROR_DEGRADED, PART_FAILED, PART_SILENCED
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.storage.expected import Holdings
+from plasmatui.storage.expected_storage import Holdings
 
 SENSORS_SOURCE = "sensors"
 """The `Reading.source` of the BMC's sensors. All other sources are read over SSH."""

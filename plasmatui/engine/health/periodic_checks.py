@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
-from plasmatui.engine.health.check_crashes import CrashGuard
+from plasmatui.engine.health.check_crash_guard import CrashGuard
 from plasmatui.engine.state.store import Store
 
 MAX_FIRST_CHECK_DELAY: Final = 60.0

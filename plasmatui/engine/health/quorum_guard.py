@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
 from plasmatui.engine.health.pending_disruptions import PendingDisruptions
-from plasmatui.engine.health.undeclared_clusters import UndeclaredMembers
-from plasmatui.engine.health.voter_links import why_no_leader_without
+from plasmatui.engine.health.possible_raft_members import UndeclaredMembers
+from plasmatui.engine.health.voter_reachability import why_no_leader_without
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
@@ -41,7 +41,7 @@ class QuorumGuard:
     action on it may still take effect (`pending_disruptions.py`). After that, the health of its services decides.
 
     Until a raft group was seen, there is either no cluster yet and nothing to guard, or a cluster that cannot be read
-    from here. The guard assumes the first only if every voter runs no installed system (`undeclared_clusters.py`), or
+    from here. The guard assumes the first only if every voter runs no installed system (`possible_raft_members.py`), or
     is in a running operation that passed the same check. Otherwise a voter is only disrupted when a user overrides the
     guard.
 

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.engine.health import outage_evidence
+from plasmatui.engine.health import power_off_evidence
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.power_report import PowerEvent, PowerReport
 from plasmatui.remote.crash_traces import CrashDump, CrashTraces
@@ -150,12 +150,16 @@ def bmc_events_between_boots(
         if record.stamp is None or record.stamp <= MAX_PRE_INIT_TIMESTAMP < (report.clock or 0):
             continue  # it may be of any day
         at = (
-            outage_evidence.record_time_on_our_clock(record, report, now) or record.stamp
+            power_off_evidence.record_time_on_our_clock(record, report, now) or record.stamp
         )  # a BMC may lose its clock along with its mains
         # A record that seems newer than the one after it was written before the BMC's clock was set back.
-        if not seen_at - outage_evidence.TIMESTAMP_TOLERANCE <= at <= following + outage_evidence.TIMESTAMP_TOLERANCE:
+        if (
+            not seen_at - power_off_evidence.TIMESTAMP_TOLERANCE
+            <= at
+            <= following + power_off_evidence.TIMESTAMP_TOLERANCE
+        ):
             break
         following = at
-        if at <= booted_at + outage_evidence.MAX_BMC_LOGGING_DELAY:
+        if at <= booted_at + power_off_evidence.MAX_BMC_LOGGING_DELAY:
             events.insert(0, record.event)
     return tuple(events)

@@ -23,9 +23,9 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import BmcStatus
-from plasmatui.operations.health_gate.judged_system import MAX_CONSOLE_BYTES, cut_off_firmware_output
+from plasmatui.operations.health_gate.same_boot_check import MAX_CONSOLE_BYTES, cut_off_firmware_output
 from plasmatui.remote.crash_traces import read_crash_traces
-from plasmatui.remote.shutdowns import ShutdownEvidence, read_shutdown_evidence, why_shutdown_is_not_recorded
+from plasmatui.remote.shutdown_evidence import ShutdownEvidence, read_shutdown_evidence, why_shutdown_is_not_recorded
 from plasmatui.text import last_lines
 
 if TYPE_CHECKING:

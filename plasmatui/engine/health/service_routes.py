@@ -23,9 +23,9 @@ from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.inventory.openings import is_store
 from plasmatui.model.command import CommandError
-from plasmatui.remote.forwards import PortForwards, connect_from_jump_host, connect_from_node
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.node_firewall import read_allow_list, read_source_address
+from plasmatui.remote.port_forwards import PortForwards, connect_from_jump_host, connect_from_node
 from plasmatui.remote.target import Role, SshTarget
 
 PROBE_TIMEOUT: Final = 1.5

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from plasmatui.checks import filesystems
-from plasmatui.engine.health.boot_partitions import boot_partitions_of_failed_disks, merge_into_mirror_fault
+from plasmatui.engine.health.lost_boot_partitions import boot_partitions_of_failed_disks, merge_into_mirror_fault
 from plasmatui.engine.health.missing_storage import StorageComparison
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.command import Completed
@@ -22,7 +22,7 @@ from plasmatui.nix import raid_status
 from plasmatui.nix.raid_status import NOT_INSTALLED_EXIT_CODE
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries, why_failed
 from plasmatui.storage import lvm, presence, zfs
-from plasmatui.storage.expected import Holdings, expected_storage, units_of_optional_storage
+from plasmatui.storage.expected_storage import Holdings, expected_storage, units_of_optional_storage
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -21,12 +21,12 @@ from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.parts import PartKind, Reading
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.recover.service_units import find_down_units
-from plasmatui.remote.busy import read_command_blockers
 from plasmatui.remote.isolated_queries import why_failed
-from plasmatui.remote.restart_rate import steady_seconds_by_unit
-from plasmatui.remote.unit_endings import RunOutcomes, read_run_outcomes, without_portless_gettys
+from plasmatui.remote.reboot_blockers import read_command_blockers
+from plasmatui.remote.unit_crash_detection import RunOutcomes, read_run_outcomes, without_portless_gettys
+from plasmatui.remote.unit_restart_rate import steady_seconds_by_unit
 from plasmatui.remote.units import UnitsSnapshot, is_ignored, units_argv, units_from_result
-from plasmatui.storage.expected import Holdings
+from plasmatui.storage.expected_storage import Holdings
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from plasmatui.checks.filesystems import MAX_FILE_SYSTEMS, MIN_FREE_FRACTION
-from plasmatui.checks.reachability import (
+from plasmatui.checks.node_to_node_ports import (
     PeerPort,
     needed_ports,
     parse_probe,
@@ -28,17 +28,17 @@ from plasmatui.checks.reachability import (
     unreachable_lines,
 )
 from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortage_lines
-from plasmatui.engine.health.check_crashes import log_and_ignore_crash
-from plasmatui.engine.health.clocks import DATE_ARGV, ClockOffset, NodeClocks, parse_offset
+from plasmatui.engine.health.check_crash_guard import log_and_ignore_crash
+from plasmatui.engine.health.clock_skew import DATE_ARGV, ClockOffset, NodeClocks, parse_offset
 from plasmatui.engine.health.disk_faults import SMART_SOURCE
 from plasmatui.engine.health.disk_monitor import DiskMonitor
 from plasmatui.engine.health.first_readings import FirstReadings
-from plasmatui.engine.health.journal_requests import read_node_journal
 from plasmatui.engine.health.machine_monitor import MachineMonitor
 from plasmatui.engine.health.part_faults import SENSORS_SOURCE
 from plasmatui.engine.health.periodic_checks import PeriodicChecks
 from plasmatui.engine.health.system_faults import INSPECTION_COMMANDS, SystemInspection, SystemInspector
 from plasmatui.engine.health.system_faults import MAX_UNREADABLE_SECONDS as UNREADABLE_FOR  # noqa: F401 - released here
+from plasmatui.engine.health.systemd_journal_requests import read_node_journal
 from plasmatui.engine.health.unreachable_nodes import REBOOT_GRACE_PERIOD as REBOOT  # noqa: F401 - released here
 from plasmatui.engine.health.unreachable_nodes import VISIBLE_BOOT_GRACE_PERIOD as SEEN_BOOT  # noqa: F401 - released here
 from plasmatui.engine.health.unreachable_nodes import UnreachableNodes, describe_other_unreachable

@@ -14,9 +14,9 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.bmc.controller import BmcError, Controller
-from plasmatui.engine.health import outage_evidence
+from plasmatui.engine.health import power_off_evidence
 from plasmatui.engine.health.machine_monitor import MachineMonitor
-from plasmatui.engine.health.outage_evidence import PowerHistory
+from plasmatui.engine.health.power_off_evidence import PowerHistory
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import WhyOffSeen
@@ -68,22 +68,22 @@ class WhyOffMonitor:
         """Note that the power was not monitored for the last `downtime` seconds."""
         since = max(0.0, time.time() - downtime)
         for node in self._store.nodes:
-            self._save_history(node, outage_evidence.after_power_unknown(self._load_history(node), since))
+            self._save_history(node, power_off_evidence.after_power_unknown(self._load_history(node), since))
 
     def on_power_changed(self, node: str) -> None:
         power, past, now = self._store.states[node].power, self._load_history(node), time.time()
         self._next_reading_at.pop(node, None)
         if power.value is Power.ON:
-            self._save_history(node, outage_evidence.after_seen_on(past, now))
+            self._save_history(node, power_off_evidence.after_seen_on(past, now))
         elif power.value is Power.UNKNOWN:
-            self._save_history(node, outage_evidence.after_power_unknown(past, now))
+            self._save_history(node, power_off_evidence.after_power_unknown(past, now))
         else:
-            self._save_history(node, outage_evidence.after_seen_off(past, now, is_by_us=bool(power.by)))
+            self._save_history(node, power_off_evidence.after_seen_off(past, now, is_by_us=bool(power.by)))
             self._next_reading_at[node] = 0.0
             self._wake.set()
 
     def record_running_flags(self, node: str, flags: Mapping[ChassisFlag, bool]) -> None:
-        self._save_history(node, outage_evidence.with_running_flags(self._load_history(node), flags, time.time()))
+        self._save_history(node, power_off_evidence.with_running_flags(self._load_history(node), flags, time.time()))
 
     def on_temperatures(self, node: str, is_too_hot: bool) -> None:
         self._save_history(node, replace(self._load_history(node), hot_at=time.time() if is_too_hot else None))
@@ -153,8 +153,8 @@ class WhyOffMonitor:
         if after is None or after.power != state.power:
             return
         if past.outage is None:  # the node has got the name of another one
-            past = outage_evidence.after_seen_off(past, time.time())
-        explained, why_off = outage_evidence.explain_why_off(past, report or PowerReport(), time.time())
+            past = power_off_evidence.after_seen_off(past, time.time())
+        explained, why_off = power_off_evidence.explain_why_off(past, report or PowerReport(), time.time())
         if report is not None:
             self._save_history(node, explained)
         now = time.monotonic()

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui.engine.health.check_crashes import CrashGuard
+from plasmatui.engine.health.check_crash_guard import CrashGuard
 from plasmatui.engine.state.store import Store
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import WorkloadFacts

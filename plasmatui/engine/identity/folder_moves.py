@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui import units
-from plasmatui.engine.identity.pending_moves import NodeDirectory, decide_moves
+from plasmatui.engine.identity.folder_move_decisions import NodeDirectory, decide_moves
 from plasmatui.flake.deployed import has_header, machine_in, text_of
 from plasmatui.flake.git import tell_git_of_moves
 from plasmatui.flake.records import RECORD
@@ -200,8 +200,8 @@ def _flake_directory(top: Path, owners: MachineLookup) -> NodeDirectory:
 
 
 def _secrets_directory(top: Path, owners: MachineLookup) -> NodeDirectory:
+    from plasmatui.nix.age_recipients import ssh_public_key_of
     from plasmatui.nix.extra_files import HOST_KEY_FILE
-    from plasmatui.nix.recipients import ssh_public_key_of
 
     def belongs_to(folder: str, machine: str) -> bool:
         if ssh_public_key_of(os.fsencode(text_of(top / folder / HOST_KEY_FILE))) in owners.host_keys(machine):

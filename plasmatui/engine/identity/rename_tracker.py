@@ -1,7 +1,7 @@
 """Keep a machine's stored state attached to it when its node is renamed: notes, lock, host key and other facts.
 
 That state follows a rename as soon as the inventory is read, since a lock must hold under the new name. Nothing in the
-site's folder changes here. Folder moves are only recorded, for `node_files.py`.
+site's folder changes here. Folder moves are only recorded, for `node_folder_mover.py`.
 """
 
 from __future__ import annotations
@@ -53,15 +53,15 @@ from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX
 from plasmatui.operations.recover.migration_risk import WORKED_SERVICES_KEY_PREFIX
 from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN_KEY_PREFIX, VIRTUAL_CD_KEY_PREFIX
 from plasmatui.operations.runner.node_in_use import TIMES_SERVED_KEY_PREFIX
-from plasmatui.operations.runner.pending_folder_moves import (
+from plasmatui.operations.runner.pending_renames_record import (
     PENDING_MOVES_KEY,
     combine_moves,
     decode_pending_moves,
     old_and_new_names,
 )
-from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX
-from plasmatui.operations.update.generation_marks import GENERATIONS_KEY_PREFIX
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX
+from plasmatui.operations.update.known_generations import GENERATIONS_KEY_PREFIX
+from plasmatui.remote.installed_host_keys import HostKeyFile
 
 MACHINE_KEY_PREFIX: Final = "machine:"
 MACHINE_DOUBT_KEY_PREFIX: Final = "machine-doubt:"

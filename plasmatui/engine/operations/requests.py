@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from plasmatui.engine.identity.node_files import NodeFiles
+from plasmatui.engine.identity.node_folder_mover import NodeFiles
 from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.operations.failed_operations import FailedOperations
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations

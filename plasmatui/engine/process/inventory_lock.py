@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from plasmatui.engine.process.process import LOCK_TOUCH_INTERVAL, EngineAlreadyRunningError, EngineLock
+from plasmatui.engine.process.process_setup import LOCK_TOUCH_INTERVAL, EngineAlreadyRunningError, EngineLock
 from plasmatui.paths import EnginePaths
 from plasmatui.paths.lock import runs_already, stray, this_process
 

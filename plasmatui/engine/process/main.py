@@ -12,12 +12,12 @@ import sys
 from collections.abc import Sequence
 
 from plasmatui.engine.alerts.failed_start import FailedStartHook
-from plasmatui.engine.devices import make_devices
 from plasmatui.engine.engine import Engine
+from plasmatui.engine.hardware_backend import make_devices
 from plasmatui.engine.process.crash_files import install_crash_handlers, log_task_stacks, write_crash_file
 from plasmatui.engine.process.inventory_lock import InventoryLock
-from plasmatui.engine.process.memory import tune_heap_and_gc
-from plasmatui.engine.process.process import (
+from plasmatui.engine.process.memory_tuning import tune_heap_and_gc
+from plasmatui.engine.process.process_setup import (
     EngineAlreadyRunningError,
     EngineStartError,
     make_directories,
@@ -45,7 +45,7 @@ LATE_IMPORT_DELAY = 60.0
 LATE_IMPORTS = (
     "plasmatui.cluster.dns",
     "plasmatui.engine.boots.log_feed",
-    "plasmatui.engine.boots.line_reader",
+    "plasmatui.engine.boots.console_line_reader",
     "plasmatui.watch.rules.order",
 )
 """Modules that are imported after `LATE_IMPORT_DELAY`, in addition to the modules of all operations."""

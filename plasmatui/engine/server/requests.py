@@ -15,7 +15,7 @@ from plasmatui.engine.health.checklist_requests import ChecklistRequests
 from plasmatui.engine.health.ignored_sensors import IgnoredSensorRequests
 from plasmatui.engine.health.service_monitor import ServiceMonitor
 from plasmatui.engine.health.system_monitor import SystemMonitor
-from plasmatui.engine.identity.node_files import NodeFiles
+from plasmatui.engine.identity.node_folder_mover import NodeFiles
 from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.operations.failed_operations import FailedOperations
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
@@ -23,13 +23,13 @@ from plasmatui.engine.operations.pending_plans import PendingPlans
 from plasmatui.engine.operations.requests import MUTATING_REQUESTS, OperationRequests
 from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.process.lost_journal import LostJournalNotice
-from plasmatui.engine.pxe import PxeRequests
+from plasmatui.engine.pxe_requests import PxeRequests
 from plasmatui.engine.remote_commands import RemoteCommands
 from plasmatui.engine.server.boot_watch_requests import BootWatchRequests
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.shells import ShellRequests
+from plasmatui.engine.ssh_shell_requests import ShellRequests
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
-from plasmatui.engine.state.past import PastRequests
+from plasmatui.engine.state.past_state_requests import PastRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.engine.trace.requests import TraceRequests

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 
-from plasmatui.engine.process.process import EngineAlreadyRunningError, EngineLock, EngineStartError
+from plasmatui.engine.process.process_setup import EngineAlreadyRunningError, EngineLock, EngineStartError
 from plasmatui.engine.server.server import Server
 from plasmatui.inventory.inventory import Access
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError, check_shared, symlinks

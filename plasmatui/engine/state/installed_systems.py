@@ -20,7 +20,7 @@ from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.runner.node_in_use import NEVER_INSTALLED_STATES
-from plasmatui.operations.update.generation_marks import note_booted_system
+from plasmatui.operations.update.known_generations import note_booted_system
 
 HOLDS_SYSTEM_KEY_PREFIX: Final = "system:"
 """Journal key prefix for whether a node has an installed system, followed by the node's name."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from plasmatui.engine.process.process import EngineStartError
+from plasmatui.engine.process.process_setup import EngineStartError
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secrets import SecretError
 

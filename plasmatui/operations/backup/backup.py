@@ -32,7 +32,7 @@ from plasmatui.base.files import write_atomic
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import BackupOrder
 from plasmatui.model.words import StepResult
-from plasmatui.operations.backup import consul, marker_key
+from plasmatui.operations.backup import consul_snapshots, marker_key
 from plasmatui.operations.backup.backup_plan import (
     STREAM_TIMEOUT,
     complete_plans,
@@ -42,7 +42,7 @@ from plasmatui.operations.backup.backup_plan import (
     services_to_back_up,
 )
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, ServiceData, tar_create_argv
-from plasmatui.operations.backup.streams import CancellableCopy, StallWatchdog
+from plasmatui.operations.backup.transfer_cancellation import CancellableCopy, StallWatchdog
 from plasmatui.operations.backup.transfer_rate import TransferMeter
 from plasmatui.operations.drain import service_pause
 from plasmatui.operations.etcd import snapshots
@@ -191,7 +191,9 @@ async def _back_up_snapshot(work: NodeWork, data: ServiceData, service: Service,
 
     async def group() -> RaftSeen:
         seen = (
-            snapshots.read_raft_state(work, service) if service.kind == "etcd" else consul.read_raft_state(work, name)
+            snapshots.read_raft_state(work, service)
+            if service.kind == "etcd"
+            else consul_snapshots.read_raft_state(work, name)
         )
         return await seen
 
@@ -334,7 +336,7 @@ class _SnapshotStream(_ArchiveStream):
         async for piece in (
             snapshots.stream_snapshot(work, service)
             if service.kind == "etcd"
-            else consul.stream_snapshot(work, service.name)
+            else consul_snapshots.stream_snapshot(work, service.name)
         ):
             await sink(piece)
 

@@ -19,7 +19,7 @@ from plasmatui.inventory.inventory import Service
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.backup import consul
+from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, default_backup_directory, read_node_data
 from plasmatui.operations.drain.service_pause import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
 from plasmatui.operations.etcd.snapshots import backup_steps, read_database_size
@@ -67,7 +67,7 @@ def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, .
         if service.kind == "etcd":
             found += backup_steps(service, place, STREAM_TIMEOUT)
         elif service.name in order.snapshots:
-            found += consul.backup_steps(service.name, place, STREAM_TIMEOUT)
+            found += consul_snapshots.backup_steps(service.name, place, STREAM_TIMEOUT)
         else:
             found += _service_steps(order, service, site, ssh, place)
     excluded = "" if order.secrets else f" --exclude={NIXOS_CONFIG_DIR.lstrip('/').partition('/')[2]}/secrets"
@@ -163,7 +163,7 @@ async def complete_plans(
     consuls = {
         each.name for plan in plans for each in services_to_back_up(order, plan.node, site) if each.kind == "consul"
     }
-    refusals = {each: await consul.why_no_snapshot(site, each) for each in sorted(consuls)}
+    refusals = {each: await consul_snapshots.why_no_snapshot(site, each) for each in sorted(consuls)}
     snapshots = tuple(each for each, why in refusals.items() if not why)
     order = msgspec.structs.replace(order, name=name, leaders=tuple(sorted(leads)), snapshots=snapshots)
     leads = {node: group for node, group in leads.items() if group not in snapshots}

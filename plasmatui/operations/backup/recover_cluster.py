@@ -9,7 +9,7 @@ from functools import partial
 from plasmatui.backups.manifest import SNAPSHOT, BackupError, RaftSeen, read_backup
 from plasmatui.model.operation import RecoverClusterOrder
 from plasmatui.model.words import StepResult
-from plasmatui.operations.backup import consul, marker_key
+from plasmatui.operations.backup import consul_snapshots, marker_key
 from plasmatui.operations.backup.recover_cluster_plan import (
     READ_TIMEOUT,
     choose_backup,
@@ -95,7 +95,9 @@ async def _prepare_for_joint_start(work: NodeWork, order: RecoverClusterOrder, i
 async def _make_empty_data_directory(work: NodeWork, item: RestoreItem) -> None:
     async def do() -> None:
         await remove_staging_directory(work, item)
-        await consul.make_empty_data_directory(work, item.staging_path, item.target.path, await asyncio.to_thread(own))
+        await consul_snapshots.make_empty_data_directory(
+            work, item.staging_path, item.target.path, await asyncio.to_thread(own)
+        )
 
     def own() -> RaftSeen:  # `item` is the newest snapshot, which may be another node's
         part = read_backup(item.archive_file.parents[1]).nodes[work.node].part(item.part.service)
@@ -110,7 +112,9 @@ async def _load_consul_snapshot(work: NodeWork, item: RestoreItem) -> None:
     name = item.part.service
     first = next(node for node in work.site.cluster().nodes_of(name) if node in work.all_nodes)
     if work.node == first:
-        await work.run_change_step(f"load-{name}", lambda: consul.load_snapshot(work, name, item.archive_file))
+        await work.run_change_step(
+            f"load-{name}", lambda: consul_snapshots.load_snapshot(work, name, item.archive_file)
+        )
     else:
         work.skip_step(f"load-{name}", f"{first} does it")
 

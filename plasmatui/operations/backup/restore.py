@@ -26,7 +26,7 @@ from plasmatui.operations.backup.restore_plan import (
     read_node_manifest,
     service_of,
 )
-from plasmatui.operations.backup.streams import CancellableCopy, StallWatchdog
+from plasmatui.operations.backup.transfer_cancellation import CancellableCopy, StallWatchdog
 from plasmatui.operations.backup.transfer_rate import TransferMeter
 from plasmatui.operations.drain import service_pause
 from plasmatui.operations.etcd import snapshots

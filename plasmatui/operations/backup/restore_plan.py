@@ -23,7 +23,7 @@ from plasmatui.backups.manifest import (
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import NodePlan, Order, RestoreOrder, Step
 from plasmatui.model.step import Case, Effect, Phase
-from plasmatui.operations.backup import consul
+from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import default_backup_directory
 from plasmatui.operations.drain.service_pause import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
 from plasmatui.operations.runner.rollout import Waves
@@ -182,7 +182,7 @@ def start_steps(part: Part, unit: str, ssh: str, *, loaded: bool = False) -> tup
             effect=Effect.STARTS_SERVICE,
             service=name,
         ),
-        *((consul.load_snapshot_step(name),) if loaded else ()),
+        *((consul_snapshots.load_snapshot_step(name),) if loaded else ()),
         Step(
             f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", HEALTHY_TIMEOUT
         ),

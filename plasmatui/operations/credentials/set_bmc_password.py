@@ -11,10 +11,10 @@ import string
 from collections import Counter
 from pathlib import Path
 
-from plasmatui.bmc import password_check
+from plasmatui.bmc import password_change_verification
 from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeError
 from plasmatui.bmc.credentials import read_login_secret
-from plasmatui.bmc.password_check import ChangeReply, WhichPassword
+from plasmatui.bmc.password_change_verification import ChangeReply, WhichPassword
 from plasmatui.bmc.retries import retry_while_busy
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.edit import Editor
@@ -23,7 +23,7 @@ from plasmatui.model.orders.bmc import SetBmcPasswordOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
 from plasmatui.operations.kind import implements
-from plasmatui.operations.runner import canary
+from plasmatui.operations.runner import bmc_canary
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN_KEY_PREFIX
 from plasmatui.operations.runner.node_work import NodeWork
@@ -61,13 +61,13 @@ def plan_steps(order: SetBmcPasswordOrder, node: str, site: SiteAccess) -> tuple
         Step(
             "find-password", "Log in. If an earlier change failed, try its password first", login, 2 * BMC_CALL_TIMEOUT
         ),
-        canary.WAIT_TURN_STEP,
+        bmc_canary.WAIT_TURN_STEP,
         Step("make-password", "Write a random password to a new file", f"write {file}, mode 0600", 60.0),
         Step(
             "set-password",
             "Set it on the BMC",
             change,
-            password_check.MAX_CHECK_SECONDS + 3 * BMC_CALL_TIMEOUT,
+            password_change_verification.MAX_CHECK_SECONDS + 3 * BMC_CALL_TIMEOUT,
             proof="a login with it",
             effect=Effect.HARMLESS,
             phase=Phase.CHANGE,
@@ -76,7 +76,7 @@ def plan_steps(order: SetBmcPasswordOrder, node: str, site: SiteAccess) -> tuple
             "verify-password",
             "Try the new password for up to three minutes, and put the old one back if it fails",
             login,
-            password_check.MAX_CHECK_SECONDS + 3 * BMC_CALL_TIMEOUT,
+            password_change_verification.MAX_CHECK_SECONDS + 3 * BMC_CALL_TIMEOUT,
             phase=Phase.CHECK,
         ),
         edit_inventory_step("Write the path of the password file into the inventory"),
@@ -132,11 +132,11 @@ async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
     if begun:
         work.record_as_done_earlier("find-password")
     elif file := await work.run_read_step("find-password", lambda: _find_earlier_password_file(work, order)):
-        for step in (canary.WAIT_TURN_STEP.id, "make-password", "set-password", "verify-password"):
+        for step in (bmc_canary.WAIT_TURN_STEP.id, "make-password", "set-password", "verify-password"):
             work.skip_step(step, "the BMC accepts the new password from the earlier, failed change")
         await _adopt_password_file(work, file)
         return
-    async with canary.take_turn(work, was_started=begun):
+    async with bmc_canary.take_turn(work, was_started=begun):
         directory = _password_directory(order, work.site)
         file = await work.run_cached_read_step(
             "make-password", lambda: asyncio.to_thread(_write_password_file, work, directory), str
@@ -269,7 +269,7 @@ async def _verify_new_password(
 async def _which_password_works(work: NodeWork, session: Controller, new: Secret, answer: ChangeReply) -> WhichPassword:
     """Return whether the BMC accepts the new or the old password. If it rejects both, try to set the old one again
     through `session`. Raises `NodeFailedError` if no login works."""
-    found = await password_check.find_working_password(
+    found = await password_change_verification.find_working_password(
         lambda which: _login_error(work, new if which is WhichPassword.NEW else None), answer, work.show_progress
     )
     if isinstance(found, WhichPassword):

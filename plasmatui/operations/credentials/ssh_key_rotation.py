@@ -31,7 +31,7 @@ from plasmatui.operations.credentials.authorized_keys import (
     read_authorized_keys,
     write_authorized_keys,
 )
-from plasmatui.operations.credentials.login_checks import advice_after_rotation, replace_key_in_flake
+from plasmatui.operations.credentials.provisioning_key_checks import advice_after_rotation, replace_key_in_flake
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

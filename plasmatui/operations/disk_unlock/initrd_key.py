@@ -19,8 +19,8 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
-from plasmatui.operations.update.generations import QUERY_TIMEOUT
-from plasmatui.remote.answers import retry_until_answered
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
+from plasmatui.remote.inconclusive_results import retry_until_answered
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import last_lines
 
@@ -81,7 +81,7 @@ async def _warn_if_key_differs(work: NodeWork) -> None:
     """Warn if the node's initrd host key is not the one in this host's secrets. The node's key is kept, because another
     management host may trust it."""
     from plasmatui.flake.deployed import text_of
-    from plasmatui.nix.recipients import ssh_public_key_of
+    from plasmatui.nix.age_recipients import ssh_public_key_of
 
     file = Path(work.site.inventory().secrets, work.node, initrd.HOST_KEY)
     ours = ssh_public_key_of((await asyncio.to_thread(text_of, file)).encode(errors="replace"))

@@ -67,7 +67,7 @@ def read_unlock_keys(inventory: Inventory, node: str) -> UnlockKeys:
     Raises:
         CommandError: "secrets": one cannot be read or used.
     """
-    from plasmatui.nix.recipients import ssh_public_key_of
+    from plasmatui.nix.age_recipients import ssh_public_key_of
 
     host_key, disk_key = (Path(inventory.secrets, node, name) for name in (initrd.HOST_KEY, initrd.DISK_KEY))
     try:

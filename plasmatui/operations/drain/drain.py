@@ -16,16 +16,16 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import DrainOrder, NodePlan, Order, Step, UndrainOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle
-from plasmatui.operations.drain.restart_services import restart_services_on_failure, start_again_step
-from plasmatui.operations.drain.workloads import (
+from plasmatui.operations.drain.cordon_workloads import (
     VM_SERVICE,
     cordon_and_empty,
     cordon_steps,
     uncordon_steps,
     uncordon_workloads,
 )
+from plasmatui.operations.drain.restart_services import restart_services_on_failure, start_again_step
 from plasmatui.operations.kind import FinalState, implements
-from plasmatui.operations.power import switch_on
+from plasmatui.operations.power import undrain_power_on
 from plasmatui.operations.recover.unresponsive_node import (
     MAX_SELF_TEST_SECONDS,
     Liveness,
@@ -278,15 +278,15 @@ async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
 
 @implements(
     UndrainOrder,
-    switch_on.with_power_on_first(_plan_undrain_steps),
+    undrain_power_on.with_power_on_first(_plan_undrain_steps),
     needs_bmc=False,
-    complete_plans=switch_on.complete_plans,
+    complete_plans=undrain_power_on.complete_plans,
 )
 async def undrain(work: NodeWork, order: UndrainOrder) -> None:
     """Bring the node back into service."""
     from plasmatui.cluster.services import start_steps
 
-    await switch_on.power_on_if_off(work, order)
+    await undrain_power_on.power_on_if_off(work, order)
     if work.is_planned("see-running"):
         await work.run_read_step("see-running", lambda: _require_system_running(work))
     for step in start_steps(services_of(work.node, work.site), work.site.inventory()):

@@ -17,6 +17,12 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import NodePlan, RebootOrder, RollbackOrder, Step, UpdateOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, StepResult, without_node
+from plasmatui.operations.drain.cordon_workloads import (
+    cordon_and_empty,
+    cordon_steps,
+    uncordon_steps,
+    uncordon_workloads,
+)
 from plasmatui.operations.drain.drain import (
     CORDONED_FLAG,
     services_of,
@@ -24,7 +30,6 @@ from plasmatui.operations.drain.drain import (
     stop_services,
     transfer_etcd_leadership,
 )
-from plasmatui.operations.drain.workloads import cordon_and_empty, cordon_steps, uncordon_steps, uncordon_workloads
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE

@@ -8,7 +8,7 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Service
 from plasmatui.operations.backup.node_data import is_unit_active
-from plasmatui.operations.backup.streams import CancellableCopy
+from plasmatui.operations.backup.transfer_cancellation import CancellableCopy
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

@@ -17,8 +17,8 @@ from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
 from plasmatui.operations.custom_commands import health_hooks, run_health_hooks
-from plasmatui.operations.health_gate.judged_system import SystemInBoot, require_same_system_and_boot
 from plasmatui.operations.health_gate.known_faults import faulty_units, monitored_storage
+from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import (
     GateFaults,
     HealthBaseline,
@@ -35,10 +35,15 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.running_command import require_earlier_command_ended
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
-from plasmatui.remote.restart_rate import RestartRateTracker
-from plasmatui.remote.unit_endings import find_crash_loops, read_run_outcomes, restarts_between, without_portless_gettys
+from plasmatui.remote.unit_crash_detection import (
+    find_crash_loops,
+    read_run_outcomes,
+    restarts_between,
+    without_portless_gettys,
+)
+from plasmatui.remote.unit_restart_rate import RestartRateTracker
 from plasmatui.remote.units import UnitsSnapshot, read_units
-from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
+from plasmatui.storage.expected_storage import Holdings, expected_storage, lost, units_of_optional_storage
 from plasmatui.storage.presence import is_pool_import_unit, read_mounts_without_disk, read_presence
 from plasmatui.text import clean_line
 from plasmatui.trace import private

@@ -10,7 +10,7 @@ import msgspec
 from plasmatui.model.parts import PartKind
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.units import UnitsSnapshot
-from plasmatui.storage.expected import Holdings
+from plasmatui.storage.expected_storage import Holdings
 
 PARTS_KEY_PREFIX: Final = "parts:"
 """Prefix of the journal key under which monitoring stores a node's parts. The node's name follows it."""

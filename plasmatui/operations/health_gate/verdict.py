@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from plasmatui.model.words import Health
-from plasmatui.remote.restart_rate import steady_seconds_by_unit
+from plasmatui.remote.unit_restart_rate import steady_seconds_by_unit
 from plasmatui.remote.units import UnitsSnapshot, is_ignored
-from plasmatui.storage.expected import Holdings
+from plasmatui.storage.expected_storage import Holdings
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup

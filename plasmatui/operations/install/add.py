@@ -18,8 +18,8 @@ from plasmatui.operations.members.membership_checks import (
     why_not_join,
 )
 from plasmatui.operations.power.preflight import check_network_boot
+from plasmatui.operations.runner.node_services import raft_groups_that_may_list
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.roles import raft_groups_that_may_list
 from plasmatui.operations.runner.site_access import SiteAccess
 
 

@@ -16,19 +16,19 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.nix import boot_order
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.labels import disks_outside_layout
+from plasmatui.nix.disks.partition_label_clashes import disks_outside_layout
 from plasmatui.nix.hardware import Hardware
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.installer_programs import EFIBOOTMGR
-from plasmatui.operations.install.disks import read_disks
+from plasmatui.operations.install.disk_checks import read_disks
 from plasmatui.operations.install.hardware import read_hardware
 from plasmatui.operations.install.installer_programs import missing_programs
 from plasmatui.operations.power.bootdev import with_firmware_mode
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host
-from plasmatui.remote.answers import NoAnswerError, retry_until_answered
+from plasmatui.remote.inconclusive_results import NoAnswerError, retry_until_answered
 from plasmatui.text import clean_line
 
 COMMAND_TIMEOUT: Final = 60.0

@@ -10,13 +10,13 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Stage
 from plasmatui.nix import flake
-from plasmatui.nix.copying import CopyRateMeter, copy_progress_of
+from plasmatui.nix.copy_progress import CopyRateMeter, copy_progress_of
 from plasmatui.nix.derivations import SYSTEM_BUILD_ATTRIBUTES, were_garbage_collected
 from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.tools import find_tool, tool_path
 from plasmatui.operations.install.copy_retry import copy_with_retry
-from plasmatui.operations.install.flake import BUILD_TIMEOUT, describe_installable, tool_environment
 from plasmatui.operations.install.nix_calls import NixRunner
+from plasmatui.operations.install.system_build import BUILD_TIMEOUT, describe_installable, tool_environment
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_output
 from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork

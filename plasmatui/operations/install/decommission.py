@@ -31,8 +31,8 @@ from plasmatui.operations.install.inventory_changes import edit_inventory_step, 
 from plasmatui.operations.kind import FinalState, implements
 from plasmatui.operations.members.membership_checks import CHECK_TIMEOUT
 from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
+from plasmatui.operations.power.confirmed_power_off import switch_off, switch_off_steps
 from plasmatui.operations.power.preflight import check_network_boot
-from plasmatui.operations.power.shutdown import switch_off, switch_off_steps
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.interfaces import RaftAbsence
 from plasmatui.operations.runner.node_work import NodeWork

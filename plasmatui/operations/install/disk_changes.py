@@ -12,7 +12,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.nix.disks.disks import find_disk
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.operations.install.data_disks import read_devices_to_format
-from plasmatui.operations.install.disks import read_disks
+from plasmatui.operations.install.disk_checks import read_disks
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host

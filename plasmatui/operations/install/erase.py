@@ -26,7 +26,7 @@ from plasmatui.nix.disks.erasing import (
     describe_disk,
     select_disks,
 )
-from plasmatui.operations.install.disks import (
+from plasmatui.operations.install.disk_checks import (
     COMMAND_TIMEOUT,
     PLAN_READ_TIMEOUT,
     check_installer,

@@ -17,7 +17,6 @@ from plasmatui.flake.git import tell_git
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.hardware import (
     GENERATE_CONFIG_ARGV,
@@ -28,6 +27,7 @@ from plasmatui.nix.hardware import (
     parse_hardware,
     render_hardware_module,
 )
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.operations.install.reachable_nic import check_login_nic
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError
 from plasmatui.operations.runner.node_work import NodeWork

@@ -18,32 +18,19 @@ from plasmatui.model.operation import InstallOrder, NodeDisks, NodePlan, Order, 
 from plasmatui.model.step import Phase
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Stage
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.flake import BuildResult
 from plasmatui.nix.hardware import Hardware, boot_obstacles
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.operations.install import network_trial
 from plasmatui.operations.install.boot_order import bios_boot_order_notes, make_disks_boot_first
-from plasmatui.operations.install.confirmed_source import (
-    add_node_files_to_source,
-    record_installed_layout,
-    record_installed_system,
-)
 from plasmatui.operations.install.disk_changes import LayoutDisksSnapshot, read_layout_disks, why_disks_differ
-from plasmatui.operations.install.disks import (
+from plasmatui.operations.install.disk_checks import (
     check_disks_to_wipe,
     check_installer,
     check_other_disks,
     disks_from_installer,
     read_disks,
-)
-from plasmatui.operations.install.flake import (
-    BUILD_TIMEOUT,
-    InstallTools,
-    build_for_install,
-    check_and_build_steps,
-    find_tools,
-    read_configuration,
 )
 from plasmatui.operations.install.hardware import (
     HardwareReading,
@@ -54,10 +41,15 @@ from plasmatui.operations.install.hardware import (
     write_hardware_before_build,
     write_hardware_file,
 )
-from plasmatui.operations.install.installed_system import verify_system_steps, wait_for_new_system
 from plasmatui.operations.install.installer_programs import check_programs, kexec_warnings, missing_programs
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, start_installer, with_running_system
+from plasmatui.operations.install.locked_flake_additions import (
+    add_node_files_to_source,
+    record_installed_layout,
+    record_installed_system,
+)
 from plasmatui.operations.install.lockout_check import check_reachable, lockout_notes
+from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
 from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
 from plasmatui.operations.install.nixos_anywhere import NixosAnywhereRunner, nixos_anywhere_steps
 from plasmatui.operations.install.prerequisites import (
@@ -68,14 +60,22 @@ from plasmatui.operations.install.prerequisites import (
     read_secrets,
 )
 from plasmatui.operations.install.reachable_nic import check_login_nic
+from plasmatui.operations.install.system_build import (
+    BUILD_TIMEOUT,
+    InstallTools,
+    build_for_install,
+    check_and_build_steps,
+    find_tools,
+    read_configuration,
+)
 from plasmatui.operations.kind import implements
-from plasmatui.operations.power.netboot import send_to_disk, skip_answer_file_nodes
+from plasmatui.operations.power.boot_service_control import send_to_disk, skip_answer_file_nodes
 from plasmatui.operations.power.preflight import check_running_installer
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.firewall_notes import firewall_warnings
 from plasmatui.operations.runner.flake_regeneration import regenerate_flake
+from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.roles import services_of
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import installer_host, running_installer_host
 from plasmatui.trace import private

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.installer_programs import (
     EFIBOOTMGR,
     FIND_PROGRAMS_ARGV,

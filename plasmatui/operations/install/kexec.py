@@ -16,17 +16,17 @@ from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Stage
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.flake import BuildResult
-from plasmatui.nix.lines import LineSplitter, display_line
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, InstallPhase, InstallSettings, is_nixos_installer, phase_argv
+from plasmatui.nix.output_lines import LineSplitter, display_line
 from plasmatui.operations.install.closures import pinned_ssh_environment
-from plasmatui.operations.install.disks import disks_from_running_system, read_disks
-from plasmatui.operations.install.flake import InstallTools
+from plasmatui.operations.install.disk_checks import disks_from_running_system, read_disks
 from plasmatui.operations.install.lockout_check import CurrentConnection, check_reachable, kexec_notes, read_connection
 from plasmatui.operations.install.nixos_anywhere import STALL_TIMEOUT
+from plasmatui.operations.install.system_build import InstallTools
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_failure
 from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.local_jobs import StepJob

@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 from plasmatui import units
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix import reachability
-from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.install_configuration import Configuration
+from plasmatui.nix.network_to_inventory import reproduce_network
 from plasmatui.nix.reachability import LoginObstacle
-from plasmatui.nix.reproduced_network import reproduce_network
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, Link, RunningNetwork, parse_network
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork

@@ -17,7 +17,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.nix import network_trial
-from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.network_trial import TRIAL_SECONDS, TrialState, trial_argv
 from plasmatui.nix.reachability import AccessSettings
 from plasmatui.operations.install.lockout_check import (

@@ -19,7 +19,7 @@ from plasmatui.nix.evaluation import run_with_location_fallback
 from plasmatui.nix.evaluation_queue import evaluation_queue
 from plasmatui.nix.flake import BuildResult, ConfigurationLocation
 from plasmatui.nix.json_log import BuildLog
-from plasmatui.nix.programs import ProgramResult, run_local
+from plasmatui.nix.local_programs import ProgramResult, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_output
 from plasmatui.operations.runner.node_work import NodeWork

@@ -21,7 +21,6 @@ from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.failures import Failure, explain_failure, find_ignored_boot_loader_failure, last_clean_lines
 from plasmatui.nix.flake import BuildResult
 from plasmatui.nix.job import JobResult
-from plasmatui.nix.lines import LineSplitter, display_line
 from plasmatui.nix.nixos_anywhere import (
     FIND_ROOT_MOUNT_ARGV,
     PROBE_CACHES_ARGV,
@@ -31,22 +30,23 @@ from plasmatui.nix.nixos_anywhere import (
     parse_root_mount,
     phase_argv,
 )
-from plasmatui.nix.progress import NixosAnywhereParser
+from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
+from plasmatui.nix.output_lines import LineSplitter, display_line
 from plasmatui.operations.install import boot_order
 from plasmatui.operations.install.bootstrap_or_join import secrets_adapted_for_join
 from plasmatui.operations.install.closures import pinned_ssh_environment
 from plasmatui.operations.install.copy_retry import copy_with_retry
-from plasmatui.operations.install.disks import clear_disks
-from plasmatui.operations.install.flake import InstallTools, build_for_install, read_configuration
+from plasmatui.operations.install.disk_checks import clear_disks
 from plasmatui.operations.install.nix_calls import NixRunner
-from plasmatui.operations.install.system_copy import SystemCopyMonitor
+from plasmatui.operations.install.system_build import InstallTools, build_for_install, read_configuration
+from plasmatui.operations.install.system_copy_progress import SystemCopyMonitor
+from plasmatui.operations.power.boot_after_command import remember_current_boot
 from plasmatui.operations.power.power import cycle_or_power_on
-from plasmatui.operations.power.started_boot import remember_current_boot
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_failure
 from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host
-from plasmatui.operations.update.generation_marks import forget_generations
+from plasmatui.operations.update.known_generations import forget_generations
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import LINE_LIMIT
 

@@ -19,14 +19,14 @@ from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import DiskLayout
 from plasmatui.model.operation import NodePlan
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk, find_disk, is_stable_name
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.hidden_networks import ignored_network_warnings
+from plasmatui.nix.install_configuration import Configuration
+from plasmatui.nix.shadowed_networks import ignored_network_warnings
 from plasmatui.operations.install.data_disks import DeviceToFormat, explain_not_blank, read_devices_to_format
-from plasmatui.operations.install.disks import PLAN_READ_TIMEOUT, check_layout_fits, read_disks
-from plasmatui.operations.install.flake import read_configuration
+from plasmatui.operations.install.disk_checks import PLAN_READ_TIMEOUT, check_layout_fits, read_disks
 from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
+from plasmatui.operations.install.system_build import read_configuration
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import installer_host
@@ -204,7 +204,7 @@ async def check_login(node: str, site: SiteAccess, configuration: Configuration 
         NodeFailedError: "ssh-refused": the login would be refused; "install-failed": disko would ask for a
             passphrase; "refused": the disks would lack the encryption that the profile asks for.
     """
-    from plasmatui.operations.credentials.login_checks import why_login_refused
+    from plasmatui.operations.credentials.provisioning_key_checks import why_login_refused
 
     if configuration is not None and configuration.asks_for_passphrase:
         text = "the disk layout asks for a passphrase while disks are formatted, where nobody can type one"
@@ -232,7 +232,7 @@ async def read_secrets(
         NodeFailedError: "secrets": a file is missing or readable by others.
     """
     from plasmatui.nix.extra_files import SecretsError, inspect_secrets
-    from plasmatui.nix.site_files import read_install_files
+    from plasmatui.nix.install_files import read_install_files
 
     built = await asyncio.to_thread(read_script_text, script)
     keys = configuration.disk_key_files(built) if configuration is not None else ()

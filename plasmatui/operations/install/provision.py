@@ -15,16 +15,16 @@ from plasmatui.model.step import Effect
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks.disks import BY_ID_PREFIX
 from plasmatui.operations.custom_commands import installed_hook_steps, run_installed_hook
+from plasmatui.operations.drain.cordon_workloads import uncordon_steps, uncordon_workloads
 from plasmatui.operations.drain.drain import drain_steps, take_out_of_service, with_drain_preview
 from plasmatui.operations.drain.restart_services import restart_services_on_failure
-from plasmatui.operations.drain.workloads import uncordon_steps, uncordon_workloads
-from plasmatui.operations.install import install, unattended
+from plasmatui.operations.install import answer_file_install, install
 from plasmatui.operations.install.bootstrap_or_join import join_note
-from plasmatui.operations.install.disks import disks_from_running_system, unstable_names_question
+from plasmatui.operations.install.cluster_join_wait import join_steps, voting_groups_of, wait_for_join
+from plasmatui.operations.install.disk_checks import disks_from_running_system, unstable_names_question
+from plasmatui.operations.install.failure_before_wipe import intact_until_wiped
 from plasmatui.operations.install.hardware import running_hardware_note
-from plasmatui.operations.install.installed_system import verify_system_steps, wait_for_new_system
-from plasmatui.operations.install.intact_system import intact_until_wiped
-from plasmatui.operations.install.joining import join_steps, voting_groups_of, wait_for_join
+from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
 from plasmatui.operations.install.prerequisites import RunningOs, check_prerequisites
 from plasmatui.operations.kind import implements
 from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
@@ -34,21 +34,21 @@ from plasmatui.operations.power.boot import (
     installer_wait_steps,
     power_up_steps,
 )
-from plasmatui.operations.power.netboot import skip_answer_file_nodes
+from plasmatui.operations.power.boot_service_control import skip_answer_file_nodes
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.runner.interfaces import RaftAbsence
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import find_powered_off
 from plasmatui.operations.runner.site_access import SiteAccess
 
-Preparation = install.PreparedInstall | unattended.FilledAnswers
+Preparation = install.PreparedInstall | answer_file_install.FilledAnswers
 
 
 def prepare_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that run before the machine is touched: building NixOS, or filling in the answer files of
     another installer."""
     installer = site.inventory().installer_of(node)
-    return install.prepare_steps(node, site) if installer is None else unattended.fill_answers_steps(installer)
+    return install.prepare_steps(node, site) if installer is None else answer_file_install.fill_answers_steps(installer)
 
 
 async def prepare(work: NodeWork) -> Preparation:
@@ -56,7 +56,7 @@ async def prepare(work: NodeWork) -> Preparation:
     installer."""
     if work.site.inventory().installer_of(work.node) is None:
         return await install.prepare(work)
-    return await unattended.prepare(work)
+    return await answer_file_install.prepare(work)
 
 
 def provision_steps(order: ProvisionOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
@@ -77,7 +77,7 @@ def _boot_steps(order: ProvisionOrder, node: str, site: SiteAccess) -> tuple[Ste
 def boot_and_install_steps(order: ProvisionOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that change the machine, from its boot on."""
     if (installer := site.inventory().installer_of(node)) is not None:
-        steps = unattended.boot_and_install_steps(installer, order.uefi, node, site)
+        steps = answer_file_install.boot_and_install_steps(installer, order.uefi, node, site)
     else:
         steps = (*_boot_steps(order, node, site), *install.install_steps(node, site), *verify_system_steps(node, site))
     return (*steps, *join_steps(node, site), *installed_hook_steps(node, site))
@@ -112,7 +112,7 @@ async def _check_plans(
     plans: Sequence[NodePlan], site: SiteAccess, running: RunningOs | None = None
 ) -> tuple[NodePlan, ...]:
     others = [plan for plan in plans if not plan.skipped and site.inventory().installer_of(plan.node)]
-    found = {plan.node: await unattended.with_answer_file_notes(plan, site) for plan in others}
+    found = {plan.node: await answer_file_install.with_answer_file_notes(plan, site) for plan in others}
     nixos = await check_prerequisites(
         (plan for plan in plans if plan.node not in found), site, boots=True, running=running
     )
@@ -208,8 +208,8 @@ async def provision(work: NodeWork, order: ProvisionOrder) -> None:
 async def boot_and_install(work: NodeWork, order: ProvisionOrder, prepared: Preparation | None) -> None:
     """Boot the installer, install the system, wait for the node to join, and run the `installed` hook. If `prepared` is
     None, NixOS is built during the boot."""
-    if isinstance(prepared, unattended.FilledAnswers):
-        await unattended.install(work, prepared, order.uefi)
+    if isinstance(prepared, answer_file_install.FilledAnswers):
+        await answer_file_install.install(work, prepared, order.uefi)
     else:
         if prepared is not None:
             await _boot(work, order)

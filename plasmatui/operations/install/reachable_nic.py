@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from plasmatui.model.node import Node
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.hardware import Hardware, Nic
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.operations.runner.errors import NodeFailedError
 
 

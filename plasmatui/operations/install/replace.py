@@ -18,9 +18,9 @@ from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder, Step
 from plasmatui.operations.install import provision
 from plasmatui.operations.install.bootstrap_or_join import join_note
-from plasmatui.operations.install.intact_system import intact_until_wiped
+from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list, voting_groups_of
+from plasmatui.operations.install.failure_before_wipe import intact_until_wiped
 from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
-from plasmatui.operations.install.joining import raft_groups_that_may_list, voting_groups_of
 from plasmatui.operations.kind import implements
 from plasmatui.operations.members.membership_checks import (
     CHECK_TIMEOUT,
@@ -29,8 +29,8 @@ from plasmatui.operations.members.membership_checks import (
     read_raft_groups,
 )
 from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
+from plasmatui.operations.power.confirmed_power_off import switch_off, switch_off_steps
 from plasmatui.operations.power.preflight import check_network_boot
-from plasmatui.operations.power.shutdown import switch_off, switch_off_steps
 from plasmatui.operations.runner.errors import ANSWER_REPEAT, ANSWER_STOP, NodeCancelledError
 from plasmatui.operations.runner.interfaces import RaftAbsence
 from plasmatui.operations.runner.node_work import NodeWork

@@ -9,7 +9,7 @@ import msgspec
 from plasmatui.cluster.calls import remove_call
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.install.joining import raft_groups_that_may_list
+from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

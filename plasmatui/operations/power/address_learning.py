@@ -20,8 +20,8 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
-from plasmatui.operations.booting_nics import ArrivalsReading, OwnerEvidence
-from plasmatui.operations.power import netboot
+from plasmatui.operations.mac_learning_state import ArrivalsReading, OwnerEvidence
+from plasmatui.operations.power import boot_service_control
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -148,7 +148,7 @@ class AddressLearner:
         )
 
     def _read_arrivals(self, inventory: Inventory) -> ArrivalsReading:
-        arrivals = netboot.read_arrivals(inventory)
+        arrivals = boot_service_control.read_arrivals(inventory)
         waiting = [each for each in arrivals if _is_waiting_and_unassigned(each, inventory)]
         return ArrivalsReading(
             {each.mac: each for each in arrivals}, evidence_for(waiting, self._site) if waiting else {}
@@ -165,7 +165,7 @@ class AddressLearner:
     async def _dismiss(self, *macs: str) -> None:
         if macs:
             self._dismissed_macs.update(macs)
-            await netboot.dismiss_nics(self._work, *macs)
+            await boot_service_control.dismiss_nics(self._work, *macs)
 
     async def _ask_if_nic_is_ours(self, arrival: Arrival, evidence: str) -> None:
         work = self._work

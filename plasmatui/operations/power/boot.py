@@ -18,8 +18,9 @@ from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction, Stage, StepResult, without_node
 from plasmatui.operations.kind import implements
-from plasmatui.operations.power import chosen_image, netboot, virtual_cd
+from plasmatui.operations.power import boot_service_control, netboot_image_check, virtual_cd
 from plasmatui.operations.power.address_learning import AddressLearner
+from plasmatui.operations.power.boot_after_command import boot_started_by, remember_current_boot
 from plasmatui.operations.power.boot_goals import SSH_PROBE_INTERVAL as PROBE  # noqa: F401 - released here
 from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, InstallerGoal, LoginPromptGoal, NetworkBootGoal
 from plasmatui.operations.power.boot_goals import is_iso_still_trying as iso_still_tries  # noqa: F401 - released here
@@ -51,7 +52,6 @@ from plasmatui.operations.power.stalled_boot import DHCP_STALL_GRACE as DHCP_GRA
 from plasmatui.operations.power.stalled_boot import INSTALLER_HALT_GRACE as SETTLED  # noqa: F401 - released here
 from plasmatui.operations.power.stalled_boot import STALL_GRACE as GRACE  # noqa: F401 - released here
 from plasmatui.operations.power.stalled_boot import StallTimer as Standstill  # noqa: F401 - released here
-from plasmatui.operations.power.started_boot import boot_started_by, remember_current_boot
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -88,7 +88,7 @@ FIRST_BOOT_SIGN_TIMEOUT = 20.0
 def plan_steps(order: BootOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: set the override, switch power, watch the boot."""
     last = installer_wait_steps(node) if not order.disk else (_boot_watch_step("wait-login", "login prompt"),)
-    check = (chosen_image.check_image_step(node),) if order.netboot else ()
+    check = (netboot_image_check.check_image_step(node),) if order.netboot else ()
     return (*power_up_steps(_boot_device_of(order), node, site), *last, *check)
 
 
@@ -170,8 +170,8 @@ async def complete_plans(
     """Check the plans of a network boot. Skip nodes that cannot boot the chosen image, or whose unattended installer
     would wipe them."""
     if order.netboot:
-        return await chosen_image.pin_image_and_check_plans(order, plans, site.inventory())
-    return order, plans if order.disk or order.image else netboot.skip_answer_file_nodes(
+        return await netboot_image_check.pin_image_and_check_plans(order, plans, site.inventory())
+    return order, plans if order.disk or order.image else boot_service_control.skip_answer_file_nodes(
         plans, site, "that wipes at once"
     )
 
@@ -193,9 +193,11 @@ async def boot(work: NodeWork, order: BootOrder) -> None:
         await work.run_read_step("wait-login", lambda: wait_for_boot(work, LoginPromptGoal(), "power-up"))
         work.update_record(after="login prompt")
     elif order.netboot:
-        init = await chosen_image.expected_init_path(work, order.netboot)
+        init = await netboot_image_check.expected_init_path(work, order.netboot)
         await boot_to_installer(work, _boot_device_of(order))
-        await work.run_read_step("check-image", lambda: chosen_image.check_running_image(work, order.netboot, init))
+        await work.run_read_step(
+            "check-image", lambda: netboot_image_check.check_running_image(work, order.netboot, init)
+        )
         work.update_record(after=order.netboot)
     else:
         await boot_to_installer(work, _boot_device_of(order))
@@ -213,7 +215,7 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
     if boot_device.device is not Device.DISK and (
         work.netboot_image or not work.site.inventory().installer_of(work.node)
     ):
-        await netboot.offer_installer(work, 2 * BOOT_TIMEOUT)
+        await boot_service_control.offer_installer(work, 2 * BOOT_TIMEOUT)
     if is_powered_by_hand(work.node, work.site):
         await work.run_change_step("power-up", lambda: _ask_to_press_power_button(work))
         return
@@ -281,7 +283,7 @@ async def boot_to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         work.correct_last_step(
             StepResult.SKIPPED, "its host key was not seen on the console, so the node will be booted again"
         )
-    await netboot.end_offer(work)
+    await boot_service_control.end_offer(work)
     await learn_serial_port(work)
     work.site.boots.record_stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
 

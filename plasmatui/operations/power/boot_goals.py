@@ -14,14 +14,14 @@ from plasmatui.inventory.machines import BootWay
 from plasmatui.model.boot import OTHER_SYSTEM, BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import Stage
-from plasmatui.operations.disk_unlock.passphrase import in_background, run_while_unlocking, wait_for_system
+from plasmatui.operations.disk_unlock.encrypted_boot_wait import in_background, run_while_unlocking, wait_for_system
 from plasmatui.operations.power import virtual_cd
 from plasmatui.operations.power.address_learning import AddressLearner
-from plasmatui.operations.power.architecture import check_architecture
+from plasmatui.operations.power.architecture_check import check_architecture
+from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.power.boot_wait import BootGoal, error_from_finding
-from plasmatui.operations.power.firewall import FirewallMonitor
+from plasmatui.operations.power.firewall_detection import FirewallMonitor
 from plasmatui.operations.power.stalled_boot import BOOT_LOOP_TIMEOUT, INSTALLER_HALT_GRACE
-from plasmatui.operations.power.started_boot import boot_started_by
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

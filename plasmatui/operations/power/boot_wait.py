@@ -16,9 +16,9 @@ from plasmatui.model.failed import POWER_CUT as POWER_CUT  # released under this
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Power
-from plasmatui.operations.disk_unlock.passphrase import in_background
+from plasmatui.operations.disk_unlock.encrypted_boot_wait import in_background
+from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.power.stalled_boot import STALL_GRACE, StallTimer
-from plasmatui.operations.power.started_boot import boot_started_by
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

@@ -16,8 +16,8 @@ from plasmatui import __version__
 from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Order
+from plasmatui.operations.power.boot_service_control import boot_offers_of
 from plasmatui.operations.power.iso_check import skip_nodes_without_iso
-from plasmatui.operations.power.netboot import boot_offers_of
 from plasmatui.pxe.builtin import pool
 from plasmatui.pxe.builtin.leases import read_leases
 from plasmatui.pxe.builtin.status import FRESH, Fault, Mode, Status, other_version, read_status, surveyed_status

@@ -8,14 +8,14 @@ from collections.abc import Callable
 from functools import partial
 
 from plasmatui.bmc.controller import BmcError, InPostError
-from plasmatui.bmc.power_cycle import switch_off_and_on
+from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.operation import PowerOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.operations.kind import FinalState, implements
 from plasmatui.operations.power import virtual_cd
-from plasmatui.operations.power.started_boot import remember_current_boot
+from plasmatui.operations.power.boot_after_command import remember_current_boot
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

@@ -14,7 +14,7 @@ from plasmatui.model.orders.bmc import SetBiosOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import implements
-from plasmatui.operations.runner import canary
+from plasmatui.operations.runner import bmc_canary
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -41,7 +41,7 @@ def plan_steps(order: SetBiosOrder, node: str, site: SiteAccess) -> tuple[Step, 
     read, change = (site.bmcs.describe_call(node, what) for what in ("bios", "set-bios"))
     return (
         Step("read-bios", "Read the BIOS settings", read, 2 * BMC_CALL_TIMEOUT),
-        canary.WAIT_TURN_STEP,
+        bmc_canary.WAIT_TURN_STEP,
         Step(
             "set-bios",
             "Store the settings that differ from the current ones",
@@ -108,7 +108,7 @@ async def set_bios(work: NodeWork, order: SetBiosOrder) -> None:
         raise NodeFailedError("rejected", f"{work.node}: {why}")
     if changes := _settings_to_send(bios, wanted):
         work.update_record(before=_format_settings({name: bios.settings[name] for name in changes}))
-        async with canary.take_turn(work):
+        async with bmc_canary.take_turn(work):
             await work.run_change_step("set-bios", lambda: work.controller().set_bios(changes))
             bios = await work.run_read_step("verify-bios", lambda: work.controller().bios())
             if lost := bios.differing(wanted):
@@ -119,7 +119,7 @@ async def set_bios(work: NodeWork, order: SetBiosOrder) -> None:
                 work.correct_last_step(StepResult.FAILED, message)
                 raise NodeFailedError("rejected", message)
     else:
-        work.skip_step(canary.WAIT_TURN_STEP.id, "nothing differs")
+        work.skip_step(bmc_canary.WAIT_TURN_STEP.id, "nothing differs")
         work.skip_step("set-bios", "nothing differs")
     pending = f"pending until the next boot. Check the settings then with `plasmatui bios {work.node}`"
     work.update_record(

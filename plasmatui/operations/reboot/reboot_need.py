@@ -13,10 +13,10 @@ from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.hazards import HazardKind, hazards_of
 from plasmatui.model.step import Effect
-from plasmatui.operations.reboot import kernels
+from plasmatui.operations.reboot import pending_kernel
 from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.text import clean_line, decode, last_lines
 
@@ -33,7 +33,7 @@ _UNLESS_NEEDS_RESTARTING_ARGV: Final = (
 REBOOT_NEED_ARGVS: Final = (
     ("ls", REBOOT_REQUIRED_FILE),
     ("ls", "/etc/debian_version"),
-    kernels.LIST_KERNELS_ARGV,
+    pending_kernel.LIST_KERNELS_ARGV,
     ("env", "LC_ALL=C", "needs-restarting", "-r"),
     (*_UNLESS_NEEDS_RESTARTING_ARGV, "dnf", "needs-restarting", "-r"),
     (*_UNLESS_NEEDS_RESTARTING_ARGV, "zypper", "--non-interactive", "needs-rebooting"),
@@ -89,13 +89,13 @@ def parse_reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> Reboo
         of_packages = _parse_zypper_answer(zypper)
     else:
         of_packages = RebootNeed(Reboot.UNKNOWN, "it is not NixOS, Debian or Ubuntu, and has neither dnf nor zypper")
-    kernel = kernels.find_pending_kernel(decode(boot.out))
+    kernel = pending_kernel.find_pending_kernel(decode(boot.out))
     if kernel is None or of_packages.answer is Reboot.YES:
         return of_packages
     return _need_from_kernel(kernel)
 
 
-def _need_from_kernel(kernel: kernels.PendingKernel) -> RebootNeed:
+def _need_from_kernel(kernel: pending_kernel.PendingKernel) -> RebootNeed:
     """Return whether a node with a newer kernel installed needs a reboot. On a minimal Debian, the kernel package
     writes no `REBOOT_REQUIRED_FILE`."""
     if not kernel.has_initrd:

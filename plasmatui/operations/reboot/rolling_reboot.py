@@ -40,7 +40,7 @@ from plasmatui.operations.health_gate.gate import (
     soak_seconds_of,
     wait_for_healthy_node,
 )
-from plasmatui.operations.health_gate.judged_system import SystemInBoot, require_same_system_and_boot
+from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import (
     HealthBaseline,
     find_health_problems,
@@ -57,9 +57,9 @@ from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.boot_state import read_boot_changes
-from plasmatui.operations.update.generations import QUERY_TIMEOUT, mark_systems
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, mark_systems
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT, has_rebooted_since, read_boot_id, request_reboot
-from plasmatui.remote.node_command import require_root
+from plasmatui.remote.detached_command import require_root
 
 NEED_UNKNOWN_ERROR = "reboot-need-unknown"
 

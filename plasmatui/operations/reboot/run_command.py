@@ -18,11 +18,9 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.running_command import require_no_running_command
 from plasmatui.operations.runner.ssh import system_host
-from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.operations.update.trial_reboot import read_boot_id
-from plasmatui.remote.answers import retry_until_answered
-from plasmatui.remote.busy import read_command_blockers
-from plasmatui.remote.node_command import (
+from plasmatui.remote.detached_command import (
     COMMAND_UNIT,
     ChildProcess,
     CommandOutput,
@@ -32,6 +30,8 @@ from plasmatui.remote.node_command import (
     describe_children,
     release_earlier_command,
 )
+from plasmatui.remote.inconclusive_results import retry_until_answered
+from plasmatui.remote.reboot_blockers import read_command_blockers
 from plasmatui.text import clean_line
 
 START_COMMAND_STEP: Final = "start-command"

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Final
 
 from plasmatui.model.diagnosis import Cause
-from plasmatui.operations.recover.fresh_readings import NodeCondition
+from plasmatui.operations.recover.node_condition import NodeCondition
 from plasmatui.operations.recover.unresponsive_node import may_be_booting
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork

@@ -23,14 +23,14 @@ from plasmatui.model.operation import BootOrder, NodePlan, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import PowerAction, Stage, StepResult, without_node
-from plasmatui.nix import system_history, trials
+from plasmatui.nix import system_history, trial_commands
 from plasmatui.nix.boot_loader import BootLoader
 from plasmatui.nix.fallback_entries import fallback_entries, system_of_entry
-from plasmatui.operations.disk_unlock.passphrase import DISK_LOCKED_FINDING
+from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.health_gate.gate import health_gate_step, wait_for_healthy_node
-from plasmatui.operations.health_gate.judged_system import SystemInBoot, require_same_system_and_boot
+from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import HealthBaseline
-from plasmatui.operations.install.disks import check_installer
+from plasmatui.operations.install.disk_checks import check_installer
 from plasmatui.operations.power.boot import (
     boot_to_installer,
     installer_boot_device,
@@ -38,13 +38,13 @@ from plasmatui.operations.power.boot import (
     power_up_steps,
 )
 from plasmatui.operations.power.boot_goals import REBOOTED_TO_NETWORK_ERROR, SystemSshGoal
+from plasmatui.operations.power.boot_service_control import send_to_disk
 from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.bootdev import READ_OVERRIDE_STEP, with_firmware_mode
-from plasmatui.operations.power.netboot import send_to_disk
 from plasmatui.operations.power.power import cycle_or_power_on, restart_from_device
 from plasmatui.operations.recover import provider_rescue
 from plasmatui.operations.recover.boot_menus import MOUNT_TIMEOUT, BootMenu, read_boot_menus, select_for_one_boot
-from plasmatui.operations.recover.fresh_readings import why_boot_stopped
+from plasmatui.operations.recover.node_condition import why_boot_stopped
 from plasmatui.operations.recover.wait_for_voters import wait_for_voters
 from plasmatui.operations.runner.errors import (
     ANSWER_STOP,
@@ -58,20 +58,20 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import running_installer_host, system_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT, POWER_CYCLE_TIMEOUT
 from plasmatui.operations.update.boot_entries import force_boot_default
-from plasmatui.operations.update.change_method import NOT_RECOVERED_ERROR, TargetSystem
-from plasmatui.operations.update.generation_marks import (
+from plasmatui.operations.update.generation_queries import (
+    QUERY_TIMEOUT,
+    mark_systems,
+    read_marked_generations,
+    read_nixos_facts,
+)
+from plasmatui.operations.update.known_generations import (
     forget_recovery_attempts,
     load_known_generations,
     note_broken_default,
     note_generations,
     note_recovery_attempt,
 )
-from plasmatui.operations.update.generations import (
-    QUERY_TIMEOUT,
-    mark_systems,
-    read_marked_generations,
-    read_nixos_facts,
-)
+from plasmatui.operations.update.system_change_types import NOT_RECOVERED_ERROR, TargetSystem
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT
 
 if TYPE_CHECKING:
@@ -289,7 +289,7 @@ def last_good_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             "keep-good",
             "Make that generation the default, and mark the system that did not boot as rejected",
             f"ssh {node} TOPLEVEL/bin/switch-to-configuration boot",
-            3.0 * trials.ACTIVATION_TIMEOUT,
+            3.0 * trial_commands.ACTIVATION_TIMEOUT,
             proof="the boot loader reports it as its default",
             effect=Effect.HARMLESS,
             repeatable=True,

@@ -11,7 +11,7 @@ import msgspec
 from plasmatui.model.node import NodeState
 from plasmatui.model.system import Mark
 from plasmatui.operations.runner.interfaces import KeyValueStore
-from plasmatui.operations.update.generation_marks import load_known_generations
+from plasmatui.operations.update.known_generations import load_known_generations
 
 WORKED_SERVICES_KEY_PREFIX: Final = "worked:"
 """Prefix of the journal key with the services that have been healthy on a node's current system. The node's name

@@ -14,8 +14,8 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Phase
 from plasmatui.nix.disks.disks import find_disk
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
-from plasmatui.operations.install.disks import read_disks
-from plasmatui.operations.power.started_boot import remember_current_boot
+from plasmatui.operations.install.disk_checks import read_disks
+from plasmatui.operations.power.boot_after_command import remember_current_boot
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess

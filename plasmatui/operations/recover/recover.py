@@ -31,20 +31,20 @@ from plasmatui.operations.drain.rolling_steps import (
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import implements
 from plasmatui.operations.members.accept import new_hardware_advice
+from plasmatui.operations.power.boot_after_command import remember_current_boot
 from plasmatui.operations.power.boot_goals import SystemSshGoal
+from plasmatui.operations.power.boot_service_control import send_to_disk
 from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.power.bootdev import with_firmware_mode
-from plasmatui.operations.power.netboot import send_to_disk
 from plasmatui.operations.power.panic_loop import wait_for_boot_after_panic
 from plasmatui.operations.power.power import restart_from_device
-from plasmatui.operations.power.started_boot import remember_current_boot
 from plasmatui.operations.recover import last_good_generation, provider_rescue
 from plasmatui.operations.recover.downgrade_question import (
     DOWNGRADE_RISK_TEXT,
     confirm_downgrade,
     was_started_for_failed_boot,
 )
-from plasmatui.operations.recover.fresh_readings import (
+from plasmatui.operations.recover.node_condition import (
     NODE_QUERY_TIMEOUT,
     NodeCondition,
     read_condition,
@@ -70,8 +70,8 @@ from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
-from plasmatui.operations.update.change_method import ChangeMethod, ChangePurpose
 from plasmatui.operations.update.change_system import change_system, pinned_against_gc, plan_change_steps, plan_pin_step
+from plasmatui.operations.update.system_change_types import ChangeMethod, ChangePurpose
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT, has_rebooted_since, read_boot_id, request_reboot
 
 SETTLE_SECONDS = 90

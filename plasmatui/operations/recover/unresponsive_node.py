@@ -15,7 +15,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Power, PowerAction
-from plasmatui.operations.disk_unlock.passphrase import wait_for_system
+from plasmatui.operations.disk_unlock.encrypted_boot_wait import wait_for_system
 from plasmatui.operations.disk_unlock.unattended_unlock import is_locked_in_initrd
 from plasmatui.operations.power.power import cycle_or_power_on
 from plasmatui.operations.runner.errors import NodeFailedError
@@ -23,7 +23,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.timeouts import POWER_CYCLE_TIMEOUT
-from plasmatui.remote.answers import retry_until_answered
+from plasmatui.remote.inconclusive_results import retry_until_answered
 
 MAX_SELF_TEST_SECONDS: Final = 900.0
 """Seconds without any sign of life after which a machine is no longer assumed to be in its power-on self-test. Servers

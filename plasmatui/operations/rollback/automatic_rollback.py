@@ -21,7 +21,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Power, PowerAction, StepResult, without_node
-from plasmatui.nix import trials
+from plasmatui.nix import trial_commands
 from plasmatui.nix.generations import SYSTEM_PROFILE, delete_generations_argv
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError, was_drained_by_user
 from plasmatui.operations.health_gate.gate import (
@@ -32,16 +32,16 @@ from plasmatui.operations.health_gate.gate import (
     soak_seconds_of,
     wait_for_healthy_node,
 )
-from plasmatui.operations.health_gate.judged_system import (
+from plasmatui.operations.health_gate.same_boot_check import (
     UNEXPECTED_RESET_ERROR,
     SystemInBoot,
     console_lines_before_boot,
     unexpected_reset_error,
 )
 from plasmatui.operations.health_gate.verdict import GateFaults, find_preexisting_problems, find_regressions
+from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.power.boot_goals import REBOOTED_TO_NETWORK_ERROR, SystemSshGoal
 from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS_ERROR, wait_for_boot
-from plasmatui.operations.power.started_boot import boot_started_by
 from plasmatui.operations.recover.unresponsive_node import (
     MAX_SELF_TEST_SECONDS,
     RESTART_BY_BMC_TIMEOUT,
@@ -53,7 +53,7 @@ from plasmatui.operations.recover.unresponsive_node import (
 )
 from plasmatui.operations.rollback.power_cut import find_other_downed_nodes
 from plasmatui.operations.runner.errors import NodeFailedError, NotNeededError
-from plasmatui.operations.runner.lost_machine import MachineFault, find_lock_up
+from plasmatui.operations.runner.machine_fault_detection import MachineFault, find_lock_up
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
@@ -65,24 +65,28 @@ from plasmatui.operations.update.boot_entries import (
     verify_boot_default,
 )
 from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, read_boot_changes
-from plasmatui.operations.update.change_method import (
+from plasmatui.operations.update.foreign_change_check import (
+    foreign_change_error,
+    require_no_foreign_change,
+    system_on_trial,
+)
+from plasmatui.operations.update.generation_queries import (
+    QUERY_TIMEOUT,
+    mark_systems,
+    read_marked_generations,
+    read_nixos_facts,
+)
+from plasmatui.operations.update.known_generations import load_known_generations
+from plasmatui.operations.update.system_change_types import (
     NOT_RECOVERED_ERROR,
     ChangeMethod,
     ChangePurpose,
     SystemChange,
     TargetSystem,
 )
-from plasmatui.operations.update.generation_marks import load_known_generations
-from plasmatui.operations.update.generations import (
-    QUERY_TIMEOUT,
-    mark_systems,
-    read_marked_generations,
-    read_nixos_facts,
-)
 from plasmatui.operations.update.trial_activation import disarm_rollback_timer, self_recovery_timeout
 from plasmatui.operations.update.trial_boot_wait import trial_boot_timeline
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT, has_rebooted_since, read_boot_id, request_reboot
-from plasmatui.operations.update.trial_state import foreign_change_error, require_no_foreign_change, system_on_trial
 from plasmatui.remote.batch import MustSucceed, run_batch_with_retries
 
 SSH_RETURN_TIMEOUT = 60.0
@@ -170,7 +174,7 @@ def automatic_rollback_steps(method: ChangeMethod, node: str, site: SiteAccess) 
             "go-back",
             "Activate the old system, make it the boot default, and mark the new system as rejected",
             f"{ssh}OLD/bin/switch-to-configuration test; {ssh}nix-env -p {SYSTEM_PROFILE} --switch-generation OLD",
-            2.0 * trials.ACTIVATION_TIMEOUT,
+            2.0 * trial_commands.ACTIVATION_TIMEOUT,
             precondition=ROLLBACK_PRECONDITION,
             proof="it is running, and boots next",
             effect=Effect.INTERRUPTS,

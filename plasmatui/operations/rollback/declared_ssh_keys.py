@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.text import clean_line
 from plasmatui.units import first_few

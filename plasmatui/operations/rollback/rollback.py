@@ -29,13 +29,12 @@ from plasmatui.operations.kind import implements
 from plasmatui.operations.rollback.declared_ssh_keys import ssh_key_warnings
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanContract
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.activation import wait_for_activation
 from plasmatui.operations.update.boot_state import read_boot_state
-from plasmatui.operations.update.change_method import ChangeMethod, ChangePurpose, TargetSystem
 from plasmatui.operations.update.change_system import (
     change_system,
     has_change_begun,
@@ -44,8 +43,9 @@ from plasmatui.operations.update.change_system import (
     plan_pin_step,
 )
 from plasmatui.operations.update.consequences import with_reboot_and_rollback
-from plasmatui.operations.update.generations import QUERY_TIMEOUT, read_marked_generations, read_nixos_facts
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, read_marked_generations, read_nixos_facts
 from plasmatui.operations.update.package_diff import with_package_diff_on_node
+from plasmatui.operations.update.system_change_types import ChangeMethod, ChangePurpose, TargetSystem
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT
 
 _TEXT_BY_MARK = {

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from plasmatui.model.operation import NodeRecord, Origin, Pace, Step
 from plasmatui.operations.runner.interfaces import RaftAbsence
-from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanContract
 from plasmatui.operations.runner.rollout import OneAtATime, WaveScheduler
 
 

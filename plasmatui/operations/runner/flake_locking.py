@@ -164,13 +164,13 @@ def _issued_lock_key(flake: LockedFlake, site: SiteAccess) -> str:
 async def _read_flake_metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
     """Run `nix flake metadata`, which copies the flake to the store and completes its lock file, and return the result.
     Raises ValueError with nix's reason."""
-    from plasmatui.nix import flake, lockfile, programs
+    from plasmatui.nix import flake, local_programs, lockfile
     from plasmatui.nix.failures import explain_failure
     from plasmatui.nix.tools import find_tool, nix_environment
 
     argv = (*flake.metadata_argv(str(find_tool("nix", inventory)), reference), *options)
     messages = bytearray()
-    ran = await programs.run_local(argv, nix_environment(inventory), messages.extend)
+    ran = await local_programs.run_local(argv, nix_environment(inventory), messages.extend)
     if ran.code != 0:
         failure = explain_failure(ran.code, bytes(messages))
         raise ValueError(f"{failure.message}. {failure.remedy}" if failure.remedy else failure.message)
@@ -179,7 +179,7 @@ async def _read_flake_metadata(reference: str, inventory: Inventory, *options: s
 
 
 async def _lock_flake(site: SiteAccess) -> LockedFlake:
-    from plasmatui.nix import flake, programs
+    from plasmatui.nix import flake, local_programs
 
     inventory = site.inventory()
     if file := flake.default_nix_file(inventory):
@@ -193,7 +193,9 @@ async def _lock_flake(site: SiteAccess) -> LockedFlake:
             found = await _read_flake_metadata(reference, inventory)
         if found.dirty and not found.revision and inventory.flake_directory is not None:  # nix before 2.17
             head = ("git", "-C", str(inventory.flake_directory), "rev-parse", "--verify", "--quiet", "HEAD")
-            revision = (await programs.run_local(head, os.environ, lambda _: None)).out.decode(errors="replace").strip()
+            revision = (
+                (await local_programs.run_local(head, os.environ, lambda _: None)).out.decode(errors="replace").strip()
+            )
             found = msgspec.structs.replace(found, revision=revision if revision.isalnum() else "")
     return found
 
@@ -201,7 +203,7 @@ async def _lock_flake(site: SiteAccess) -> LockedFlake:
 async def _copy_to_own_checkout(flake: LockedFlake, site: SiteAccess) -> LockedFlake:
     """Copy a flake with uncommitted changes into a private git checkout, which nobody edits, and return the flake with
     a reference to that. Return any other flake unchanged."""
-    from plasmatui.nix import checkouts
+    from plasmatui.nix import dirty_git_checkouts
 
     if not (flake.dirty and flake.revision):
         return flake
@@ -213,20 +215,20 @@ async def _copy_to_own_checkout(flake: LockedFlake, site: SiteAccess) -> LockedF
                 await asyncio.to_thread(shutil.rmtree, kept)
                 return flake
         kept.touch()
-        await asyncio.to_thread(checkouts.prune_checkouts, kept.parent)
+        await asyncio.to_thread(dirty_git_checkouts.prune_checkouts, kept.parent)
     return msgspec.structs.replace(flake, reference=flake_reference_to(kept, flake))
 
 
 async def turn_into_git_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
     """Turn a copy of a flake into a git checkout, so that nix provides its revision as `self.dirtyRev`. Return whether
     nix accepts the checkout."""
-    from plasmatui.nix import checkouts
+    from plasmatui.nix import dirty_git_checkouts
 
     original = inventory.flake_directory
     if not flake.revision or original is None:
         return False
     with contextlib.suppress(ValueError):
-        if await checkouts.make_checkout(copy, original, flake.revision):
+        if await dirty_git_checkouts.make_checkout(copy, original, flake.revision):
             await _read_flake_metadata(flake_reference_to(copy, flake, "git+file://"), inventory)
             (copy / _CHECKOUT_MARKER_FILE).touch()
             return True

@@ -7,7 +7,11 @@ import asyncio
 from collections.abc import Collection, Mapping
 
 from plasmatui.inventory.renames import machines_of, new_names
-from plasmatui.operations.runner.pending_folder_moves import PENDING_MOVES_KEY, decode_pending_moves, old_and_new_names
+from plasmatui.operations.runner.pending_renames_record import (
+    PENDING_MOVES_KEY,
+    decode_pending_moves,
+    old_and_new_names,
+)
 from plasmatui.operations.runner.site_access import SiteAccess
 
 

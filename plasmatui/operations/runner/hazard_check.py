@@ -45,7 +45,7 @@ from plasmatui.operations.runner.rollout_hazards import (
     read_storage_and_units,
 )
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.remote.answers import retry_until_answered
+from plasmatui.remote.inconclusive_results import retry_until_answered
 from plasmatui.trace.surprises import check_skipped
 
 BUSY_TIMEOUT: Final = 1800.0
@@ -67,7 +67,7 @@ _POWER_SWITCHING_EFFECTS: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 async def read_node_blockers(node: str, site: SiteAccess) -> tuple[Blocker, ...] | None:
     """Ask a node over SSH what keeps it busy, such as a package upgrade, and return these blockers. Return None if it
     cannot be asked: such a node may need its restart most."""
-    from plasmatui.remote.busy import read_blockers
+    from plasmatui.remote.reboot_blockers import read_blockers
 
     state = site.state(node)
     if not state.holds_system:

@@ -20,7 +20,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import INSTALLED, Health, Lifecycle, Power
 from plasmatui.operations.kind_registry import kind_of
 from plasmatui.operations.runner.interfaces import KeyValueStore, RaftAbsence
-from plasmatui.operations.runner.roles import raft_groups_that_may_list
+from plasmatui.operations.runner.node_services import raft_groups_that_may_list
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.trace.surprises import check_skipped
 

@@ -48,7 +48,7 @@ from plasmatui.operations.runner.guard_check import (
     GuardCheck,
 )
 from plasmatui.operations.runner.hazard_check import HazardCheck
-from plasmatui.operations.runner.lost_machine import find_machine_fault
+from plasmatui.operations.runner.machine_fault_detection import find_machine_fault
 from plasmatui.operations.runner.plan_recheck import PlanRecheck
 from plasmatui.operations.runner.precondition import Precondition
 from plasmatui.operations.runner.site_access import SiteAccess

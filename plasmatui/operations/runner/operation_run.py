@@ -30,7 +30,6 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.kind import FinalState
 from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
-from plasmatui.operations.runner.console_typing import without_own_typing
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.flake_locking import site_for_order
@@ -39,8 +38,9 @@ from plasmatui.operations.runner.node_claims import Claim, NodeAccess, PauseReas
 from plasmatui.operations.runner.node_in_use import times_served
 from plasmatui.operations.runner.node_lending import Claimant, NodeLending
 from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.own_console_typing import without_own_typing
 from plasmatui.operations.runner.pacing import BandwidthBudget, StartLimiter
-from plasmatui.operations.runner.plan_contract import WIPED_KEY_PREFIX, PlanContract, running_system_digest
+from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX, PlanContract, running_system_digest
 from plasmatui.operations.runner.rollout import OneAtATime, Waves, WaveScheduler
 from plasmatui.operations.runner.site_access import SiteAccess
 

@@ -12,7 +12,7 @@ from plasmatui.model.operation import Basis
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeFailedError
 from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
-from plasmatui.operations.runner.plan_contract import MAX_READING_AGE
+from plasmatui.operations.runner.plan_assumptions import MAX_READING_AGE
 from plasmatui.operations.runner.site_access import SiteAccess
 
 ANSWER_CONTINUE: Final = "continue"

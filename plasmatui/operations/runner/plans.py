@@ -31,8 +31,8 @@ from plasmatui.operations.runner.interfaces import GuardJudgement, RaftAbsence
 from plasmatui.operations.runner.logout_warning import logout_warning
 from plasmatui.operations.runner.node_claims import Claim, NodeAccess
 from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
+from plasmatui.operations.runner.plan_assumptions import PlanContract, entry_is_outdated
 from plasmatui.operations.runner.plan_consequences import ConsequenceEstimator, with_batch_suggestion
-from plasmatui.operations.runner.plan_contract import PlanContract, entry_is_outdated
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.writable_records import why_records_unwritable
 from plasmatui.paths import agents

@@ -39,7 +39,6 @@ from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
-from plasmatui.operations.runner.console_typing import without_own_typing
 from plasmatui.operations.runner.flake_locking import has_foreign_flake_lock, lock_flake_for_order
 from plasmatui.operations.runner.hazard_check import read_node_blockers
 from plasmatui.operations.runner.identify_lights import IdentifyLightTimers
@@ -47,8 +46,9 @@ from plasmatui.operations.runner.interfaces import NodeLocks
 from plasmatui.operations.runner.node_claims import Claim, NodeAccess
 from plasmatui.operations.runner.node_lending import Claimant, NodeLending
 from plasmatui.operations.runner.operation_run import OperationRun
+from plasmatui.operations.runner.own_console_typing import without_own_typing
 from plasmatui.operations.runner.pacing import BandwidthBudget
-from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanContract
 from plasmatui.operations.runner.plans import (
     command_line,
     find_refusals,

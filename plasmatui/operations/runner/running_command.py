@@ -10,8 +10,8 @@ from plasmatui.model.busy import BlockerKind
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
-from plasmatui.remote.busy import read_command_blockers
-from plasmatui.remote.node_command import COMMAND_UNITS_GLOB
+from plasmatui.remote.detached_command import COMMAND_UNITS_GLOB
+from plasmatui.remote.reboot_blockers import read_command_blockers
 
 
 async def require_no_running_command(work: NodeWork) -> None:

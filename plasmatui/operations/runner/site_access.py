@@ -15,7 +15,7 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin
-from plasmatui.operations.booting_nics import BootingNics
+from plasmatui.operations.mac_learning_state import BootingNics
 from plasmatui.operations.runner.interfaces import (
     BmcAccess,
     BootObserver,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.bmc.power_cycle import POWER_OFF_TIMEOUT
+from plasmatui.bmc.emulated_power_cycle import POWER_OFF_TIMEOUT
 from plasmatui.bmc.retries import MAX_CALL_SECONDS
 
 BMC_CALL_TIMEOUT = MAX_CALL_SECONDS

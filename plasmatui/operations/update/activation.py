@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.nix import generations, switching, trials
+from plasmatui.nix import generations, switch_outcome, trial_commands
 from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.generations import parse_unit_state, remove_unit_argv, unit_state_argv
 from plasmatui.nix.rules.rule import FailurePlace
-from plasmatui.nix.switching import SwitchOutcome, SwitchResult
+from plasmatui.nix.switch_outcome import SwitchOutcome, SwitchResult
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.health_gate.verdict import HealthBaseline, ignore_unit_advice
 from plasmatui.operations.power.boot_wait import MAX_OFF_SECONDS_IN_BOOT
@@ -22,9 +22,9 @@ from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_f
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.ssh import system_host
-from plasmatui.operations.update.generations import QUERY_TIMEOUT
-from plasmatui.remote.answers import has_unexplained_failure, is_unanswered, retry_until_answered
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.remote.batch import MustSucceed, StopIfFails, run_batch
+from plasmatui.remote.inconclusive_results import has_unexplained_failure, is_unanswered, retry_until_answered
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.remote.units import UnitsSnapshot, read_units
 from plasmatui.text import clean_line
@@ -34,7 +34,7 @@ POLL_INTERVAL: Final = 0.5
 REMOTE_WAIT_TIMEOUT: Final = 30
 """Seconds that one SSH command waits on the node for an activation's end."""
 
-START_TIMEOUT: Final = trials.ARM_DELAY / 3
+START_TIMEOUT: Final = trial_commands.ARM_DELAY / 3
 """Seconds during which the command that starts an activation is sent again if it has not reached the node."""
 
 BUSY_RETRY_INTERVAL, BUSY_RETRY_TIMEOUT = 5.0, 300.0
@@ -45,7 +45,7 @@ ACTIVATION_REFUSED_ERROR: Final = "activation-refused"
 """Error id of an activation that ended before it changed anything. It does not mean that the new system is faulty."""
 
 _TIMED_OUT_EXIT_CODE: Final = 128 + signal.SIGTERM
-"""The exit code of an activation that systemd has ended after `trials.ACTIVATION_TIMEOUT`."""
+"""The exit code of an activation that systemd has ended after `trial_commands.ACTIVATION_TIMEOUT`."""
 
 Argvs = Sequence[Sequence[str]]
 
@@ -118,8 +118,8 @@ async def start_activation(
 ) -> ActivationResult | None:
     """Start an activation in the systemd `unit`, and wait until it ends. Returns and raises as
     `wait_for_activation`."""
-    same_bus = () if action == "boot" else (StopIfFails(switching.check_same_dbus_argv(toplevel)),)
-    launch = (remove_unit_argv(unit), StopIfFails(trials.activate_argv(unit, toplevel, action)))
+    same_bus = () if action == "boot" else (StopIfFails(switch_outcome.check_same_dbus_argv(toplevel)),)
+    launch = (remove_unit_argv(unit), StopIfFails(trial_commands.activate_argv(unit, toplevel, action)))
     work.show_progress("switch-to-configuration is running")
     known = work.site.state(work.node).facts.system
     async for poll in PollLoop(POLL_INTERVAL, START_TIMEOUT):
@@ -141,7 +141,7 @@ async def start_activation(
                 raise
     results = first[len(before) + len(same_bus) :]
     if not results:
-        return ActivationResult(switching.DBUS_CHANGED_OUTCOME)
+        return ActivationResult(switch_outcome.DBUS_CHANGED_OUTCOME)
     if len(results) == len(launch):  # the unit exists if an earlier engine's activation still runs
         await wait_for_activation(work, unit, unreachable_timeout=unreachable_timeout)
         await _run_on_node(work, (launch[0], MustSucceed(launch[1])))
@@ -206,12 +206,12 @@ async def wait_for_activation(
         work.show_progress("switch-to-configuration is running")
     if state.code is None:
         return None
-    output = switching.journal_of_last_run(journal.out.decode(errors="replace"))
+    output = switch_outcome.journal_of_last_run(journal.out.decode(errors="replace"))
     for line in output.splitlines():
         work.log(clean_line(line))
     if state.code != 0:  # a failed unit would count against the node's health
         await run_with_retries(system_host(work), remove_unit_argv(unit), timeout=QUERY_TIMEOUT)
-    return ActivationResult(switching.parse_switch_outcome(state.code, output), state.code, output, results)
+    return ActivationResult(switch_outcome.parse_switch_outcome(state.code, output), state.code, output, results)
 
 
 async def _is_node_lost(work: NodeWork, unreachable_for: float, unreachable_timeout: float) -> bool:
@@ -244,8 +244,8 @@ async def require_success(work: NodeWork, done: ActivationResult, excused: Colle
         text = f"{work.node}: {outcome.message or failure.message}"
         raise NodeFailedError(ACTIVATION_REFUSED_ERROR, text, failure.evidence, failure.remedy)
     if done.exit_code == _TIMED_OUT_EXIT_CODE:
-        jobs = await run_with_retries(system_host(work), switching.LIST_JOBS_ARGV, timeout=QUERY_TIMEOUT)
-        if units := switching.parse_running_jobs(jobs.out.decode(errors="replace"))[:5]:
+        jobs = await run_with_retries(system_host(work), switch_outcome.LIST_JOBS_ARGV, timeout=QUERY_TIMEOUT)
+        if units := switch_outcome.parse_running_jobs(jobs.out.decode(errors="replace"))[:5]:
             text = f"{work.node}: the activation was stopped while it waited for {', '.join(units)}"
             raise NodeFailedError("activation-failed", text, failure.evidence)
     if outcome.result is SwitchResult.FAILED:

@@ -12,9 +12,9 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.activation import Argvs, activate_with_commands, activation_unit_name
 from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, describe_no_rollback
-from plasmatui.operations.update.change_method import SystemChange, TargetSystem
-from plasmatui.operations.update.generations import QUERY_TIMEOUT
-from plasmatui.operations.update.health_gates import check_deferred_units
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
+from plasmatui.operations.update.system_change_types import SystemChange, TargetSystem
+from plasmatui.operations.update.trial_health_check import check_deferred_units
 from plasmatui.remote.batch import MustSucceed, run_batch_with_retries
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line

@@ -11,17 +11,17 @@ from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Change
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.system import Mark
-from plasmatui.nix import boot_loader, boot_parts, system_history
-from plasmatui.nix.boot_parts import BootParts
+from plasmatui.nix import boot_loader, kernel_changes, system_history
+from plasmatui.nix.kernel_changes import BootParts
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.update.change_method import OldSystem
-from plasmatui.operations.update.generation_marks import note_generations
-from plasmatui.operations.update.generations import (
+from plasmatui.operations.update.generation_queries import (
     QUERY_TIMEOUT,
     parse_marked_generations,
     parse_nixos_facts,
     resolve_system_paths,
 )
+from plasmatui.operations.update.known_generations import note_generations
+from plasmatui.operations.update.system_change_types import OldSystem
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.facts import FACTS_ARGV, parse_links
 
@@ -66,15 +66,18 @@ def describe_no_rollback(why: str) -> str:
 def boot_changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:
     """Return the commands that print the boot parts, such as kernel and initrd, of the booted system and of `toplevel`;
     see `parse_boot_changes`."""
-    return (*boot_parts.read_on_node_argvs(boot_parts.BOOTED_SYSTEM_PATH), *boot_parts.read_on_node_argvs(toplevel))
+    return (
+        *kernel_changes.read_on_node_argvs(kernel_changes.BOOTED_SYSTEM_PATH),
+        *kernel_changes.read_on_node_argvs(toplevel),
+    )
 
 
 def parse_boot_changes(results: Sequence[Completed], new: BootParts | None = None) -> tuple[Change, ...]:
     """Return which boot parts, such as kernel or initrd, differ between the booted system and the new one, from the
     results of `boot_changes_argvs`. Pass `new` if the new system is not on the node yet."""
     outputs = [each.out for each in results]
-    return boot_parts.boot_changes(
-        boot_parts.parse_node_output(*outputs[:2]), new or boot_parts.parse_node_output(*outputs[2:4])
+    return kernel_changes.boot_changes(
+        kernel_changes.parse_node_output(*outputs[:2]), new or kernel_changes.parse_node_output(*outputs[2:4])
     )
 
 

@@ -21,10 +21,10 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule
-from plasmatui.nix import generations, system_history, trials
+from plasmatui.nix import generations, system_history, trial_commands
 from plasmatui.nix.generations import SYSTEM_PROFILE
+from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.disk_unlock.initrd_key import initrd_key_steps, send_initrd_key
-from plasmatui.operations.disk_unlock.passphrase import DISK_LOCKED_FINDING
 from plasmatui.operations.drain.rolling_steps import (
     LeftOutOfServiceError,
     in_maintenance,
@@ -53,9 +53,15 @@ from plasmatui.operations.update.boot_entries import (
     point_profile_argv,
 )
 from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, describe_no_rollback, read_boot_state
-from plasmatui.operations.update.change_method import ChangeMethod, ChangePurpose, OldSystem, SystemChange, TargetSystem
-from plasmatui.operations.update.generations import QUERY_TIMEOUT, mark_systems, read_marked_generations
-from plasmatui.operations.update.health_gates import pass_health_gate
+from plasmatui.operations.update.foreign_change_check import require_no_foreign_change, require_still_on_trial
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, mark_systems, read_marked_generations
+from plasmatui.operations.update.system_change_types import (
+    ChangeMethod,
+    ChangePurpose,
+    OldSystem,
+    SystemChange,
+    TargetSystem,
+)
 from plasmatui.operations.update.trial_activation import (
     disarm_rollback_timer,
     live_trial_result,
@@ -63,8 +69,8 @@ from plasmatui.operations.update.trial_activation import (
     run_live_trial,
     why_not_activated_live,
 )
+from plasmatui.operations.update.trial_health_check import pass_health_gate
 from plasmatui.operations.update.trial_reboot import reboot_case, run_trial_reboot, trial_reboot_steps
-from plasmatui.operations.update.trial_state import require_no_foreign_change, require_still_on_trial
 from plasmatui.remote.batch import MustSucceed
 from plasmatui.remote.retrying import run_with_retries
 
@@ -116,7 +122,7 @@ def plan_change_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tupl
             if method.is_for_next_boot
             else "Make the new system permanent",
             f"{ssh}nix-env -p {SYSTEM_PROFILE} --set TOPLEVEL; {ssh}TOPLEVEL/bin/switch-to-configuration boot",
-            3.0 * trials.ACTIVATION_TIMEOUT,
+            3.0 * trial_commands.ACTIVATION_TIMEOUT,
             proof="the boot loader reports the new system as its default",
             effect=Effect.HARMLESS,
             phase=Phase.SWITCH if method.is_for_next_boot else Phase.CHECK,

@@ -15,13 +15,13 @@ from plasmatui.model.consequences import Reboot, SharedDetail, WayBack
 from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
-from plasmatui.nix import hidden_networks, unit_changes
+from plasmatui.nix import shadowed_networks, unit_changes
 from plasmatui.nix.boot_loader import LoaderKind, would_lose_entry
-from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanContract
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, describe_no_rollback
-from plasmatui.operations.update.change_method import ChangeMethod
-from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
+from plasmatui.operations.update.system_change_types import ChangeMethod
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
@@ -51,7 +51,7 @@ NIXOS_OPTIONS_TO_READ: Final = (
         _GRUB_LIMIT_OPTION,
         _AUTO_UPGRADE_OPTION,
     ),
-    *hidden_networks.NETWORK_OPTIONS,
+    *shadowed_networks.NETWORK_OPTIONS,
 )
 """The NixOS options that are evaluated from the new configuration, for this module's warnings."""
 
@@ -159,14 +159,14 @@ async def node_warnings(node: str, site: SiteAccess, options: Mapping[str, Any])
 
 
 async def _network_warnings(node: str, site: SiteAccess, options: Mapping[str, Any]) -> tuple[str, ...]:
-    links: tuple[hidden_networks.Link, ...] = ()
-    if any(each.macs for each in hidden_networks.find_overlaps(options)):
+    links: tuple[shadowed_networks.Link, ...] = ()
+    if any(each.macs for each in shadowed_networks.find_overlaps(options)):
         with contextlib.suppress(CommandError):  # the warning then names its condition
             ran = await run_with_retries(
-                site.hosts().system(node), hidden_networks.IP_LINK_ARGV, timeout=QUERY_TIMEOUT, sudo=False
+                site.hosts().system(node), shadowed_networks.IP_LINK_ARGV, timeout=QUERY_TIMEOUT, sudo=False
             )
-            links = hidden_networks.parse_links(ran.out)
-    return hidden_networks.ignored_network_warnings(options, links)
+            links = shadowed_networks.parse_links(ran.out)
+    return shadowed_networks.ignored_network_warnings(options, links)
 
 
 async def missing_key_warnings(node: str, site: SiteAccess, options: Mapping[str, Any]) -> tuple[str, ...]:

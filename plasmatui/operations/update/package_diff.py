@@ -19,22 +19,21 @@ from plasmatui.model.nixos_version import NixosVersion, downgrade_warning, parse
 from plasmatui.model.operation import NodePlan, Step, UpdateOrder
 from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import without_node
-from plasmatui.nix import boot_parts
+from plasmatui.nix import kernel_changes
+from plasmatui.nix.closure_diff import MIN_NOTABLE_BYTES, ClosureDiff, closure_argv, compare_closures, parse_closure
 from plasmatui.nix.derivations import SYSTEM_BUILD_ATTRIBUTES
 from plasmatui.nix.generations import SYSTEM_PROFILE
-from plasmatui.nix.packages import MIN_NOTABLE_BYTES, ClosureDiff, closure_argv, compare_closures, parse_closure
-from plasmatui.nix.programs import run_local
+from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
 from plasmatui.operations.install.closures import builds_on_node
 from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.plan_contract import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanContract
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.boot_state import boot_changes_argvs, parse_boot_changes, read_boot_state
-from plasmatui.operations.update.change_method import ChangeMethod
 from plasmatui.operations.update.consequences import (
     NIXOS_OPTIONS_TO_READ,
     configuration_warnings,
@@ -43,6 +42,7 @@ from plasmatui.operations.update.consequences import (
     with_reboot_and_rollback,
     with_service_restarts,
 )
+from plasmatui.operations.update.system_change_types import ChangeMethod
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.retrying import run_with_retries
 
@@ -202,9 +202,9 @@ class _UpdatePreview:
 
     async def _with_boot_consequences(self, plan: NodePlan, new: str, options: Mapping[str, Any]) -> NodePlan:
         listing, parameters = [
-            await self._run_locally(argv) for argv in boot_parts.read_from_store_argvs(self._nix_program(), new)
+            await self._run_locally(argv) for argv in kernel_changes.read_from_store_argvs(self._nix_program(), new)
         ]
-        parts = boot_parts.parse_store_output(listing, parameters)
+        parts = kernel_changes.parse_store_output(listing, parameters)
         state = await read_boot_state(plan.node, self._site, new, parts)
         plan = with_reboot_and_rollback(plan, self._method, state, self._contract, options)
         if self._method.has_nothing_to_change(state.facts, state.boot_changes, new):

@@ -11,10 +11,10 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.nix import generations, trials
-from plasmatui.nix.switching import SwitchOutcome, SwitchResult
+from plasmatui.nix import generations, trial_commands
+from plasmatui.nix.switch_outcome import SwitchOutcome, SwitchResult
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.health_gate.judged_system import SystemInBoot, unexpected_reset_error
+from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, unexpected_reset_error
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -25,19 +25,23 @@ from plasmatui.operations.update.activation import (
     start_activation,
     wait_for_activation,
 )
-from plasmatui.operations.update.change_method import ChangeMethod, SystemChange
-from plasmatui.operations.update.generations import QUERY_TIMEOUT, parse_nixos_facts
-from plasmatui.operations.update.trial_state import require_no_foreign_change, require_still_on_trial, system_on_trial
-from plasmatui.remote.answers import failed_without_reason
+from plasmatui.operations.update.foreign_change_check import (
+    require_no_foreign_change,
+    require_still_on_trial,
+    system_on_trial,
+)
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, parse_nixos_facts
+from plasmatui.operations.update.system_change_types import ChangeMethod, SystemChange
 from plasmatui.remote.batch import MustAnswer, MustSucceed, StopIfFails, run_batch_with_retries
 from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.inconclusive_results import failed_without_reason
 
 RETURN_AFTER_ROLLBACK_TIMEOUT = 180.0
 """Extra seconds, after the rollback timer fires, for an unreachable node to come back."""
 
 POLL_INTERVAL = 1.0
 
-REARM_DELAY = trials.ARM_DELAY / 3
+REARM_DELAY = trial_commands.ARM_DELAY / 3
 """If more than this many seconds have passed since the rollback timer was armed, it is armed again before the
 activation."""
 
@@ -56,7 +60,7 @@ def rollback_unit_name(work: NodeWork) -> str:
 
 def self_recovery_timeout(method: ChangeMethod) -> float:
     """Return the seconds that an unreachable node gets to come back without help."""
-    return trials.ARM_DELAY + method.confirm_seconds + RETURN_AFTER_ROLLBACK_TIMEOUT
+    return trial_commands.ARM_DELAY + method.confirm_seconds + RETURN_AFTER_ROLLBACK_TIMEOUT
 
 
 class LiveTrialResult(msgspec.Struct, frozen=True):
@@ -88,7 +92,7 @@ def live_trial_steps(method: ChangeMethod, node: str) -> tuple[Step, ...]:
             "arm",
             f"Arm automatic rollback: the old system comes back if SSH does not answer within {method.confirm_seconds} "
             "s after the activation",
-            f"{ssh}systemd-run --unit={back} --on-active={trials.ARM_DELAY} --property=After={trial} "
+            f"{ssh}systemd-run --unit={back} --on-active={trial_commands.ARM_DELAY} --property=After={trial} "
             f"--property='ExecStartPre=sleep {method.confirm_seconds}' OLD/bin/switch-to-configuration test",
             QUERY_TIMEOUT,  # so that the guard is asked before anything is changed
             precondition="every node's system is built and copied, and the nodes before it are done",
@@ -100,7 +104,7 @@ def live_trial_steps(method: ChangeMethod, node: str) -> tuple[Step, ...]:
             "test",
             "Activate the new system on trial: a reboot would return to the old one",
             f"{ssh}systemd-run --unit={trial} TOPLEVEL/bin/switch-to-configuration test",
-            trials.ACTIVATION_TIMEOUT + self_recovery_timeout(method),
+            trial_commands.ACTIVATION_TIMEOUT + self_recovery_timeout(method),
             proof="systemd on the node reports that the activation has succeeded",
             effect=Effect.INTERRUPTS,
         ),
@@ -169,7 +173,7 @@ async def _has_rolled_back(work: NodeWork, change: SystemChange) -> bool:
     """Whether the node runs the old system again without having rebooted, as it does after its rollback timer has
     fired."""
     try:
-        async with asyncio.timeout(trials.ACTIVATION_TIMEOUT):
+        async with asyncio.timeout(trial_commands.ACTIVATION_TIMEOUT):
             facts = await _wait_until_settled(work)
     except (CommandError, TimeoutError):
         return False
@@ -191,7 +195,7 @@ async def _forget_expired_trial(work: NodeWork, change: SystemChange) -> None:
 async def _arm_rollback_timer(work: NodeWork, change: SystemChange) -> None:
     work.commit()
     work.save_step_value("arm", SystemInBoot.from_facts(await require_no_foreign_change(work, change)))
-    argv = trials.arm_rollback_argv(
+    argv = trial_commands.arm_rollback_argv(
         rollback_unit_name(work),
         trial_unit_name(work),
         change.old.running,
@@ -270,7 +274,7 @@ async def _check_new_ssh_connection(work: NodeWork, change: SystemChange) -> Non
     if state.running == change.old.running != change.system_to_run and not system_on_trial(work, change).was_reset(
         state
     ):
-        seconds = f"{change.method.confirm_seconds} to {trials.ARM_DELAY + change.method.confirm_seconds} s"
+        seconds = f"{change.method.confirm_seconds} to {trial_commands.ARM_DELAY + change.method.confirm_seconds} s"
         text = f"{work.node} did not answer on SSH with the new system, so its timer ended the trial {seconds} later"
         raise NodeFailedError("ssh-lost", text)
     await require_still_on_trial(work, change, state)
@@ -281,7 +285,7 @@ async def _wait_until_settled(work: NodeWork) -> SystemFacts:
     facts."""
     programs = (
         generations.unit_state_argv(trial_unit_name(work)),
-        trials.check_not_rolling_back_argv(rollback_unit_name(work)),
+        trial_commands.check_not_rolling_back_argv(rollback_unit_name(work)),
         FACTS_ARGV,
     )
     async for _ in PollLoop(POLL_INTERVAL):
@@ -311,8 +315,8 @@ async def _remove_rollback_units(work: NodeWork, *then: MustSucceed) -> None:
     back = rollback_unit_name(work)
     release = generations.remove_unit_argv(trial_unit_name(work))
     programs = (
-        _GuardedQuestion(trials.check_not_rolling_back_argv(back)),
-        *map(MustAnswer, trials.disarm_rollback_argvs(back)),
+        _GuardedQuestion(trial_commands.check_not_rolling_back_argv(back)),
+        *map(MustAnswer, trial_commands.disarm_rollback_argvs(back)),
         release,
         *then,
     )

@@ -11,10 +11,10 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import PowerAction, Stage
-from plasmatui.operations.disk_unlock.passphrase import DISK_LOCKED_FINDING
+from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
+from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.power.boot_goals import SystemSshGoal
 from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS_ERROR, wait_for_boot
-from plasmatui.operations.power.started_boot import boot_started_by
 from plasmatui.operations.recover.unresponsive_node import (
     RESTART_BY_BMC_TIMEOUT,
     Liveness,
@@ -26,8 +26,8 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
-from plasmatui.operations.update.change_method import SystemChange
-from plasmatui.operations.update.generations import QUERY_TIMEOUT, read_nixos_facts
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, read_nixos_facts
+from plasmatui.operations.update.system_change_types import SystemChange
 
 FORCE_BOOT_STEP: Final = "force-boot"
 

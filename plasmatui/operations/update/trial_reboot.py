@@ -15,14 +15,14 @@ from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
-from plasmatui.nix import trials
-from plasmatui.operations.health_gate.judged_system import (
+from plasmatui.nix import trial_commands
+from plasmatui.operations.health_gate.same_boot_check import (
     SystemInBoot,
     console_lines_before_boot,
     unexpected_reset_error,
     was_reset_by_watchdog,
 )
-from plasmatui.operations.power.started_boot import remember_current_boot
+from plasmatui.operations.power.boot_after_command import remember_current_boot
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.running_command import require_earlier_command_ended
@@ -31,13 +31,13 @@ from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.activation import activate, require_success_before_gate
 from plasmatui.operations.update.boot_entries import prepare_one_time_boot, read_boot_loader
 from plasmatui.operations.update.boot_state import BootState, read_boot_state
-from plasmatui.operations.update.change_method import ChangeMethod, SystemChange
-from plasmatui.operations.update.generations import QUERY_TIMEOUT
+from plasmatui.operations.update.foreign_change_check import require_no_foreign_change, require_still_on_trial
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
+from plasmatui.operations.update.system_change_types import ChangeMethod, SystemChange
 from plasmatui.operations.update.trial_activation import why_not_activated_live
 from plasmatui.operations.update.trial_boot_wait import force_boot_steps, wait_for_trial_boot
-from plasmatui.operations.update.trial_state import require_no_foreign_change, require_still_on_trial
-from plasmatui.remote.answers import is_unanswered, retry_until_answered
 from plasmatui.remote.batch import StopIfFails, run_batch
+from plasmatui.remote.inconclusive_results import is_unanswered, retry_until_answered
 
 REBOOT_TIMEOUT = 1800.0
 """Seconds from the reboot to SSH. Servers test their memory for minutes."""
@@ -89,7 +89,7 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
             "boot-once",
             "Select the new system for the next boot only; the old one stays the default",
             f"{ssh}OLD/bin/switch-to-configuration boot; {ssh}bootctl set-oneshot ENTRY (GRUB: next_entry)",
-            2.0 * trials.ACTIVATION_TIMEOUT,
+            2.0 * trial_commands.ACTIVATION_TIMEOUT,
             precondition=only,
             proof="the boot loader still reports the old system as its default",
             effect=Effect.HARMLESS,
@@ -128,7 +128,7 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
             "check-system",
             "Check that it booted the new system",
             f"{ssh}realpath /run/booted-system",
-            trials.ACTIVATION_TIMEOUT,
+            trial_commands.ACTIVATION_TIMEOUT,
             precondition=only,
             case=case,
         ),

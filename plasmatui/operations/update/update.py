@@ -28,7 +28,6 @@ from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.boot_state import BootState, read_boot_state
-from plasmatui.operations.update.change_method import ChangeMethod, OldSystem, TargetSystem
 from plasmatui.operations.update.change_system import (
     change_system,
     has_change_begun,
@@ -37,7 +36,7 @@ from plasmatui.operations.update.change_system import (
     plan_pin_step,
 )
 from plasmatui.operations.update.consequences import NIXOS_OPTIONS_TO_READ, boot_entry_limit
-from plasmatui.operations.update.generations import QUERY_TIMEOUT, read_nixos_facts
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, read_nixos_facts
 from plasmatui.operations.update.lock_renewal import (
     save_renewed_lock,
     why_lock_not_renewed,
@@ -50,6 +49,7 @@ from plasmatui.operations.update.package_diff import (
     log_package_changes,
     with_update_preview,
 )
+from plasmatui.operations.update.system_change_types import ChangeMethod, OldSystem, TargetSystem
 from plasmatui.operations.update.trial_activation import why_not_activated_live
 
 

@@ -18,7 +18,7 @@ from plasmatui.report.operation import (
     question_text,
     running_step,
 )
-from plasmatui.report.operation_steps import MAX_QUOTED_OUTPUT_LINES
+from plasmatui.report.operation_next_steps import MAX_QUOTED_OUTPUT_LINES
 from plasmatui.report.plan_details import Row, labelled_lines
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog

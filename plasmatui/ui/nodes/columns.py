@@ -31,7 +31,7 @@ from plasmatui.report.node_summary import (
     role_cell,
 )
 from plasmatui.report.node_summary import role_style as role_style
-from plasmatui.report.systems import describe_load, raft_role_of, revision_of
+from plasmatui.report.system_labels import describe_load, raft_role_of, revision_of
 from plasmatui.text import clean_line
 from plasmatui.ui.nodes.activity import Shown, ShownActivity
 from plasmatui.ui.widgets.gridlayout import Cell, Column

@@ -21,7 +21,7 @@ from plasmatui.report.conditions import (
 from plasmatui.report.faults import fault_label, faults_to_show, serials_of
 from plasmatui.report.lines import TextPart
 from plasmatui.report.node_summary import node_status, silenced_parts_label
-from plasmatui.report.systems import describe_load, raft_role_of
+from plasmatui.report.system_labels import describe_load, raft_role_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.activity import shown_activity, tile_lines
 from plasmatui.ui.nodes.fault_lines import duty_of

@@ -8,14 +8,14 @@ from plasmatui.model.node import ConsoleState, Node, NodeState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import sign_of, style_of
-from plasmatui.report.disks import disk_line_parts
+from plasmatui.report.disk_health import disk_line_parts
 from plasmatui.report.faults import finding_title
 from plasmatui.report.finding import explain_command_line, finding_lines, with_nodes_in_remedy
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.node import describe_boot_override, lifecycle_with_flags
 from plasmatui.report.node_summary import node_status
 from plasmatui.report.switch_ports import describe_port
-from plasmatui.report.systems import revision_of
+from plasmatui.report.system_labels import revision_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.health import lines as healthlines
 from plasmatui.ui.nodes.activity import pane_parts, shown_activity

@@ -17,7 +17,7 @@ from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.lost_majority import QUORUM_LOST, voter_lines
 from plasmatui.report.node_summary import silenced_parts_label
 from plasmatui.report.problems import ListedProblem
-from plasmatui.report.systems import most_common
+from plasmatui.report.system_labels import most_common
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.problem_rows import problem_rows, step_below
 from plasmatui.ui.nodes.remedies import step_for, step_lines, step_of_problem

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from rich.cells import cell_len
 
-from plasmatui.report.systems import count_revisions, describe_load
+from plasmatui.report.system_labels import count_revisions, describe_load
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.activity import shown_activity

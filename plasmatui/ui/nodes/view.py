@@ -15,7 +15,7 @@ from textual.widget import Widget
 from plasmatui.model.activity import Activity
 from plasmatui.report.conditions import URGENT_CONDITIONS, Condition, NodeActivity
 from plasmatui.report.lines import TextPart, text_line
-from plasmatui.report.systems import revision_of
+from plasmatui.report.system_labels import revision_of
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.activity import shown_activity

@@ -14,7 +14,7 @@ import msgspec
 
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.words import Power
-from plasmatui.report.systems import revision_of
+from plasmatui.report.system_labels import revision_of
 
 FIELDS: Mapping[str, Callable[[Node, NodeState], str]] = {
     "node": lambda node, state: node.name,

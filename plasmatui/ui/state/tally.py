@@ -14,7 +14,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.report.conditions import BROKEN_CONDITIONS, BUSY_CONDITIONS, Condition, NodeActivity, condition_of
-from plasmatui.report.systems import revision_of
+from plasmatui.report.system_labels import revision_of
 from plasmatui.ui.state.store import Store
 
 _OURS = (SystemKind.NIXOS, SystemKind.INSTALLER)

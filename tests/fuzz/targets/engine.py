@@ -17,7 +17,7 @@ import msgspec
 
 from plasmatui.client import EngineClient
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.model import wire
 from plasmatui.paths import EnginePaths
 from plasmatui.text import is_clean

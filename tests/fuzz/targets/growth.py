@@ -19,7 +19,7 @@ from plasmatui.model.node import Node
 from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.grub import parse_menu
 from plasmatui.nix.json_log import BuildLog
-from plasmatui.nix.progress import NixosAnywhereParser
+from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from plasmatui.report.log_fields import colour_log_fields
 from plasmatui.text import clean_text, decode
 from plasmatui.ui.console.vt import Vt

@@ -17,10 +17,10 @@ from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import decoders as helper_module
 from plasmatui.bmc.ipmi.decoders import Helpers
 from plasmatui.bmc.ipmi.handshake import LoginHandshake
-from plasmatui.bmc.ipmi.rmcp import LogonError, Reply, SessionLostError
 from plasmatui.bmc.ipmi.session import Session as OurSession
 from plasmatui.bmc.ipmi.sockets import Sockaddr, current_socket_pool
 from plasmatui.bmc.ipmi.sol import SolLink, Timer
+from plasmatui.bmc.ipmi.status_codes import LogonError, Reply, SessionLostError
 from plasmatui.inventory.secrets import Secret
 from plasmatui.sim.bmc import rmcp
 from plasmatui.sim.bmc.session import Session, SessionTable, User

@@ -11,16 +11,16 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.command import Commands
-from plasmatui.nix.configuration import parse_configuration
 from plasmatui.nix.disks.disks import parse_disks
 from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.flake import parse_build_result, parse_metadata, parse_names, parse_output_paths
 from plasmatui.nix.generations import parse_generation_list, parse_profile_links
 from plasmatui.nix.grub import parse_environment, parse_menu
+from plasmatui.nix.install_configuration import parse_configuration
 from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.nixos_anywhere import is_nixos_installer, parse_help, parse_root_mount
-from plasmatui.nix.progress import NixosAnywhereParser
-from plasmatui.nix.switching import parse_switch_outcome
+from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
+from plasmatui.nix.switch_outcome import parse_switch_outcome
 from plasmatui.nix.tools import OutputError
 from plasmatui.text import is_clean
 from plasmatui.watch.sources.base import Batch, Start

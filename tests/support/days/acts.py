@@ -12,7 +12,7 @@ from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder, Recove
 from plasmatui.model.step import Phase as OperationPhase
 from plasmatui.model.step import PhaseState
 from plasmatui.model.words import PowerAction
-from plasmatui.remote.node_command import COMMAND_UNIT
+from plasmatui.remote.detached_command import COMMAND_UNIT
 from plasmatui.sim.host.busy import work_in_progress
 from tests.support.days.truth import faults_of, is_half_upgraded, serves, spare_voters, votes, why_busy, works
 

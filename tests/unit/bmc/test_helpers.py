@@ -14,9 +14,9 @@ import pytest
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import decoders
 from plasmatui.bmc.ipmi.decoders import Helpers
-from plasmatui.bmc.ipmi.rmcp import Reply
+from plasmatui.bmc.ipmi.status_codes import Reply
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.engine.health.sensors import SensorSample
+from plasmatui.engine.health.sensor_faults import SensorSample
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import FruField
 

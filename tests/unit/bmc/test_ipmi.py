@@ -349,7 +349,7 @@ async def test_a_session_that_came_from_elsewhere_is_not_ended(monkeypatch: pyte
 
 async def test_a_power_order_is_sent_again_for_a_short_while_only(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its answer may be lost or late: a machine that boots already must not be restarted by a repetition."""
-    monkeypatch.setattr("plasmatui.bmc.ipmi.requests.POWER_RETRANSMIT_SECONDS", 0.0)
+    monkeypatch.setattr("plasmatui.bmc.ipmi.controller_base.POWER_RETRANSMIT_SECONDS", 0.0)
     async with LabRack(RackOptions(nodes=1, on=1)) as rack:
         bmc, machine = rack.controller(), rack.machines["node01"]
         await bmc.connect()

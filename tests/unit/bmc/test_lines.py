@@ -17,8 +17,8 @@ from plasmatui.bmc.consoles import ConsoleKeeper, ConsoleSource, PowerDependentS
 from plasmatui.bmc.controller import Backoff, BmcError, Console
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.lines import stream
-from plasmatui.bmc.lines.network import NetworkConsoleSource
-from plasmatui.bmc.lines.program import ProgramConsoleSource
+from plasmatui.bmc.lines.program_console import ProgramConsoleSource
+from plasmatui.bmc.lines.tcp_console import NetworkConsoleSource
 from plasmatui.bmc.lines.telnet import BREAK, TelnetDecoder
 from plasmatui.model.words import ConsoleStatus, Power
 from tests.unit.bmc.conftest import until

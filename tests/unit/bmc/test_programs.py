@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.bmc import power_cycle
+from plasmatui.bmc import emulated_power_cycle
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.power_programs import ProgramPowerController, parse_power_state
 from plasmatui.inventory.inventory import PowerCommands
@@ -90,7 +90,7 @@ def power(tmp_path: Path, **more: tuple[str, ...]) -> ProgramPowerController:
 
 
 async def test_orders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(power_cycle, "POWER_OFF_POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(emulated_power_cycle, "POWER_OFF_POLL_INTERVAL", 0.01)
     made = power(tmp_path)
     assert await made.power() is Power.OFF
     await made.order_power(PowerAction.ON)

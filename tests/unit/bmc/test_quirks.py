@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi import session
-from plasmatui.bmc.ipmi.rmcp import Reply
+from plasmatui.bmc.ipmi.status_codes import Reply
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction

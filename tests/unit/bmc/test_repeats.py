@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.power_cycle import switch_off_and_on
+from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
 from plasmatui.bmc.retries import change_setting, send_power_command
 from plasmatui.model.words import Power, PowerAction
 

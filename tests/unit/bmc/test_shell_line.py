@@ -7,8 +7,8 @@ from collections.abc import Callable
 import pytest
 
 from plasmatui.bmc.controller import BmcError, Console
-from plasmatui.bmc.lines import shell, stream
-from plasmatui.bmc.lines.shell import OpenShell, SshConsoleSource
+from plasmatui.bmc.lines import ssh_console, stream
+from plasmatui.bmc.lines.ssh_console import OpenShell, SshConsoleSource
 from plasmatui.inventory.inventory import BmcConsole
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.command import CommandError
@@ -20,10 +20,10 @@ from tests.unit.bmc.conftest import until
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     for module, name, seconds in (
         (stream, "MIN_OPEN_SECONDS", 0.02),
-        (shell, "PROMPT_TIMEOUT", 0.3),
-        (shell, "FAILURE_PROMPT_TIMEOUT", 0.1),
-        (shell, "CONSOLE_EXIT_DELAY", 0.05),
-        (shell, "_KEYSTROKE_INTERVAL", 0.0),
+        (ssh_console, "PROMPT_TIMEOUT", 0.3),
+        (ssh_console, "FAILURE_PROMPT_TIMEOUT", 0.1),
+        (ssh_console, "CONSOLE_EXIT_DELAY", 0.05),
+        (ssh_console, "_KEYSTROKE_INTERVAL", 0.0),
     ):
         monkeypatch.setattr(module, name, seconds)
 

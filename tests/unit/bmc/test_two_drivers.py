@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
-from plasmatui.bmc.two_drivers import TwoDriverController
+from plasmatui.bmc.fallback_controller import TwoDriverController
 from plasmatui.inventory.inventory import BmcConsole
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power

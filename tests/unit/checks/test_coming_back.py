@@ -19,9 +19,9 @@ from plasmatui.checks.automatic_restart import (
 from plasmatui.checks.automatic_restart import check_after_panic as check_after_panic
 from plasmatui.cli.site.online import exit_code
 from plasmatui.model.command import Completed
-from plasmatui.remote.self_restart import parse_self_restart
-from plasmatui.storage import unlocking
-from plasmatui.storage.unlocking import UnlockMethod, read_unlock_method
+from plasmatui.remote.panic_watchdog_settings import parse_self_restart
+from plasmatui.storage import unlock_method
+from plasmatui.storage.unlock_method import UnlockMethod, read_unlock_method
 
 YES, NO, NOT_KNOWN = WillRestart.YES, WillRestart.NO, WillRestart.NOT_KNOWN
 CRASH_KERNEL = "/sys/kernel/kexec_crash_loaded:1\n"
@@ -173,7 +173,7 @@ async def unlocking_of(monkeypatch, devices, **outputs):
         texts = (outputs.get(program[0], "") for program in programs)
         return [None if text is None else Completed(0, text.encode(), b"") for text in texts]
 
-    monkeypatch.setattr(unlocking, "run_isolated_queries", ask_apart)
+    monkeypatch.setattr(unlock_method, "run_isolated_queries", ask_apart)
     return await read_unlock_method(None, automatic_restart.LUKS_LAYOUT_DEVICES)
 
 

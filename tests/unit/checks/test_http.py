@@ -11,7 +11,7 @@ from typing import Any
 import httpx
 import pytest
 
-from plasmatui.checks import http, http_client, tftp
+from plasmatui.checks import http_boot_files, http_client, tftp
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult, combine_results
 from plasmatui.inventory.loader import load
@@ -62,8 +62,8 @@ async def test_right_files_and_then_each_wrong(tmp_path: Path) -> None:
     server = serve_files(tmp_path / "www", "127.0.0.1")
     try:
         made = context(tmp_path, server.server_port)
-        assert (await http.check_boot_script(made)).state is FAILED
-        assert (await http.check_range_requests(made)).state is SKIPPED
+        assert (await http_boot_files.check_boot_script(made)).state is FAILED
+        assert (await http_boot_files.check_range_requests(made)).state is SKIPPED
         (boot / "ipxe/boot.ipxe").write_text("#!ipxe\niseq ${mac} 52:54:00:00:00:01 && goto x ||\n")
         for name in ("ipxe.efi", "ipxe-i386.efi"):
             (boot / "ipxe" / name).write_bytes(pe(0x8664))
@@ -72,25 +72,30 @@ async def test_right_files_and_then_each_wrong(tmp_path: Path) -> None:
         (place / "netboot.ipxe").write_text(NETBOOT)
         made = context(tmp_path, server.server_port)
         works = (
-            http.check_port,
-            http.check_boot_script,
-            http.check_loaders,
-            http.check_kernel,
-            http.check_initrd,
-            http.check_netboot_script,
-            http.check_range_requests,
-            http.check_served_sizes,
+            http_boot_files.check_port,
+            http_boot_files.check_boot_script,
+            http_boot_files.check_loaders,
+            http_boot_files.check_kernel,
+            http_boot_files.check_initrd,
+            http_boot_files.check_netboot_script,
+            http_boot_files.check_range_requests,
+            http_boot_files.check_served_sizes,
         )
         for work in works:
             found = await work(made)
             assert found.state is OK, found
-        assert (await http.check_clock(made)).state is OK
+        assert (await http_boot_files.check_clock(made)).state is OK
         (boot / "ipxe/boot.ipxe").write_text("<html>")
         (place / "bzImage").write_bytes(b"text")
         (place / "initrd").write_bytes(b"")
         (place / "netboot.ipxe").write_text("#!ipxe\nkernel bzImage init=/nix/store/*/init\n")
         made = context(tmp_path, server.server_port)
-        for work in (http.check_boot_script, http.check_kernel, http.check_initrd, http.check_netboot_script):
+        for work in (
+            http_boot_files.check_boot_script,
+            http_boot_files.check_kernel,
+            http_boot_files.check_initrd,
+            http_boot_files.check_netboot_script,
+        ):
             found = await work(made)
             assert found.state is FAILED, found
             assert found.fix
@@ -115,11 +120,11 @@ async def test_right_files_and_then_each_wrong(tmp_path: Path) -> None:
 async def test_odd_servers_fail_the_check_and_no_more(raw: Any, tmp_path: Path, answer: bytes) -> None:
     made = context(tmp_path, await raw(answer))
     for work in (
-        http.check_boot_script,
-        http.check_kernel,
-        http.check_initrd,
-        http.check_range_requests,
-        http.check_clock,
+        http_boot_files.check_boot_script,
+        http_boot_files.check_kernel,
+        http_boot_files.check_initrd,
+        http_boot_files.check_range_requests,
+        http_boot_files.check_clock,
     ):
         found = await work(made)
         assert found.state in (FAILED, WARNING, UNKNOWN, SKIPPED), found

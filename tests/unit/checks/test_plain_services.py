@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from plasmatui.checks import certificates, cluster, host, http, systems
+from plasmatui.checks import certificates, cluster, http_boot_files, management_host, nodes_over_ssh
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, SKIPPED, WARNING
 from plasmatui.cluster.clients import Answer, ClusterClients, refusal
@@ -75,7 +75,7 @@ async def test_host_key_of_a_node_without_an_address(context, monkeypatch, insta
         patch.setattr(context, "hosts", lambda: SimpleNamespace(resolve_target=target))
         patch.setattr(CheckContext, "is_installed", lambda *_: installed)
         patch.setattr("plasmatui.remote.known_hosts.default_known_hosts", lambda _: ())
-        assert (await systems.check_host_keys(context)).state is state
+        assert (await nodes_over_ssh.check_host_keys(context)).state is state
 
 
 async def test_advice_names_the_unit_and_not_the_service(context: CheckContext) -> None:
@@ -92,8 +92,10 @@ async def test_advice_for_a_service_without_unit_names_none(context: CheckContex
 
 
 async def test_advice_names_serve_where_it_is_the_http_server(context: CheckContext, tmp_path: Path) -> None:
-    assert (await http.check_port(context)).fix == "systemctl status plasmatui-serve on the PXE server"
-    assert (await http.check_port(http_context(tmp_path, 1))).fix == "systemctl status nginx on the PXE server"
+    assert (await http_boot_files.check_port(context)).fix == "systemctl status plasmatui-serve on the PXE server"
+    assert (
+        await http_boot_files.check_port(http_context(tmp_path, 1))
+    ).fix == "systemctl status nginx on the PXE server"
 
 
 async def test_script_of_the_boot_service_needs_no_mac_addresses(tmp_path: Path) -> None:
@@ -102,7 +104,7 @@ async def test_script_of_the_boot_service_needs_no_mac_addresses(tmp_path: Path)
     script.write_text(BOOTSTRAP)
     server = serve_files(tmp_path / "www", "127.0.0.1")
     try:
-        assert (await http.check_boot_script(http_context(tmp_path, server.server_port))).state is OK
+        assert (await http_boot_files.check_boot_script(http_context(tmp_path, server.server_port))).state is OK
     finally:
         server.shutdown()
         server.server_close()
@@ -117,4 +119,4 @@ async def test_tools_are_nix_from_2_8_and_no_local_nixos_rebuild(
     for name in ("ssh", "nix", "nixos-anywhere"):
         (tmp_path / "bin" / name).write_text(f"#!/bin/sh\necho 'nix (Nix) {version}'\n")
         (tmp_path / "bin" / name).chmod(0o755)
-    assert (await host.check_tools(context)).state is state
+    assert (await management_host.check_tools(context)).state is state

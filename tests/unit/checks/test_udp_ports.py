@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from plasmatui.checks.host import is_udp_port_in_use
+from plasmatui.checks.management_host import is_udp_port_in_use
 from plasmatui.pxe.service.neighbours import servers_here
 
 TITLES = "   sl  local_address rem_address   st\n"

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.interfaces import ClientId
-from plasmatui.engine.process.process import make_directories
+from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.inventory import BmcEntry, Inventory, Policy
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.event import BmcChanged, PowerSeen

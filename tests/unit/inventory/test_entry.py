@@ -7,7 +7,7 @@ import pytest
 
 from plasmatui.inventory.inventory import NODE_TABLES, Inventory
 from plasmatui.inventory.sections.nodes import NODE_KEYS
-from plasmatui.operations.runner.plan_contract import _relevant_entry_parts
+from plasmatui.operations.runner.plan_assumptions import _relevant_entry_parts
 from tests.support.entries import CHANGES, HARMLESS, HEAD, OWN, own_with, write_inventory
 
 KEYS = [key for key in NODE_KEYS if key != "ignore_sensors"]  # no order reads it

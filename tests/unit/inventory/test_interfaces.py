@@ -10,7 +10,7 @@ from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import flow
-from plasmatui.operations.runner.plan_contract import _digest, _relevant_entry_parts
+from plasmatui.operations.runner.plan_assumptions import _digest, _relevant_entry_parts
 
 A, B, C = (f"52:54:00:00:00:0{number}" for number in (1, 2, 3))
 HEAD = """version: 1

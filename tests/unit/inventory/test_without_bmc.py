@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.engine.devices import ControllerFactory, _bmc_targets
+from plasmatui.engine.hardware_backend import ControllerFactory, _bmc_targets
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 

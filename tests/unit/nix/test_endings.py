@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.model.words import Stage
 from plasmatui.nix.failures import explain_failure, find_failure, find_ignored_boot_loader_failure, last_clean_lines
-from plasmatui.nix.progress import NixosAnywhereParser
+from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from tests.unit.nix import recorded
 
 FORMAT = "### Formatting hard drive with disko ###"

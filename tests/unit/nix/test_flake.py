@@ -13,8 +13,8 @@ from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
-from plasmatui.nix.configuration import parse_configuration
 from plasmatui.nix.flake import BuildResult, FlakeMetadata
+from plasmatui.nix.install_configuration import parse_configuration
 from plasmatui.nix.tools import OutputError, find_tool, parse_version, tool_path
 from tests.unit.nix import recorded
 

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout, LayoutPart
 from plasmatui.nix.hardware import (
@@ -19,6 +18,7 @@ from plasmatui.nix.hardware import (
     parse_hardware,
     render_hardware_module,
 )
+from plasmatui.nix.install_configuration import Configuration
 
 DRIVERS = {
     "pci0000:00/0000:00:0e.0": "vmd",

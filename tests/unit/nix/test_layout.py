@@ -11,11 +11,11 @@ import msgspec
 import pytest
 
 import plasmatui.flake
-from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.disks.disk_script import asks_for_input, key_files_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.disks.layout_fit import why_layout_does_not_fit
 from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 
 TEMPLATES = Path(plasmatui.flake.__file__).parent / "templates" / "disko"
 GB = 10**9

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.nix import job
-from plasmatui.nix.mask import STARS, OutputMasker
+from plasmatui.nix.secret_masking import STARS, OutputMasker
 
 KEY = "correct horse 'battery'"
 

@@ -8,10 +8,10 @@ import msgspec
 import pytest
 
 from plasmatui.model.node import Node
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.configured_nics import NETWORKS_NIX_FUNCTION, ConfiguredNetworks, NicMatch
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.hardware import parse_hardware
+from plasmatui.nix.install_configuration import Configuration
 from plasmatui.operations.install.reachable_nic import check_login_nic
 from plasmatui.operations.runner.errors import NodeFailedError
 

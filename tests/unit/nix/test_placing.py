@@ -13,10 +13,10 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from plasmatui.inventory.loader import load
+from plasmatui.nix.age_recipients import can_decrypt, recipients_of
 from plasmatui.nix.extra_files import SecretsError, build_extra_files_tree, inspect_secrets, with_host_key
+from plasmatui.nix.install_files import read_install_files
 from plasmatui.nix.key_paths import parse_key_locations
-from plasmatui.nix.recipients import can_decrypt, recipients_of
-from plasmatui.nix.site_files import read_install_files
 
 KEY = "/etc/ssh/ssh_host_ed25519_key"
 SSHD = {"services.openssh.hostKeys.*.path": [f"/persist{KEY}"], "services.openssh.hostKeys.*.type": ["ed25519"]}

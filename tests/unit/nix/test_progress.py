@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.model.words import Stage
-from plasmatui.nix.lines import MAX_LINE_BYTES, LineSplitter, is_noise
-from plasmatui.nix.progress import NixosAnywhereParser, NixosAnywhereState
+from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser, NixosAnywhereState
+from plasmatui.nix.output_lines import MAX_LINE_BYTES, LineSplitter, is_noise
 from plasmatui.text import is_clean
 from tests.unit.nix import recorded
 

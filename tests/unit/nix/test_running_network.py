@@ -12,13 +12,13 @@ from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import flow
+from plasmatui.nix.network_to_inventory import reproduce_network
 from plasmatui.nix.reachability import (
     AccessSettings,
     login_obstacles,
     public_exposure_warnings,
     why_trial_unrepresentative,
 )
-from plasmatui.nix.reproduced_network import reproduce_network
 from plasmatui.nix.running_network import parse_network
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.install.lockout_check import CurrentConnection, kexec_notes

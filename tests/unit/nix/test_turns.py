@@ -7,7 +7,7 @@ import pytest
 
 from plasmatui.nix import tools
 from plasmatui.nix.evaluation_queue import EVALUATION_BYTES, EvaluationQueue, free_memory
-from plasmatui.nix.programs import ProgramResult
+from plasmatui.nix.local_programs import ProgramResult
 
 pytestmark = pytest.mark.simulated_time
 

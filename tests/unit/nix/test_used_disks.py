@@ -7,11 +7,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.nix.disks.clearing import clear_script_arguments
 from plasmatui.nix.disks.disks import Disk, parse_disks
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.disks.volume_groups import disks_in_arguments, group_clashes
-from plasmatui.operations.install.disks import check_other_disks
+from plasmatui.nix.disks.stale_signatures import clear_script_arguments
+from plasmatui.nix.disks.storage_group_clashes import disks_in_arguments, group_clashes
+from plasmatui.operations.install.disk_checks import check_other_disks
 from plasmatui.operations.runner.errors import NodeFailedError
 
 LINES = (Path(__file__).parent / "captures/used-disks.jsonl").read_text().splitlines()

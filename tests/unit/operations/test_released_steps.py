@@ -14,8 +14,8 @@ from plasmatui.operations.health_gate.gate import record_baseline_health
 from plasmatui.operations.health_gate.verdict import HealthBaseline
 from plasmatui.operations.rollback.automatic_rollback import RollbackReason
 from plasmatui.operations.rollback.rollback import ChosenGeneration
-from plasmatui.operations.update.change_method import OldSystem
 from plasmatui.operations.update.change_system import StartingState
+from plasmatui.operations.update.system_change_types import OldSystem
 from plasmatui.operations.update.trial_reboot import RebootDecision
 
 OLD, NEW, GPU = "/nix/store/a-old", "/nix/store/b-new", "/nix/store/c-gpu"

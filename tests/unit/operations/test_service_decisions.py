@@ -10,7 +10,7 @@ from plasmatui.cluster.raft import NEVER_STARTED
 from plasmatui.cluster.services import Shown
 from plasmatui.model.step import Effect, Step
 from plasmatui.operations.backup import node_data
-from plasmatui.operations.drain import drain, workloads
+from plasmatui.operations.drain import cordon_workloads, drain
 from plasmatui.operations.etcd import joining
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.workloads.guard import Leaving, leaving
@@ -64,10 +64,10 @@ async def test_drain_of_work_that_never_ends_fails_at_its_time_limit():
         _apply_and_read_facts=AsyncMock(return_value=facts),
         _sleep_unless_cancelled=lambda *_: asyncio.sleep(10),
     )
-    step = Step("cordon", "", "", workloads.MARGIN + 60)
+    step = Step("cordon", "", "", cordon_workloads.MARGIN + 60)
     with pytest.raises(NodeFailedError, match=r"timed out after 1m.* with 1 job left: job 7"):
         await asyncio.wait_for(
-            workloads._WorkloadStepRunner.cordon_until_empty(loop, Mock(), step, Mock()), step.limit + 60
+            cordon_workloads._WorkloadStepRunner.cordon_until_empty(loop, Mock(), step, Mock()), step.limit + 60
         )
 
 

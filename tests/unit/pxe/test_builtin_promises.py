@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.base import cards, files
-from plasmatui.checks.host import check_dhcp_port_after_scan
-from plasmatui.engine.router_addresses import with_router_addresses
+from plasmatui.checks.management_host import check_dhcp_port_after_scan
+from plasmatui.engine.router_assigned_addresses import with_router_addresses
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import settings, status

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.engine.pxe import _find_drift
+from plasmatui.engine.pxe_requests import _find_drift
 from plasmatui.flake.output import render
 from plasmatui.model.pxe import DriftState
 from plasmatui.pxe.render.output import Request

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.remote.answers import (
+from plasmatui.remote.inconclusive_results import (
     NoAnswerError,
     failed_without_reason,
     has_unexplained_failure,

@@ -11,7 +11,7 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
-from plasmatui.remote import connecting
+from plasmatui.remote import connection_opener
 from plasmatui.remote.hosts import Hosts
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 
@@ -187,12 +187,12 @@ async def test_revoked_keys_are_refused_also_if_asyncssh_renames_its_check(lab, 
 
 async def test_another_key_for_the_ip_address_refuses_with_check_host_ip(lab, monkeypatch):
     """ssh cannot be asked here: it does not check loopback addresses."""
-    by_tcp = connecting.connect_tcp
+    by_tcp = connection_opener.connect_tcp
 
     async def from_afar(*place):
         return dataclasses.replace(await by_tcp(*place), peer_ip="192.0.2.1")
 
-    monkeypatch.setattr(connecting, "connect_tcp", from_afar)
+    monkeypatch.setattr(connection_opener, "connect_tcp", from_afar)
     await lab.start(f'echo "[192.0.2.1]:{lab.server.port} $(cat ca.pub)" >>known', f"{KEY}\nCheckHostIP yes")
     assert "(CheckHostIP)" in await lab.refusal()
 

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.remote import busy
+from plasmatui.remote import reboot_blockers
 
 NONE = {"busctl": Completed(0, b"a(ssssuu) 0\n"), "lslocks": Completed(0), "systemctl": Completed(0)}
 
@@ -16,8 +16,8 @@ def read(monkeypatch):
         async def run_batch(_, programs, **__):
             return [(NONE | answers).get(argv[0], Completed(1)) for argv in programs]
 
-        monkeypatch.setattr(busy, "run_batch", run_batch)
-        return await busy.read_blockers(Mock(node="n1"), 15)
+        monkeypatch.setattr(reboot_blockers, "run_batch", run_batch)
+        return await reboot_blockers.read_blockers(Mock(node="n1"), 15)
 
     return blockers
 
@@ -63,4 +63,4 @@ async def test_a_reason_cannot_pose_as_another_inhibitor_or_flood_the_screen(rea
     assert await read(busctl=Completed(0, b"a(ssssuu) 1 " + posing)) == ()
     many = b"".join(b' "shutdown" "%d" "%b" "block" 0 1' % (number, b"x" * 5000) for number in range(100))
     found = await read(busctl=Completed(0, b"a(ssssuu) 100" + many))
-    assert (len(found), len(found[0].why)) == (busy.MAX_BLOCKERS, busy.MAX_TEXT_CHARS)
+    assert (len(found), len(found[0].why)) == (reboot_blockers.MAX_BLOCKERS, reboot_blockers.MAX_TEXT_CHARS)

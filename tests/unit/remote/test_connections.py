@@ -11,7 +11,7 @@ import pytest
 
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError, CommandStream
-from plasmatui.remote.connections import Connections, split_host
+from plasmatui.remote.other_host_connections import Connections, split_host
 from tests.unit.watch.sources.sshd import Sshd
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
-from plasmatui.remote import files
+from plasmatui.remote import file_copy_commands
 from plasmatui.remote.facts import read_facts
 from plasmatui.remote.host import MAX_CHANNELS, Host
 from tests.unit.remote.opensshd import SSHD
@@ -223,7 +223,7 @@ def test_half_a_file_never_takes_the_place_of_the_old_one(tmp_path: Path) -> Non
     there = tmp_path / "file"
     there.write_text("old")
     for sent, ended, content in ((b"hal", 1, "old"), (b"whole", 0, "whole")):
-        argv = files.put_argv(str(there), 0o600, 5, "t")
+        argv = file_copy_commands.put_argv(str(there), 0o600, 5, "t")
         assert subprocess.run(argv, input=sent, check=False).returncode == ended
         assert there.read_text() == content
         assert os.listdir(tmp_path) == ["file"]

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.remote import shutdowns, unit_endings
-from plasmatui.remote.shutdowns import ShutdownEvidence, read_shutdown_evidence, why_shutdown_is_not_recorded
-from plasmatui.remote.unit_endings import (
+from plasmatui.remote import shutdown_evidence, unit_crash_detection
+from plasmatui.remote.shutdown_evidence import ShutdownEvidence, read_shutdown_evidence, why_shutdown_is_not_recorded
+from plasmatui.remote.unit_crash_detection import (
     UNIT_FAILURE_MESSAGE_ID,
     UNIT_SUCCESS_MESSAGE_ID,
     RunOutcomes,
@@ -63,7 +63,7 @@ def test_the_end_at_a_runtime_limit_is_no_crash(state, has_limit, result, crashe
 
 @pytest.mark.parametrize(("runs", "loops"), [("---", {"app"}), ("-+-", set()), ("--", set()), ("", set())])
 async def test_an_older_crash_loop_needs_recent_crashes(monkeypatch, runs, loops):
-    answer(monkeypatch, unit_endings, journal(runs))
+    answer(monkeypatch, unit_crash_detection, journal(runs))
     units = UnitsSnapshot(loaded={"app": Unit("active", restarts=40, restart_policy="on-failure")})
     assert await find_crash_loops(None, units) == loops
 
@@ -77,7 +77,7 @@ async def test_an_older_crash_loop_needs_recent_crashes(monkeypatch, runs, loops
     ],
 )
 async def test_only_a_complete_journal_proves_a_crash(monkeypatch, informational, shutdown, expected):
-    answer(monkeypatch, shutdowns, informational, shutdown)
+    answer(monkeypatch, shutdown_evidence, informational, shutdown)
     assert await read_shutdown_evidence(None, "a" * 32) is expected
 
 
@@ -92,7 +92,7 @@ async def test_only_a_complete_journal_proves_a_crash(monkeypatch, informational
     ],
 )
 async def test_a_journal_that_will_not_show_a_crash_is_named(monkeypatch, outputs, why):
-    answer(monkeypatch, shutdowns, *outputs)
+    answer(monkeypatch, shutdown_evidence, *outputs)
     assert await why_shutdown_is_not_recorded(None) == why
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.command import CommandError
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.remote.known_hosts import KnownHosts
 from tests.unit.remote.rig import another_key
 

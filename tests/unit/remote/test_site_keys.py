@@ -9,8 +9,8 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.renames import machines_of
-from plasmatui.remote import installed_keys
-from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote import installed_host_keys
+from plasmatui.remote.installed_host_keys import HostKeyFile
 from tests.unit.remote.rig import another_key
 
 A, B = another_key(), another_key()
@@ -51,7 +51,7 @@ async def test_a_colleague_s_installation_and_removal_arrive_with_the_folder(tmp
 
 
 async def test_changes_hold_although_the_folder_is_read_only(tmp_path, monkeypatch):
-    def write(path, *arguments, real=installed_keys.write_atomic):
+    def write(path, *arguments, real=installed_host_keys.write_atomic):
         if path.parent.name == "site":
             raise OSError(errno.EROFS, "Read-only file system")
         real(path, *arguments)
@@ -59,7 +59,7 @@ async def test_changes_hold_although_the_folder_is_read_only(tmp_path, monkeypat
     keys = keys_of(tmp_path)
     await keys.replace("a", [A])
     await keys.replace("b", [A])
-    monkeypatch.setattr(installed_keys, "write_atomic", write)
+    monkeypatch.setattr(installed_host_keys, "write_atomic", write)
     await keys.replace("a", [B])
     await keys.remove("b")
     assert (keys_of(tmp_path).keys_of("a"), keys_of(tmp_path).keys_of("b")) == ((B,), ())

@@ -11,8 +11,8 @@ from plasmatui.model import wire
 from plasmatui.model.access import role_of_request
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Role
-from plasmatui.remote.failed_runs import read_failed_runs
-from plasmatui.remote.unit_endings import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
+from plasmatui.remote.failed_unit_logs import read_failed_runs
+from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
 from plasmatui.remote.unit_journal import MAX_LINE_LENGTH, MAX_LINES, NO_PERMISSION_MESSAGE, read_journal
 from plasmatui.remote.units import parse_units
 from plasmatui.text import is_clean

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connecting import Route
+from plasmatui.remote.connection_opener import Route
 from plasmatui.remote.ssh_wrapper import write_wrapper
 from plasmatui.remote.target import Role, SshTarget
 

@@ -24,10 +24,10 @@ from plasmatui.nix.raid_status import DiskNames, parse_btrfs, parse_md_faults
 from plasmatui.report.fault_text import build_fault_text, without_shown_facts
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.merged_steps import merge_steps
-from plasmatui.report.operation_steps import failure_evidence_of
+from plasmatui.report.operation_next_steps import failure_evidence_of
 from plasmatui.report.plan_summary import plan_summary_lines
 from plasmatui.report.problems import list_problems
-from plasmatui.report.repair_steps import step_for_cause
+from plasmatui.report.repair_next_steps import step_for_cause
 from plasmatui.storage.disk_contents import DiskContents
 from plasmatui.storage.zfs import parse_zfs_faults
 from tests.support.states import STOPPED, failure, node

@@ -33,7 +33,7 @@ from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, S
 from plasmatui.report import next_steps
 from plasmatui.report.next_step_text import describe_next_step, next_step_json
 from plasmatui.report.next_steps import NextStepAdvisor
-from plasmatui.report.operation_steps import error_id_on_node, step_while_running
+from plasmatui.report.operation_next_steps import error_id_on_node, step_while_running
 from tests.support.states import BOOTED, DEAD_BMC, FAILED_IAM, IN_INSTALLER, LOST_MAINS, OFF, STOPPED, group, node
 
 NOW = 10_000.0

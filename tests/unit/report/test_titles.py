@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.engine.health.sensors import SensorSample
+from plasmatui.engine.health.sensor_faults import SensorSample
 from plasmatui.model.bmc import SensorReading
 from plasmatui.model.catalogue import entries
 from plasmatui.model.health import LOGIN_REFUSED

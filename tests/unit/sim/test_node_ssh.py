@@ -19,7 +19,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.words import PowerAction
-from plasmatui.nix import boot_entries, generations, switching, trials
+from plasmatui.nix import boot_entries, generations, switch_outcome, trial_commands
 from plasmatui.nix.disks import disks
 from plasmatui.nix.nixos_anywhere import is_nixos_installer
 from plasmatui.remote.facts import FACTS_ARGV, parse_facts
@@ -214,13 +214,13 @@ async def test_a_generation_is_chosen_activated_and_booted(rack: Rack, node: Rem
     assert chosen.err == "switching profile from version 3 to 2\n"
     assert system.default == 3  # the profile alone changes nothing
     unit = "plasmatui-activate.service"
-    assert (await node(*trials.activate_argv(unit, system.generations[2].build.path, "switch"))).code == 0
+    assert (await node(*trial_commands.activate_argv(unit, system.generations[2].build.path, "switch"))).code == 0
 
     async def state() -> generations.ActivationUnitState:
         return generations.parse_unit_state((await node(*generations.unit_state_argv(unit))).out)
 
     assert (await state()).running
-    again = await node(*trials.activate_argv(unit, system.generations[2].build.path, "switch"))
+    again = await node(*trial_commands.activate_argv(unit, system.generations[2].build.path, "switch"))
     assert (again.code, "was already loaded" in again.err) == (1, True)
     await until(lambda: system.units[unit].state is UnitState.ACTIVE)
     assert await state() == generations.ActivationUnitState(known=True, running=False, code=0)
@@ -245,7 +245,7 @@ async def test_activations_that_fail(rack: Rack, node: Remote, code: int) -> Non
     assert done.code == code
     assert (system.current is not before) is (code == 4)
     if code == 4:
-        assert switching.parse_switch_outcome(code, done.err).units == ("plasmavmc.service",)
+        assert switch_outcome.parse_switch_outcome(code, done.err).units == ("plasmavmc.service",)
         assert (await node("systemctl", "is-system-running")).out == "degraded\n"
 
 

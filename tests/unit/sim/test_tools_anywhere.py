@@ -16,8 +16,8 @@ from plasmatui.model.words import PowerAction, Stage
 from plasmatui.nix import extra_files, failures
 from plasmatui.nix import flake as questions
 from plasmatui.nix.nixos_anywhere import InstallPhase, InstallSettings, SupportedOptions, parse_help, phase_argv
-from plasmatui.nix.progress import NixosAnywhereParser
-from plasmatui.remote.connecting import Route
+from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
+from plasmatui.remote.connection_opener import Route
 from plasmatui.remote.ssh_wrapper import write_wrapper
 from plasmatui.remote.target import Role, SshTarget
 from plasmatui.sim import toyflake

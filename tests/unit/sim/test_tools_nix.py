@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.nix import derivations, switching
+from plasmatui.nix import derivations, switch_outcome
 from plasmatui.nix import flake as questions
-from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.flake import ConfigurationLocation
+from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.tools import parse_version
 from plasmatui.sim import toyflake
@@ -188,4 +188,4 @@ async def test_both_families_of_exit_codes(rack: Rack, monkeypatch: pytest.Monke
         rack, "nixos-rebuild", "switch", "--flake", flake(rack, "node01"), "--target-host", host(rack, "node01")
     )
     assert done.code == code
-    assert switching.parse_switch_outcome(4, done.err).units == ("plasmavmc.service",)
+    assert switch_outcome.parse_switch_outcome(4, done.err).units == ("plasmavmc.service",)

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from plasmatui.storage.expected import (
+from plasmatui.storage.expected_storage import (
     Holdings,
     expected_storage,
     lost,

@@ -9,7 +9,11 @@ import pytest
 from plasmatui.base import masking
 from plasmatui.engine.bundle.diagnostics import _without_unknown_arguments
 from plasmatui.engine.bundle.public_fields import public_json, unlisted_fields
-from plasmatui.engine.bundle.user_output import OUTPUT_WITHHELD_TEXT, without_command_arguments, without_user_log_lines
+from plasmatui.engine.bundle.user_command_redaction import (
+    OUTPUT_WITHHELD_TEXT,
+    without_command_arguments,
+    without_user_log_lines,
+)
 from plasmatui.engine.trace import private_texts
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.model.boot import BootTimeline

@@ -10,7 +10,7 @@ from plasmatui.inventory.inventory import BUILTIN, Pxe
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.event import FindingCleared
 from plasmatui.model.node import Node
-from plasmatui.operations.power import firewall
+from plasmatui.operations.power import firewall_detection
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.watch.offers import BootOffers
 from plasmatui.watch.parsers.dnsmasq import DnsmasqParser
@@ -27,7 +27,9 @@ class Boot:
 
     def __init__(self, monkeypatch, macs=(), dhcp=BUILTIN):
         self.now, self.told, self.offers, self._parser = 100.0, [], BootOffers(), DnsmasqParser("dhcp")
-        monkeypatch.setattr(firewall, "time", SimpleNamespace(time=lambda: self.now, monotonic=lambda: self.now))
+        monkeypatch.setattr(
+            firewall_detection, "time", SimpleNamespace(time=lambda: self.now, monotonic=lambda: self.now)
+        )
         nodes = {"node01": Node("node01", macs=macs), "node02": Node("node02", macs=(OTHER,))}
         site = SimpleNamespace(
             inventory=lambda: SimpleNamespace(nodes=nodes, pxe=Pxe(SERVER, "virbr0", 8081, dhcp)),
@@ -35,7 +37,7 @@ class Boot:
             state=lambda _: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: None)),
         )
         work = SimpleNamespace(node="node01", site=site, record_event=self.told.append, log=id, show_progress=id)
-        self.watch = firewall.FirewallMonitor(work, self.now)
+        self.watch = firewall_detection.FirewallMonitor(work, self.now)
 
     def log(self, *lines):
         for line in lines:
@@ -64,17 +66,20 @@ def test_an_unknown_card_raises_the_finding_until_a_request_arrives(monkeypatch)
     assert (
         "firewall on this host probably drops the requests. Open UDP 69 and 4011, and TCP 8081" in raised.finding.remedy
     )
-    assert boot.watch.refine_error(NodeFailedError("no-dhcp-answer", "")).id == firewall.NOTHING_AFTER_OFFER_FINDING
+    assert (
+        boot.watch.refine_error(NodeFailedError("no-dhcp-answer", "")).id
+        == firewall_detection.NOTHING_AFTER_OFFER_FINDING
+    )
     assert boot.watch.refine_error(NodeFailedError("secure-boot-refused", "")).id == "secure-boot-refused"
     boot.log(LOADER)
-    assert boot.told[1:] == [FindingCleared(firewall.NOTHING_AFTER_OFFER_FINDING)]
+    assert boot.told[1:] == [FindingCleared(firewall_detection.NOTHING_AFTER_OFFER_FINDING)]
 
 
 def test_the_order_fails_if_its_own_ipxe_does_not_reach_http(monkeypatch):
     boot = Boot(monkeypatch, (MAC,))
     boot.log(*PROXY, LOADER, *TO_IPXE, "sent /usr/lib/ipxe/snponly.efi to 192.168.122.51")
     with pytest.raises(NodeFailedError, match="Open TCP 8081 on virbr0"):
-        boot.wait(firewall.OWN_NIC_TIMEOUT)
+        boot.wait(firewall_detection.OWN_NIC_TIMEOUT)
 
 
 @pytest.mark.parametrize(

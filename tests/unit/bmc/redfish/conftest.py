@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from plasmatui.bmc.redfish.controller import RedfishController
-from plasmatui.bmc.redfish.sessions import SharedSessions
+from plasmatui.bmc.redfish.shared_sessions import SharedSessions
 from plasmatui.bmc.redfish.tls import TlsContexts
 from tests.unit.bmc.redfish.stub import Certificate, Stub, make_certificate, serving
 

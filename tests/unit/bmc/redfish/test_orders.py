@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from plasmatui.bmc import power_cycle
+from plasmatui.bmc import emulated_power_cycle
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
@@ -142,8 +142,8 @@ async def test_a_cycle_in_steps_where_it_is_offered_but_refused(stub: Stub, make
 async def test_a_cycle_that_does_not_get_off_says_so_and_does_not_order_on(
     stub: Stub, make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(power_cycle, "POWER_OFF_TIMEOUT", 0.1)
-    monkeypatch.setattr(power_cycle, "POWER_OFF_POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(emulated_power_cycle, "POWER_OFF_TIMEOUT", 0.1)
+    monkeypatch.setattr(emulated_power_cycle, "POWER_OFF_POLL_INTERVAL", 0.01)
     allow(stub, "On", "ForceOff")
     stub.system["PowerState"] = "On"
     with pytest.raises(BmcError, match="did not switch off within") as caught:

@@ -684,8 +684,8 @@ async def test_whatever_json_comes_nothing_but_bmc_errors_go(
         return httpx.Response(status, headers=headers, stream=httpx.ByteStream(data))
 
     monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", answer)
-    monkeypatch.setattr("plasmatui.bmc.power_cycle.POWER_OFF_TIMEOUT", 0.01)
-    monkeypatch.setattr("plasmatui.bmc.power_cycle.POWER_OFF_POLL_INTERVAL", 0.01)
+    monkeypatch.setattr("plasmatui.bmc.emulated_power_cycle.POWER_OFF_TIMEOUT", 0.01)
+    monkeypatch.setattr("plasmatui.bmc.emulated_power_cycle.POWER_OFF_POLL_INTERVAL", 0.01)
     controller = RedfishController(stub.target(False), tls=TlsContexts(), ipmi=Factory())
     calls: list[Callable[[], Any]] = [
         controller.connect,

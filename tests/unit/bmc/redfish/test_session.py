@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.bmc import credentials
 from plasmatui.bmc.controller import BmcError, Controller
-from plasmatui.bmc.redfish.sessions import SharedSessions
+from plasmatui.bmc.redfish.shared_sessions import SharedSessions
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power, PowerAction
 from tests.unit.bmc.redfish.conftest import Make

@@ -10,14 +10,14 @@ from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.controller import RedfishController
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.checks.bios import installation_problems
-from plasmatui.engine.devices import _bmc_targets
+from plasmatui.engine.hardware_backend import _bmc_targets
 from plasmatui.inventory.inventory import InventoryError, Ssh
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bios import Bios
 from plasmatui.model.words import Power
 from plasmatui.offline.discovery import Found, log_on
-from plasmatui.remote.tunnels import Tunnels
+from plasmatui.remote.jump_host_tunnels import Tunnels
 from plasmatui.report.bios import bios_lines
 from tests.unit.bmc.conftest import until
 from tests.unit.bmc.redfish.stub import PASSWORD, SYSTEM, USER, error

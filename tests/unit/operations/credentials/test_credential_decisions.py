@@ -5,7 +5,12 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from plasmatui.operations.credentials import certificate_rotation, login_checks, set_bmc_password, ssh_key_rotation
+from plasmatui.operations.credentials import (
+    certificate_rotation,
+    provisioning_key_checks,
+    set_bmc_password,
+    ssh_key_rotation,
+)
 
 
 class NextStepError(Exception):
@@ -52,13 +57,13 @@ async def test_certificate_that_all_services_have_loaded_is_not_put_back_after_a
 def test_nothing_is_left_to_do_if_flake_and_image_have_the_new_key(tmp_path, monkeypatch):
     key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJi"
     (tmp_path / "authorized_keys").write_text(f"{key}\n")
-    monkeypatch.setattr(login_checks, "_public_key", lambda _: key)
-    monkeypatch.setattr(login_checks, "_image_renewal_commands", lambda *_: "`plasmatui images fetch`")
+    monkeypatch.setattr(provisioning_key_checks, "_public_key", lambda _: key)
+    monkeypatch.setattr(provisioning_key_checks, "_image_renewal_commands", lambda *_: "`plasmatui images fetch`")
     inventory = SimpleNamespace(flake=str(tmp_path), flake_directory=tmp_path)
-    monkeypatch.setattr(login_checks, "_image_authorized_keys", lambda *_: key)
-    assert login_checks.advice_after_rotation("n1", inventory) == ""
-    monkeypatch.setattr(login_checks, "_image_authorized_keys", lambda *_: "")
+    monkeypatch.setattr(provisioning_key_checks, "_image_authorized_keys", lambda *_: key)
+    assert provisioning_key_checks.advice_after_rotation("n1", inventory) == ""
+    monkeypatch.setattr(provisioning_key_checks, "_image_authorized_keys", lambda *_: "")
     assert (
-        login_checks.advice_after_rotation("n1", inventory)
+        provisioning_key_checks.advice_after_rotation("n1", inventory)
         == "no node can be installed until you run `plasmatui images fetch`"
     )

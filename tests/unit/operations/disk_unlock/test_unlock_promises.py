@@ -14,7 +14,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import OperationState
-from plasmatui.operations.disk_unlock import passphrase, unattended_unlock
+from plasmatui.operations.disk_unlock import encrypted_boot_wait, unattended_unlock
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
@@ -41,7 +41,7 @@ class Node:
         self.boots = SimpleNamespace(
             current_boot=lambda _: self.boot, wait_for_change=lambda _, seconds: asyncio.sleep(seconds)
         )
-        patch.setattr(passphrase, "system_host", lambda _: self)
+        patch.setattr(encrypted_boot_wait, "system_host", lambda _: self)
         patch.setattr(unattended_unlock, "try_command", self._run_hook)
         self.write()
 
@@ -217,7 +217,7 @@ async def test_a_node_that_may_stand_at_its_prompt_is_held_instead_of_failed(
     if console is not None:
         node.shows(**console)
     with pytest.raises(NodeFailedError if seen else CommandError) as raised:
-        await passphrase.wait_for_system(node, 200)
+        await encrypted_boot_wait.wait_for_system(node, 200)
     if seen:
         ((at, question, answers),) = node.questions
         assert (raised.value.id, held_at <= at < held_at + 8, seen in question) == ("disk-locked", True, True)
@@ -232,7 +232,7 @@ async def test_a_boot_that_was_seen_to_stop_is_not_taken_for_a_prompt(node):
 
     node.write(**LUKS)
     with pytest.raises(NodeFailedError, match="the boot has stopped"):
-        await passphrase.wait_for_system(node, 200, check_boot=look)
+        await encrypted_boot_wait.wait_for_system(node, 200, check_boot=look)
     assert node.questions == []
 
 
@@ -240,7 +240,7 @@ async def test_a_person_may_call_a_silent_boot_failed(node):
     node.write(**LUKS)
     node.answers = ["failed"]
     with pytest.raises(CommandError, match="it is silent"):
-        await passphrase.wait_for_system(node, 200)
+        await encrypted_boot_wait.wait_for_system(node, 200)
     assert len(node.questions) == 1
 
 
@@ -254,7 +254,7 @@ async def test_a_typed_passphrase_ends_the_hold_and_the_time_at_the_prompt_does_
     node.up_at = 105 + (timeout > 10) * 15
     asyncio.get_running_loop().call_later(100, node.shows)
     waiting = asyncio.create_task(
-        passphrase.wait_for_system(node, timeout, check_boot=lambda: node.passed > 2 and look())
+        encrypted_boot_wait.wait_for_system(node, timeout, check_boot=lambda: node.passed > 2 and look())
     )
     await asyncio.sleep(99)
     assert (len(node.questions), node._answer.done()) == (1, False)
@@ -267,7 +267,7 @@ async def test_a_typed_passphrase_ends_the_hold_and_the_time_at_the_prompt_does_
 async def test_a_system_that_answers_ends_a_hold_without_a_prompt(node):
     node.write(**LUKS)
     node.up_at = 50
-    await passphrase.wait_for_system(node, 10)
+    await encrypted_boot_wait.wait_for_system(node, 10)
     assert (len(node.questions), node.passed >= 50) == (1, True)
 
 
@@ -275,8 +275,8 @@ async def test_a_hook_gets_its_second_turn_when_the_console_shows_the_prompt(nod
     node.write(more=HOOK, secrets="")
     loop = asyncio.get_running_loop()
     for wait in (
-        lambda: passphrase.run_while_unlocking(node, asyncio.sleep(20)),
-        lambda: passphrase.wait_for_system(node, 60),
+        lambda: encrypted_boot_wait.run_while_unlocking(node, asyncio.sleep(20)),
+        lambda: encrypted_boot_wait.wait_for_system(node, 60),
     ):
         node.begin, node.hook_runs, node.up_at, node.boot = loop.time(), [], 20, None
         loop.call_later(3, node.shows)
@@ -298,5 +298,5 @@ async def test_a_wrong_key_of_ours_holds_no_node_whose_passphrase_was_typed(node
     node.status, node.up_at = initrd.REJECTED, 100
     node.shows("Passphrase:")
     asyncio.get_running_loop().call_later(10, node.shows)
-    await passphrase.wait_for_system(node, 200)
+    await encrypted_boot_wait.wait_for_system(node, 200)
     assert node.questions == []

@@ -11,23 +11,23 @@ from plasmatui.model.command import Completed
 from plasmatui.model.node import Node
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.operations.install import disks
+from plasmatui.operations.install import disk_checks
 from plasmatui.operations.runner.errors import NodeFailedError
 
 
 async def test_disk_that_is_too_small_for_the_layout_is_not_wiped(monkeypatch):
     listing = {"blockdevices": [{"name": "sda", "path": "/dev/sda", "type": "disk", "size": 10**10}]}
     host = Mock(run=AsyncMock(return_value=Completed(0, json.dumps(listing).encode())))
-    monkeypatch.setattr(disks, "running_installer_host", lambda _: host)
+    monkeypatch.setattr(disk_checks, "running_installer_host", lambda _: host)
     table = {"type": "gpt", "partitions": {"root": {"size": "100G"}}}
     layout = msgspec.convert({"disk": {"main": {"device": "/dev/sda", "content": table}}}, Layout)
     work = Mock(node="n1")
     work.site.inventory.return_value = SimpleNamespace(nodes={"n1": Node("n1", disks=("/dev/sda",))})
     with pytest.raises(NodeFailedError, match="its disk layout does not fit"):
-        await disks.check_disks_to_wipe(work, layout, (Disk("/dev/sda"),), wiped=False)
+        await disk_checks.check_disks_to_wipe(work, layout, (Disk("/dev/sda"),), wiped=False)
 
 
 async def test_installed_system_is_not_wiped_as_if_it_were_the_installer():
     host = Mock(run=AsyncMock(return_value=Completed(0, b'ID=nixos\nPRETTY_NAME="NixOS 25.11"\n')))
     with pytest.raises(NodeFailedError, match="is not running a NixOS installer"):
-        await disks._check_installer("n1", host, Mock())
+        await disk_checks._check_installer("n1", host, Mock())

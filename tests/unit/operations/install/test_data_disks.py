@@ -15,7 +15,7 @@ from plasmatui.nix.disks.blank import Occupancy, occupancy_of
 from plasmatui.nix.disks.disks import LSBLK_ARGV, BlockDevice, Disk
 from plasmatui.nix.disks.kept_disks import devices_to_format
 from plasmatui.nix.disks.layout import Layout, LayoutPart
-from plasmatui.operations.install import disk_changes, disks, prerequisites
+from plasmatui.operations.install import disk_changes, disk_checks, prerequisites
 from plasmatui.operations.runner.errors import NodeCancelledError
 
 SIZE = 10**10
@@ -28,7 +28,7 @@ class Machine:
     def __init__(self, folder, monkeypatch):
         self.folder, self.questions, self.answer, self.content = folder, [], "stop", XFS
         self.sda, self.sdb = self.device("sda"), self.device("sdb")
-        monkeypatch.setattr(disks, "running_installer_host", lambda _: self)
+        monkeypatch.setattr(disk_checks, "running_installer_host", lambda _: self)
         monkeypatch.setattr(prerequisites, "installer_host", lambda *_: self)
 
     def device(self, name, **more):
@@ -60,7 +60,7 @@ class Machine:
         site = SimpleNamespace(inventory=lambda: SimpleNamespace(nodes={"n1": Node("n1", disks=(path, *also_named))}))
         work = SimpleNamespace(node="n1", site=site, log=print, ask_operator=self.ask)
         confirmed = Confirmed(path, path, "Virtual", SIZE, uuids=confirmed_uuids)
-        return await disks.check_disks_to_wipe(work, self.layout, (confirmed,), wiped=False)
+        return await disk_checks.check_disks_to_wipe(work, self.layout, (confirmed,), wiped=False)
 
     async def plan(self, running=prerequisites.RunningOs.INSTALLER):
         return await prerequisites._with_data_disks(NodePlan("n1"), self.layout, None, running)

@@ -7,8 +7,8 @@ from urllib.parse import urlencode
 
 import pytest
 
+from plasmatui.operations.install.answer_file_install import parse_host_keys
 from plasmatui.operations.install.installer_dialogs import parse_screen
-from plasmatui.operations.install.unattended import parse_host_keys
 from plasmatui.sim.host.host_keys import make_key, public_key
 
 DEBIAN = (Path(__file__).parents[3] / "data/installers/debian-12-bad-mirror.raw").read_bytes()

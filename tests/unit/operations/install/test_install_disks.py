@@ -9,10 +9,10 @@ import pytest
 
 from plasmatui.model.command import Completed
 from plasmatui.model.node import Node
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.operations.install import disks
+from plasmatui.nix.install_configuration import Configuration
+from plasmatui.operations.install import disk_checks
 from plasmatui.operations.install.prerequisites import check_login
 from plasmatui.operations.runner.errors import NodeFailedError
 
@@ -35,11 +35,11 @@ async def test_a_name_that_may_change_has_a_better_one(
     async def said(*_: Any) -> Any:
         return THERE
 
-    monkeypatch.setattr(disks, "installer_host", lambda *_: BareInstaller())
-    monkeypatch.setattr(disks, "_check_installer", said)
-    monkeypatch.setattr(disks, "read_disks", said)
+    monkeypatch.setattr(disk_checks, "installer_host", lambda *_: BareInstaller())
+    monkeypatch.setattr(disk_checks, "_check_installer", said)
+    monkeypatch.setattr(disk_checks, "read_disks", said)
     inventory = SimpleNamespace(nodes={"n1": Node("n1", disks=(named,))})
-    found, notes = await disks.disks_from_installer("n1", SimpleNamespace(inventory=lambda: inventory))  # type: ignore[arg-type]
+    found, notes = await disk_checks.disks_from_installer("n1", SimpleNamespace(inventory=lambda: inventory))  # type: ignore[arg-type]
     assert [disk.name for disk in found] == [named]
     assert found[0].health.summary == "unknown (smartctl is not installed)"
     assert [f"replace {named} with {better}" in note for note in notes] == [True] * bool(better)

@@ -7,8 +7,8 @@ import json
 from pathlib import Path
 
 from plasmatui.nix.nixos_anywhere import SupportedOptions
-from plasmatui.operations.install.flake import InstallTools
-from plasmatui.operations.install.system_copy import SystemCopyMonitor
+from plasmatui.operations.install.system_build import InstallTools
+from plasmatui.operations.install.system_copy_progress import SystemCopyMonitor
 
 
 async def test_bytes_come_from_the_log_of_nix(tmp_path: Path) -> None:

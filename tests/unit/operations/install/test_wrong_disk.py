@@ -13,7 +13,7 @@ from plasmatui.model.node import Node
 from plasmatui.model.system import Disk as Confirmed
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.operations.install import disks
+from plasmatui.operations.install import disk_checks
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from tests.unit.operations.install.test_install_disks import BareInstaller
 
@@ -27,8 +27,8 @@ def two_disks(monkeypatch: pytest.MonkeyPatch) -> None:
     async def read_disks(*_: Any) -> tuple[Disk, ...]:
         return SDA, SDB
 
-    monkeypatch.setattr(disks, "running_installer_host", lambda _: BareInstaller())
-    monkeypatch.setattr(disks, "read_disks", read_disks)
+    monkeypatch.setattr(disk_checks, "running_installer_host", lambda _: BareInstaller())
+    monkeypatch.setattr(disk_checks, "read_disks", read_disks)
 
 
 async def check(*, wipes: str = "/dev/sda", keeps: str = "", serial: str = "A", answer: str = "wipe") -> Any:
@@ -44,7 +44,7 @@ async def check(*, wipes: str = "/dev/sda", keeps: str = "", serial: str = "A", 
         node="n1", site=SimpleNamespace(inventory=lambda: inventory), log=print, ask_operator=ask
     )
     confirmed = Confirmed("/dev/sda", "/dev/sda", "Model", SIZE, serial) if serial else Confirmed("/dev/sda")
-    return await disks.check_disks_to_wipe(work, layout, (confirmed,), wiped=False)
+    return await disk_checks.check_disks_to_wipe(work, layout, (confirmed,), wiped=False)
 
 
 async def test_accepts_the_confirmed_disk() -> None:

@@ -11,7 +11,15 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.model.words import Power, PowerAction
-from plasmatui.operations.power import address_learning, boot, boot_goals, boot_wait, chosen_image, iso_check, power
+from plasmatui.operations.power import (
+    address_learning,
+    boot,
+    boot_goals,
+    boot_wait,
+    iso_check,
+    netboot_image_check,
+    power,
+)
 
 
 def test_boot_from_disk_without_a_failed_network_attempt_is_not_blamed_on_one():
@@ -22,14 +30,16 @@ def test_boot_from_disk_without_a_failed_network_attempt_is_not_blamed_on_one():
 @pytest.mark.parametrize(("arch", "refusal"), [("x86-64", ""), ("arm64", "its profile is for arm64")])
 async def test_chosen_image_boots_only_on_its_architecture(monkeypatch, arch, refusal):
     image = SimpleNamespace(name="rescue@1", architecture="x86_64", netboot=None, profile="")
-    monkeypatch.setattr(chosen_image, "_find_image", AsyncMock(return_value=image))
-    monkeypatch.setattr(chosen_image, "login_fault", lambda *_: "")
+    monkeypatch.setattr(netboot_image_check, "_find_image", AsyncMock(return_value=image))
+    monkeypatch.setattr(netboot_image_check, "login_fault", lambda *_: "")
     inventory = SimpleNamespace(
         pxe=SimpleNamespace(builtin=True),
         nodes={"n1": SimpleNamespace(profile="worker")},
         profiles={"worker": SimpleNamespace(arch=arch)},
     )
-    _, (plan,) = await chosen_image.pin_image_and_check_plans(BootOrder(netboot="rescue"), [NodePlan("n1")], inventory)
+    _, (plan,) = await netboot_image_check.pin_image_and_check_plans(
+        BootOrder(netboot="rescue"), [NodePlan("n1")], inventory
+    )
     assert bool(plan.skipped) == bool(refusal)
     assert refusal in plan.skipped
 

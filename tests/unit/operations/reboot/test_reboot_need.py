@@ -21,7 +21,7 @@ BEFORE, BOOT, AFTER = 100, 200, 300
 
 
 def kernels(running, *others, built=BEFORE, installed=AFTER, initrd="initrd.img"):
-    """Return what `kernels.LIST_KERNELS_ARGV` prints. The times are those of the other kernels."""
+    """Return what `pending_kernel.LIST_KERNELS_ARGV` prints. The times are those of the other kernels."""
     files = {f"vmlinuz-{running}": f"{BEFORE} {BEFORE}"}
     files |= {f"{name}-{each}": f"{built} {installed}" for each in others for name in ("vmlinuz", initrd)}
     listed = "".join(f"{times} /boot/{name}\n" for name, times in files.items())

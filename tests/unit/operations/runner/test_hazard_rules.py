@@ -11,9 +11,9 @@ from plasmatui.model.node import ConsoleState, StageState
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Stage
 from plasmatui.operations.recover.downgrade_question import was_started_for_failed_boot
-from plasmatui.operations.recover.fresh_readings import NodeCondition
+from plasmatui.operations.recover.node_condition import NodeCondition
 from plasmatui.operations.runner.interfaces import VolatileStore
-from plasmatui.operations.update.generation_marks import (
+from plasmatui.operations.update.known_generations import (
     GENERATIONS_KEY_PREFIX,
     load_known_generations,
     note_booted_system,

@@ -7,7 +7,7 @@ import pytest
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.operation import Origin
 from plasmatui.model.typist import Typist
-from plasmatui.operations.runner.console_typing import without_own_typing
+from plasmatui.operations.runner.own_console_typing import without_own_typing
 from tests.support.states import node
 
 Site = make_dataclass("Site", ["state"])

@@ -12,7 +12,7 @@ from plasmatui.engine.operations.recorder import JournalRecorder
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.step import Effect, Step
-from plasmatui.operations.power import netboot
+from plasmatui.operations.power import boot_service_control
 from plasmatui.operations.runner import writable_records
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offer, Offers, Phase
@@ -87,7 +87,10 @@ def work(tmp_path):
 @pytest.mark.parametrize(("owner", "stays"), [("own", False), ("another", True), (None, False)])
 def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
     work.offers.change("n1", lambda _: owner and Offer(owner, time.time() + 60))
-    assert (netboot.withdraw_boot_offer(work.site.inventory(), "n1", "own"), list(work.offers.waiting())) == (
+    assert (
+        boot_service_control.withdraw_boot_offer(work.site.inventory(), "n1", "own"),
+        list(work.offers.waiting()),
+    ) == (
         "",
         ["n1"] * stays,
     )
@@ -95,11 +98,11 @@ def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
 
 async def test_an_installed_node_is_left_to_its_disk_and_a_host_without_a_boot_service_gets_no_file(work):
     for _ in range(2):
-        await netboot.send_to_disk(work)
+        await boot_service_control.send_to_disk(work)
     assert (work.states.installed(MAC), work.states.get(MAC).changes, len(work.lines)) == (True, 1, 1)
     work.states.path.unlink()
-    await netboot.offer_installer(work, 60)
-    assert (netboot.boot_offers_of(work.site.inventory()), work.offers.waiting()) == (None, {})
+    await boot_service_control.offer_installer(work, 60)
+    assert (boot_service_control.boot_offers_of(work.site.inventory()), work.offers.waiting()) == (None, {})
 
 
 @pytest.mark.parametrize("phase", Phase)
@@ -118,7 +121,7 @@ def test_only_the_token_of_an_offer_is_accepted():
 
 def test_a_node_with_an_answer_file_gets_no_nixos_installer():
     site = SimpleNamespace(inventory=lambda: SimpleNamespace(installer_of=lambda node: node != "nixos"))
-    plans = netboot.skip_answer_file_nodes(
+    plans = boot_service_control.skip_answer_file_nodes(
         (NodePlan("nixos"), NodePlan("other"), NodePlan("x", skipped="off")), site, ""
     )
     assert [plan.error or plan.skipped for plan in plans] == ["", "refused", "off"]

@@ -11,7 +11,7 @@ from pathlib import Path
 import asyncssh
 
 from plasmatui.inventory.inventory import Ssh
-from plasmatui.remote.connections import Connections
+from plasmatui.remote.other_host_connections import Connections
 
 
 class Sshd:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.inventory import LogSource as LogEntry
-from plasmatui.remote.connections import Connections
+from plasmatui.remote.other_host_connections import Connections
 from plasmatui.watch.sources.base import SourceStatus, Start
 from plasmatui.watch.sources.factory import make_source
 from plasmatui.watch.sources.remote_file import RemoteFileSource

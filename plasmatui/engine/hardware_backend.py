@@ -1,0 +1,250 @@
+"""The real hardware: BMC sessions and serial consoles, created from an inventory."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from plasmatui.bmc.consoles import BmcConsoleSource, ConsoleKeeper, ConsoleSource, PowerDependentSource
+from plasmatui.bmc.controller import BmcError, BmcTarget, ChassisFlagsCallback, Controller, target_of
+from plasmatui.bmc.fleet import Fleet, QueryResult
+from plasmatui.engine.backend import Backend
+from plasmatui.engine.interfaces import OpenConsoles
+from plasmatui.inventory.inventory import BmcConsole, Inventory, Ssh
+from plasmatui.inventory.secrets import Secret
+from plasmatui.inventory.sections.bmcs import jump_host
+from plasmatui.model import wire
+from plasmatui.model.bmc import BootDevice
+from plasmatui.model.event import BootDeviceSeen, BootProgressSeen, Event, Payload, PowerSeen, RunningFlagsSeen
+from plasmatui.model.words import Power, PowerAction
+from plasmatui.text import clean_line
+
+if TYPE_CHECKING:
+    from plasmatui.bmc.redfish.http import OpenTunnel
+    from plasmatui.remote.jump_host_tunnels import Tunnels
+
+
+def make_console_source(node: str, console: BmcConsole, ssh: Ssh) -> ConsoleSource:
+    """Create the source for a console that is reached by a command, SSH, telnet or plain TCP instead of IPMI
+    serial-over-LAN."""
+    if console.kind == "command":
+        from plasmatui.bmc.lines.program_console import ProgramConsoleSource
+
+        return ProgramConsoleSource(node, console.command)
+    if console.kind == "ssh":
+        from plasmatui.bmc.lines.ssh_console import SshConsoleSource
+        from plasmatui.remote.device_shells import DeviceLogin, open_shell
+
+        login = DeviceLogin(console.address, console.port or 22, console.username, console.host_key, console.legacy)
+        return SshConsoleSource(node, console, partial(open_shell, login, ssh))
+    from plasmatui.bmc.lines.tcp_console import NetworkConsoleSource
+
+    assert console.port is not None, "the inventory wants one"
+    return NetworkConsoleSource(node, console.address, console.port, telnet=console.kind == "telnet")
+
+
+class ControllerFactory:
+    """Creates the driver for a target. Drivers are imported on first use, so that the engine starts fast."""
+
+    def __init__(
+        self,
+        on_progress: Callable[[str, str], None] | None = None,
+        tunnel: OpenTunnel | None = None,
+        on_running_flags: ChassisFlagsCallback | None = None,
+    ) -> None:
+        self._on_running_flags = on_running_flags
+        self._on_progress, self._tunnel = on_progress, tunnel
+        self._make_redfish: Callable[[BmcTarget], Controller] | None = None
+
+    def __call__(self, target: BmcTarget) -> Controller:
+        if target.power is not None:
+            from plasmatui.bmc.power_programs import ProgramPowerController
+
+            bmc = self(replace(target, power=None)) if target.address else None
+            return ProgramPowerController(target, target.power, bmc)
+        if not target.keep_session:
+            from plasmatui.bmc.short_session import ShortSessionController
+
+            return ShortSessionController(self(replace(target, keep_session=True)))
+        if target.fallback:
+            from plasmatui.bmc.fallback_controller import TwoDriverController
+
+            return TwoDriverController(target, self)
+        if target.driver == "pyghmi":
+            from plasmatui.bmc.ipmi.pyghmi_driver import PyghmiController
+
+            pyghmi = PyghmiController(target)
+            pyghmi.on_chassis_flags = self._on_running_flags
+            return pyghmi
+        if target.driver != "redfish":
+            return _make_ipmi_controller(target, self._on_running_flags)
+        if self._make_redfish is None:
+            from plasmatui.bmc.redfish.controller import RedfishController
+            from plasmatui.bmc.redfish.shared_sessions import SharedSessions
+            from plasmatui.bmc.redfish.tls import TlsContexts
+
+            contexts, sessions = TlsContexts(), SharedSessions()
+            self._make_redfish = lambda each: RedfishController(
+                each,
+                tls=contexts,
+                sessions=sessions,
+                ipmi=_make_ipmi_controller,
+                on_progress=self._on_progress,
+                tunnel=self._tunnel,
+                on_chassis_flags=self._on_running_flags,
+            )
+        return self._make_redfish(target)
+
+
+def _make_ipmi_controller(target: BmcTarget, on_running_flags: ChassisFlagsCallback | None = None) -> Controller:
+    from plasmatui.bmc.ipmi.controller import IpmiController
+
+    controller = IpmiController(target)
+    controller.on_chassis_flags = on_running_flags
+    return controller
+
+
+class Devices:
+    """Implements `backend.Backend` with the real BMCs and serial consoles of an inventory."""
+
+    def __init__(
+        self, inventory: Inventory, emit: Callable[[Event], None], on_console: Callable[[str, bytes], None]
+    ) -> None:
+        self._emit = emit
+        self._nodes_with_bmc = frozenset(inventory.with_power)
+        self._console_entries, self._ssh_settings = inventory.consoles, inventory.ssh
+        self._tunnels: Tunnels | None = None
+        make = ControllerFactory(
+            lambda node, state: self._emit_bmc_event(node, BootProgressSeen(state)),
+            self._open_tunnel,
+            lambda node, flags: self._emit_bmc_event(node, RunningFlagsSeen(flags)),
+        )
+        self._fleet = Fleet(_bmc_targets(inventory), make, self._on_fleet_event)
+        self._console_sources: dict[str, ConsoleSource] = {}
+        self._on_console = on_console
+        self._console_keeper = ConsoleKeeper(self._console_source_of, emit, self._on_console_data)
+        self.open_consoles: OpenConsoles = self._console_keeper
+
+    async def start(self) -> None:
+        self._fleet.start()
+
+    async def apply_inventory(self, inventory: Inventory) -> None:
+        self._nodes_with_bmc = frozenset(inventory.with_power)
+        if self._tunnels is not None and inventory.ssh != self._ssh_settings:
+            await self._tunnels.apply_ssh_settings(inventory.ssh)
+        await self._fleet.apply_inventory(_bmc_targets(inventory))
+        former, self._console_entries, self._ssh_settings = self._console_entries, inventory.consoles, inventory.ssh
+        self._console_sources.clear()
+        for node in former.keys() | self._console_entries.keys():
+            if former.get(node) != self._console_entries.get(node):
+                self._console_keeper.on_source_changed(node)
+
+    async def close(self) -> None:
+        await self.open_consoles.close()
+        await self._fleet.close()
+        if self._tunnels is not None:
+            await self._tunnels.close()
+
+    async def _open_tunnel(self, jump: str, host: str, port: int) -> str:
+        from plasmatui.remote.jump_host_tunnels import Tunnels
+
+        self._tunnels = self._tunnels or Tunnels(self._ssh_settings)
+        return await self._tunnels.socket_path(jump, host, port)
+
+    def _on_fleet_event(self, event: Event) -> None:
+        self._emit(event)
+        if isinstance(event.payload, PowerSeen) and event.payload.value is Power.ON:
+            self._console_keeper.on_powered_on(event.node)
+
+    def _on_console_data(self, node: str, data: bytes) -> None:
+        self._fleet.on_console_output(node)
+        self._on_console(node, data)
+
+    def _console_source_of(self, node: str) -> ConsoleSource:
+        """Return the node's console source from the current inventory."""
+        console = self._console_entries.get(node)
+        if console is None:
+            return BmcConsoleSource(self._fleet, node)
+        if node not in self._console_sources:
+            self._console_sources[node] = PowerDependentSource(
+                make_console_source(node, console, self._ssh_settings), self._fleet, node
+            )
+        return self._console_sources[node]
+
+    # --- for operations -------------------------------------------------------------------------------------------
+
+    def controller(self, node: str, by: str = "") -> Controller:
+        return self._fleet.controller(node, by)
+
+    def separate_session(self, node: str, password: Secret | None = None) -> Controller:
+        target = replace(self._fleet.controller(node).target, power=None, keep_session=True)
+        return ControllerFactory(tunnel=self._open_tunnel)(replace(target, password=password or target.password))
+
+    def pause_polling(self, node: str) -> AbstractContextManager[None]:
+        return self._fleet.pause_polling(node)
+
+    def why_unusable(self, node: str) -> wire.Problem | None:
+        if node not in self._nodes_with_bmc:
+            return _no_bmc_problem(node)
+        error = self._fleet.why_unusable(node)
+        return None if error is None else wire.Problem(error.id, clean_line(error.message))
+
+    def retry(self, node: str) -> None:
+        self._fleet.retry(node)
+
+    def describe_call(self, node: str, action: PowerAction | BootDevice | str) -> str:
+        return self._fleet.describe_call(node, action)
+
+    async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
+        return await self._fleet.wait_for_power(node, wanted, timeout)
+
+    # --- for clients ----------------------------------------------------------------------------------------------
+
+    async def query(self, node: str, what: str) -> wire.NodeAnswer:
+        if node not in self._nodes_with_bmc:
+            return wire.NodeAnswer(node, _no_bmc_problem(node))
+        try:
+            answer = await self._fleet.query(node, what)
+        except BmcError as error:
+            return wire.NodeAnswer(node, wire.Problem(error.id, clean_line(error.message)))
+        if what == "bootdev":
+            assert answer is None or isinstance(answer, BootDevice)
+            self._emit_bmc_event(node, BootDeviceSeen(answer))
+        return _to_node_answer(node, what, answer)
+
+    def _emit_bmc_event(self, node: str, payload: Payload) -> None:
+        self._emit(Event(node, "bmc", payload, time.time(), time.monotonic()))
+
+
+def _no_bmc_problem(node: str) -> wire.Problem:
+    return wire.Problem(
+        "no-bmc", f"{node}: the inventory names no BMC for it. Add one as `bmc:`, or power commands as `power:`"
+    )
+
+
+def _to_node_answer(node: str, what: str, answer: QueryResult) -> wire.NodeAnswer:
+    """Wrap a BMC's answer in a `wire.NodeAnswer`, in the field that belongs to the query `what`."""
+    field = {"bootdev": "boot", "refresh": "power", "firmware": "bios", "background-sensors": "sensors"}
+    return msgspec.structs.replace(wire.NodeAnswer(node), **{field.get(what, what.replace("-", "_")): answer})
+
+
+def _bmc_targets(inventory: Inventory) -> dict[str, BmcTarget]:
+    found = {}
+    for node in inventory.with_power:
+        entry = inventory.bmcs.get(node)
+        target = target_of(node, entry) if entry else BmcTarget(node, "command", "", None, "", Secret())
+        found[node] = replace(target, power=inventory.power.get(node), jump=jump_host(target, inventory.ssh))
+    return found
+
+
+def make_devices(
+    inventory: Inventory, emit: Callable[[Event], None], on_console: Callable[[str, bytes], None]
+) -> Backend:
+    """Create the devices of an inventory. Nothing connects before `start`."""
+    return Devices(inventory, emit, on_console)

@@ -1,0 +1,179 @@
+"""Moves the flake and secrets folders of renamed and retired nodes when a command may write, and tells the user what
+has moved."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable, Collection
+from pathlib import Path
+
+import msgspec
+
+from plasmatui.engine.identity.folder_moves import MachineLookup, folders_to_move, move_folders
+from plasmatui.engine.identity.rename_tracker import (
+    FOLDER_DOUBT_KEY_PREFIX,
+    MACHINE_DOUBT_KEY_PREFIX,
+    is_placeholder_name,
+)
+from plasmatui.engine.interfaces import ProblemError
+from plasmatui.engine.state.store import Store
+from plasmatui.flake.deployed import source_of
+from plasmatui.inventory.copies import original_of
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.ranges import fold
+from plasmatui.journal.memory import Memory
+from plasmatui.model.command import CommandError
+from plasmatui.operations.runner.pending_renames_record import (
+    PENDING_MOVES_KEY,
+    decode_pending_moves,
+    old_and_new_names,
+)
+from plasmatui.remote.installed_host_keys import HostKeyFile
+from plasmatui.units import first_few
+
+
+class NodeFiles:
+    """Moves the folders of renamed and retired nodes, and saves the site's host keys. `reload_lock` is held while an
+    inventory is applied, which may add moves."""
+
+    def __init__(
+        self,
+        store: Store,
+        memory: Memory,
+        keys: HostKeyFile,
+        machine_lookup: MachineLookup,
+        inventory: Callable[[], Inventory],
+        reload_lock: asyncio.Lock,
+    ) -> None:
+        self._store = store
+        self._memory = memory
+        self._host_keys = keys
+        self._machine_lookup = machine_lookup
+        self._inventory = inventory
+        self._reload_lock = reload_lock
+        self._move_problem = ""
+
+    async def original_inventory_path(self) -> Path | None:
+        """Return the path of the site's original inventory if this engine runs on a copy of it, else None."""
+        inventory = self._inventory()
+        return await asyncio.to_thread(lambda: original_of(inventory, source_of(inventory.flake_directory)))
+
+    async def move_due_folders(self, only: Collection[str] = ()) -> list[str]:
+        """Carry out the pending folder moves, and return messages that describe them. With `only`, just move aside the
+        folders of those retired nodes."""
+        if not self._due_moves():
+            return []
+        # A cancelled plan must not forget that folders have moved.
+        return await asyncio.shield(self._move_under_lock(only))
+
+    async def save_host_keys(self) -> None:
+        """Bring the site's file of host keys up to date."""
+        with contextlib.suppress(CommandError):  # each login to a node reports it
+            if self._host_keys.names_with_keys() and await self.original_inventory_path() is None:
+                await self._host_keys.sync_files()
+
+    async def warnings(self, nodes: Collection[str]) -> list[str]:
+        """Return warnings about `nodes` whose folders have not moved yet, or whose machine or folder may not be the
+        expected one."""
+        return [
+            *await self._unmoved_folder_warnings(nodes),
+            *self._machine_doubt_warnings(nodes),
+            *self._folder_doubt_warnings(nodes),
+        ]
+
+    async def require_moved(self, nodes: Collection[str]) -> None:
+        """Raise `ProblemError` if a folder of one of `nodes` has not moved yet, so that the node would be built without
+        its files or with another node's."""
+        unmoved = await self._unmoved_folder_warnings(nodes)
+        if unmoved:
+            raise ProblemError("refused", " ".join(unmoved))
+
+    def clear_doubts(self, nodes: Collection[str]) -> None:
+        """Forget the warnings that the machines or folders of `nodes` may not be the expected ones. Call this when a
+        plan that showed these warnings is confirmed."""
+        for prefix in (MACHINE_DOUBT_KEY_PREFIX, FOLDER_DOUBT_KEY_PREFIX):
+            for name in self._memory.under(prefix).keys() & nodes:
+                self._memory.put(prefix + name, b"")
+
+    def _due_moves(self) -> dict[str, str]:
+        return decode_pending_moves(self._memory.get(PENDING_MOVES_KEY))
+
+    async def _move_under_lock(self, only: Collection[str]) -> list[str]:
+        if await self.original_inventory_path() is not None:
+            return []
+        async with self._reload_lock:
+            due = self._due_moves()
+            chosen = {old: new for old, new in due.items() if not only or (old in only and is_placeholder_name(new))}
+            try:
+                moved = await asyncio.to_thread(move_folders, self._inventory(), chosen, self._machine_lookup)
+            except (OSError, CommandError) as error:
+                self._move_problem = f"{error}. Fix that or move them yourself, and run `plasmatui engine reload`."
+                self._store.set_notice(
+                    PENDING_MOVES_KEY, f"the files of {fold(chosen)} could not be moved: {self._move_problem}"
+                )
+                return []
+            left = {old: new for old, new in due.items() if old not in chosen}
+            self._memory.put(PENDING_MOVES_KEY, msgspec.msgpack.encode(left))
+            for name, directories in moved.doubtful_directories.items():
+                self._memory.put(FOLDER_DOUBT_KEY_PREFIX + name, os.fsencode(" and ".join(map(str, directories))))
+        self._move_problem = ""
+        self._store.set_notice(PENDING_MOVES_KEY, "")
+        for sentence in moved.notes:
+            self._store.publish_note(sentence)
+        await self.save_host_keys()
+        return moved.notes
+
+    async def _unmoved_folder_warnings(self, nodes: Collection[str]) -> list[str]:
+        due = {old: new for old, new in self._due_moves().items() if old in nodes or new in nodes}
+        if not due:
+            return []
+        try:
+            folders = await asyncio.to_thread(folders_to_move, self._inventory(), due, self._machine_lookup)
+        except (OSError, CommandError) as error:
+            return [f"The folders of {fold(due)} cannot follow their machines: {error}"]
+        if not folders:
+            return []
+        original = await self.original_inventory_path()
+        if original is not None:
+            way = f"They belong to {original}, so make the change there."
+        else:
+            way = self._move_problem or "They move with the next operation, or with `plasmatui engine reload`."
+        lacking = fold(old_and_new_names(due).intersection(nodes))
+        return [
+            f"{first_few(list(map(str, folders)))}: not moved yet, so the files of {lacking} are not in place. {way}"
+        ]
+
+    def _machine_doubt_warnings(self, nodes: Collection[str]) -> list[str]:
+        doubts = {
+            name: old.decode()
+            for name, old in self._memory.under(MACHINE_DOUBT_KEY_PREFIX).items()
+            if old and name in nodes
+        }
+        sentences = []
+        repaired = [name for name, old in doubts.items() if old == name]
+        if repaired:
+            sentences.append(
+                f"The hardware of {fold(repaired)} has changed. Folder, secrets, host key and notes stay with the "
+                "name. For a new machine, move its folders in the flake and in the secrets away."
+            )
+        pairs = [f"{name} is the former {old}" for name, old in sorted(doubts.items()) if old != name]
+        if pairs:
+            sentences.append(
+                f"The inventory does not prove that {first_few(pairs)}, so no folder, secrets, host key or notes have "
+                "moved. If it is so, see `plasmatui help second-day rename-a-node`."
+            )
+        return sentences
+
+    def _folder_doubt_warnings(self, nodes: Collection[str]) -> list[str]:
+        names_by_place: dict[bytes, list[str]] = {}
+        for name, place in self._memory.under(FOLDER_DOUBT_KEY_PREFIX).items():
+            if place and name in nodes:
+                names_by_place.setdefault(place, []).append(name)
+        return [
+            f"Nothing was moved for {fold(names)} in {place.decode(errors='replace')}, because those folders may have "
+            "been renamed already. Check that each folder holds the files of the machine that has its name now. See "
+            "`plasmatui help second-day if-the-folders-may-have-moved-already`."
+            for place, names in names_by_place.items()
+        ]

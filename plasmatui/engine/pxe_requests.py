@@ -1,0 +1,298 @@
+"""Answers clients' requests about the PXE services, the published boot images, and drift of the deployed boot server
+files. Nothing is checked until a client asks."""
+
+from __future__ import annotations
+
+import asyncio
+import importlib
+import os
+import shlex
+import time
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from plasmatui.engine.boots.boot_tracker import BootTracker
+from plasmatui.engine.bundle.redact import Redactor
+from plasmatui.engine.health.checklist_requests import ChecklistRequests, import_check_modules
+from plasmatui.engine.interfaces import ProblemError
+from plasmatui.engine.server.answer_cache import CachedAnswer
+from plasmatui.engine.server.session import Session
+from plasmatui.engine.state.store import Store
+from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.model import wire
+from plasmatui.text import clean_line
+
+if TYPE_CHECKING:
+    from plasmatui.pxe.images.stock import Verified
+    from plasmatui.pxe.render.drift import Compared
+    from plasmatui.pxe.render.rendering import Prepared
+
+SERVICES_MAX_AGE, IMAGES_MAX_AGE, DRIFT_MAX_AGE = 15.0, 5.0, 5.0
+"""Seconds for which each answer is cached, because the boot servers log every query."""
+CHECK_TIMEOUT: Final = 30.0
+PROGRESS_INTERVAL: Final = 0.5
+"""Seconds between two progress messages while reading an image."""
+MAX_DRIFTED_FILES: Final = 300
+MAX_DIFF_LINES: Final = 4000
+MAX_DIFF_LINE_CHARS: Final = 2000
+
+_LAZY_MODULES = (
+    "plasmatui.pxe.images.stock",
+    "plasmatui.pxe.images.publishing",
+    "plasmatui.pxe.render.rendering",
+    "plasmatui.pxe.render.drift",
+)
+
+
+class PxeRequests:
+    """Answers the requests in `model.pxe`: checks the PXE services and file drift, and lists, verifies, activates and
+    rolls back boot images."""
+
+    def __init__(
+        self, store: Store, boots: BootTracker, checks: ChecklistRequests, inventory: Callable[[], Inventory]
+    ) -> None:
+        self._store = store
+        self._boots = boots
+        self._checklist = checks
+        self._inventory = inventory
+        self._verified_by_version: dict[str, Verified] = {}
+        self._services_answer = CachedAnswer("PXE services", self._check_services, SERVICES_MAX_AGE, CHECK_TIMEOUT)
+        self._images_answer = CachedAnswer("images", self._list_images, IMAGES_MAX_AGE, CHECK_TIMEOUT)
+        self._drift_answer = CachedAnswer("drift", self._check_drift, DRIFT_MAX_AGE, CHECK_TIMEOUT)
+        self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
+            wire.AskPxeServices: lambda _, __, body: self._services_answer.get(fresh=body.fresh),
+            wire.AskImages: lambda _, __, body: self._images_answer.get(fresh=body.fresh),
+            wire.AskDrift: lambda _, __, body: self._drift_answer.get(fresh=body.fresh),
+            wire.AskDriftDiff: self._answer_drift_diff,
+            wire.VerifyImage: self._verify_image,
+            wire.ActivateImage: self._activate_image,
+            wire.RollBackImage: self._roll_back_image,
+        }
+
+    async def close(self) -> None:
+        """Stop running checks."""
+        await asyncio.gather(
+            *(each.close() for each in (self._services_answer, self._images_answer, self._drift_answer))
+        )
+
+    # --- services -------------------------------------------------------------------------------------------------
+
+    async def _check_services(self) -> wire.PxeServices:
+        await asyncio.to_thread(import_check_modules)
+        from plasmatui.checks.boot_servers import check_services
+
+        context = self._checklist.make_context()
+        try:
+            return wire.PxeServices(await check_services(context), time.time())
+        finally:
+            await context.close()
+
+    # --- images ---------------------------------------------------------------------------------------------------
+
+    async def _list_images(self) -> wire.Images:
+        await asyncio.to_thread(_import_pxe_modules)
+        from plasmatui.pxe.images.booted import BOOTS
+        from plasmatui.pxe.images.stock import stock
+
+        boots = {name: await self._boots.timelines(name, BOOTS) for name in tuple(self._store.nodes)}
+        return await asyncio.to_thread(stock, self._assets_dir(), boots, dict(self._verified_by_version))
+
+    async def _verify_image(self, session: Session, number: int, body: wire.VerifyImage) -> wire.ReplyBody:
+        await asyncio.to_thread(_import_pxe_modules)
+        from plasmatui.pxe.images.stock import Reading, told_checks, verify
+        from plasmatui.pxe.images.store import Store as Images
+        from plasmatui.pxe.images.store import StoreError
+
+        reading = Reading()
+        task = asyncio.create_task(
+            asyncio.to_thread(verify, Images(self._assets_dir()), body.version, reading), name=f"verify {body.version}"
+        )
+        try:
+            while not (await asyncio.wait((task,), timeout=PROGRESS_INTERVAL))[0]:
+                await session.outbound.wait_for_room()
+                session.send_item(number, wire.ImageProgress(body.version, reading.read))
+            seen = task.result()
+        except StoreError as error:
+            raise ProblemError("unsupported", clean_line(str(error), 400)) from None
+        except OSError as error:
+            raise ProblemError("unsupported", f"{error.filename}: {error.strerror}") from None
+        finally:
+            reading.over.set()
+            task.cancel()
+        self._verified_by_version[body.version] = seen
+        self._images_answer.invalidate()
+        verified = wire.ImageVerified(body.version, told_checks(seen.checks))
+        await session.outbound.wait_for_room()
+        session.send_item(number, verified)
+        return verified
+
+    async def _activate_image(self, session: Session, _: int, body: wire.ActivateImage) -> wire.ReplyBody:
+        from plasmatui.pxe.images.publishing import activate
+        from plasmatui.pxe.images.store import Store as Images
+
+        def switch(images: Images) -> tuple[str, str, str]:
+            version = images.find(body.version)
+            return version.profile, activate(images, version), version.name
+
+        return await self._switch_image(session, f"images activate {body.version}", switch)
+
+    async def _roll_back_image(self, session: Session, _: int, body: wire.RollBackImage) -> wire.ReplyBody:
+        from plasmatui.pxe.images.publishing import rollback
+        from plasmatui.pxe.images.store import Store as Images
+        from plasmatui.pxe.images.store import StoreError
+
+        def switch(images: Images) -> tuple[str, str, str]:
+            if images.previous(body.profile) != body.version:
+                raise StoreError(f"a rollback of {body.profile} does not lead to {body.version} any more", "look again")
+            return body.profile, *rollback(images, body.profile)
+
+        return await self._switch_image(session, f"images rollback {body.profile}", switch)
+
+    async def _switch_image(
+        self, session: Session, text: str, switch: Callable[[Any], tuple[str, str, str]]
+    ) -> wire.ImageSwitched:
+        from plasmatui.pxe.images.store import Store as Images
+        from plasmatui.pxe.images.store import StoreError
+
+        images, by, origin = Images(self._assets_dir()), session.id.user, session.id.origin
+        self._store.audit(by, "", text, "begun", origin=origin)
+        try:
+            profile, before, after = await asyncio.to_thread(switch, images)
+        except (StoreError, OSError) as error:
+            hint = getattr(error, "hint", "") or f"run `plasmatui {text}` as a user with the necessary permissions"
+            message = clean_line(f"{error}; nothing was changed: {hint}", 600)
+            self._store.audit(by, "", text, f"failed: {message}", origin=origin)
+            raise ProblemError("refused", message) from None
+        finally:
+            self._images_answer.invalidate()
+        self._store.audit(by, "", text, "done", origin=origin, before=before, after=after)
+        self._store.publish_note(f"{by}: machines of {profile} now boot {after} instead of {before or 'nothing'}")
+        return wire.ImageSwitched(profile, before, after, await asyncio.to_thread(_script_warnings, images))
+
+    def _assets_dir(self) -> Path:
+        return Path(os.path.expanduser(self._inventory().pxe.assets))
+
+    # --- drift ----------------------------------------------------------------------------------------------------
+
+    async def _check_drift(self) -> wire.Drift:
+        if self._inventory().pxe.builtin:  # no file is rendered for these servers
+            return wire.Drift("", time.time())
+        await asyncio.to_thread(_import_pxe_modules)
+        return await asyncio.to_thread(_find_drift, self._inventory().path)
+
+    async def _answer_drift_diff(self, _: Session, __: int, body: wire.AskDriftDiff) -> wire.ReplyBody:
+        await asyncio.to_thread(_import_pxe_modules)
+        try:
+            async with asyncio.timeout(CHECK_TIMEOUT):
+                return await asyncio.to_thread(_diff_deployed_file, self._inventory().path, body.relative)
+        except TimeoutError:
+            raise ProblemError("timeout", f"{body.relative} was not compared within {CHECK_TIMEOUT:g} s") from None
+
+
+def boot_servers_notice(inventory: Inventory) -> str:
+    """Return the worst fault of the built-in boot servers with its remedy, or "" if there is none."""
+    if not inventory.pxe.builtin:
+        return ""
+    from plasmatui.pxe.builtin.status import read_status
+
+    status = read_status(inventory.pxe)
+    return str(status.error or next(iter(status.faults), ""))
+
+
+def _import_pxe_modules() -> None:
+    for name in _LAZY_MODULES:
+        importlib.import_module(name)
+
+
+def _script_warnings(images: Any) -> tuple[str, ...]:
+    """Return the warnings about the rendered boot script."""
+    from plasmatui.pxe.images.check import script_warnings
+
+    return tuple(clean_line(each, 400) for each in script_warnings(images))
+
+
+class _CannotCompareError(Exception):
+    pass
+
+
+def _render_and_compare(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
+    """Render the current inventory file and compare the result with the deployed files. Raises
+    `_CannotCompareError`."""
+    from plasmatui.checks.management_host import is_own_address
+    from plasmatui.flake.output import OUTPUTS
+    from plasmatui.pxe.render.drift import compare, is_rendered, read_deployed
+    from plasmatui.pxe.render.quoting import RefusedError
+    from plasmatui.pxe.render.rendering import ImagesError, expected, prepare, script_path
+
+    try:
+        prepared = prepare(path)
+        named = prepared.inventory.pxe.deployed
+        if not named and not is_own_address(str(prepared.site.server)):
+            raise _CannotCompareError(
+                f"the PXE server {prepared.site.server} is another host. Set `pxe.deployed` to a local copy of its "
+                "files, or run `plasmatui render --diff /` on that host"
+            )
+        directory = Path(os.path.expanduser(named or "/"))
+        if not directory.is_dir():
+            raise _CannotCompareError(
+                f"{directory} is not a directory. Correct `pxe.deployed`, or run `plasmatui render -o {directory}`"
+            )
+        script = directory / f"{'server/' if is_rendered(directory) else ''}{script_path(prepared.site)}"
+        files, images = expected(prepared, read_deployed(script) or "", deployed=(directory,), outputs=OUTPUTS)
+        return prepared, directory, compare(files, directory), images
+    except InventoryError as error:
+        raise _CannotCompareError(f"the inventory cannot be rendered: {error}") from None
+    except (ImagesError, RefusedError) as error:
+        raise _CannotCompareError(str(error)) from None
+    except OSError as error:
+        raise _CannotCompareError(f"{error.filename or path}: {error.strerror or error}") from None
+
+
+def _find_drift(path: Path) -> wire.Drift:
+    from plasmatui.pxe.render.drift import is_rendered
+
+    try:
+        prepared, directory, compared, images = _render_and_compare(path)
+    except _CannotCompareError as error:
+        return wire.Drift("", time.time(), problem=clean_line(" / ".join(str(error).splitlines()), 1000))
+    counts: dict[str, int] = {}
+    for each in compared:
+        counts[each.state] = counts.get(each.state, 0) + 1
+    rendered = is_rendered(directory)
+    files = [_to_drift_file(each, prepared, directory, rendered, images) for each in compared if each.state != "same"]
+    files.sort(key=lambda file: (file.state == wire.DriftState.MISSING, file.output, file.relative))
+    return wire.Drift(str(directory), time.time(), tuple(files[:MAX_DRIFTED_FILES]), counts, images)
+
+
+def _diff_deployed_file(path: Path, relative: str) -> wire.DriftDiff:
+    from plasmatui.pxe.render.drift import is_rendered
+
+    try:
+        prepared, directory, compared, images = _render_and_compare(path)
+    except _CannotCompareError as error:
+        raise ProblemError("unsupported", clean_line(str(error), 1000)) from None
+    found = next((each for each in compared if each.file.relative == relative), None)
+    if found is None:
+        raise ProblemError("unsupported", f"{clean_line(relative, 200)} is not a rendered file")
+    lines = found.diff() if found.error is None else ()
+    file = _to_drift_file(found, prepared, directory, is_rendered(directory), images)
+    redactor = Redactor(None)  # deployed files may contain secrets that are not in the inventory
+    redacted = tuple(redactor.redact_text(line[:MAX_DIFF_LINE_CHARS]) for line in lines[:MAX_DIFF_LINES])
+    return wire.DriftDiff(file, redacted, len(lines) - len(redacted))
+
+
+def _to_drift_file(each: Compared, prepared: Prepared, directory: Path, rendered: bool, images: bool) -> wire.DriftFile:
+    from plasmatui.pxe.render.rendering import SCRIPT_OUTPUT, active_images
+
+    output = each.file.name
+    argv = ["plasmatui", "render", "--only", output]
+    if images and output == SCRIPT_OUTPUT:
+        argv += ["--images", str(active_images(prepared.site))]
+    if rendered:
+        fix = shlex.join([*argv, "-o", str(directory)])
+    else:
+        fix = shlex.join([*argv, "-o", "rendered"])
+        fix += " && " + shlex.join(("install", "-D", "-m644", f"rendered/{each.file.relative}", str(each.path)))
+    reason = each.error.strerror or str(each.error) if each.error is not None else ""
+    return wire.DriftFile(output, each.file.relative, clean_line(str(each.path), 400), each.state, reason, fix)

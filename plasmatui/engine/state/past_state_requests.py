@@ -1,0 +1,145 @@
+"""Show clients the state of the nodes at an earlier time, by replaying the journal's events through the reducer."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from plasmatui import units
+from plasmatui.engine.boots.boot_tracker import BootTracker
+from plasmatui.engine.consoles.consoles import MAX_HISTORY_BYTES, ConsoleHub
+from plasmatui.engine.interfaces import ProblemError
+from plasmatui.engine.server.session import Session
+from plasmatui.engine.state.change_batch import MAX_KEPT_EVENTS
+from plasmatui.engine.state.fault_history import past_faults_from_events
+from plasmatui.engine.state.monitored_time import MonitoredTime
+from plasmatui.engine.state.records_as_of import boots_at, operations_at
+from plasmatui.engine.state.reducer import reduce
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.past import PastJournal
+from plasmatui.model import wire
+from plasmatui.model.event import Event, GroupsSeen, NodesKnown, ServicesSeen
+from plasmatui.model.health import GroupState, NodeServices
+from plasmatui.model.node import NodeState
+from plasmatui.model.rows import KEPT_OPERATIONS
+
+LOAD_TIMEOUT: Final = 30.0
+"""Time limit in seconds for loading a past state."""
+
+MAX_BOOTS_SEARCHED: Final = 100
+"""Newest boots of a node to search for those of the requested time."""
+
+
+@dataclass
+class ReplayedState:
+    """State at one moment: node states, services by node, raft groups."""
+
+    states: dict[str, NodeState] = field(default_factory=dict)
+    services: dict[str, NodeServices] = field(default_factory=dict)
+    raft_groups: tuple[GroupState, ...] = ()
+
+
+def replay_events(known: ReplayedState, events: tuple[tuple[int, Event | None], ...]) -> None:
+    """Apply the journal's `events`, given oldest first, to `known` in place."""
+    for _, event in events:
+        if event is None:
+            continue
+        match event.payload:
+            case NodesKnown(states=states, services=services, groups=groups):
+                known.states = {state.name: state for state in states}
+                known.services = {each.node: each for each in services}
+                known.raft_groups = groups
+            case ServicesSeen(services=seen):
+                known.services[seen.node] = seen
+            case GroupsSeen(groups=groups):
+                known.raft_groups = groups
+            case _ if event.node:
+                known.states[event.node] = reduce(known.states.get(event.node) or NodeState(event.node), event)
+            case _:
+                continue
+
+
+class PastRequests:
+    """Answers clients' requests about an earlier time: `AskPast`, `AskFaultHistory`, `ConsoleAt` and
+    `AskTimelineAt`."""
+
+    def __init__(
+        self, store: Store, journal: PastJournal, boots: BootTracker, consoles: ConsoleHub, monitored: MonitoredTime
+    ) -> None:
+        self._monitored_time = monitored
+        self._store = store
+        self._journal = journal
+        self._boots = boots
+        self._consoles = consoles
+        self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
+            wire.AskPast: self._load_past_with_timeout,
+            wire.AskFaultHistory: self._fault_history,
+            wire.ConsoleAt: self._console_at,
+            wire.AskTimelineAt: self._timelines_at,
+        }
+
+    async def _fault_history(self, _: Session, __: int, body: wire.AskFaultHistory) -> wire.ReplyBody:
+        events = await self._journal.findings(body.since)
+        faults = past_faults_from_events(event for event in events if event.node in self._store.nodes)
+        return wire.FaultHistory(faults, self._monitored_time.unmonitored_seconds_since(body.since))
+
+    async def _load_past_with_timeout(self, _: Session, __: int, body: wire.AskPast) -> wire.ReplyBody:
+        try:
+            async with asyncio.timeout(LOAD_TIMEOUT):
+                return await self._load_past_state(body)
+        except TimeoutError:
+            raise ProblemError("timeout", f"that moment could not be loaded within {LOAD_TIMEOUT:g} s") from None
+
+    async def _load_past_state(self, body: wire.AskPast) -> wire.Past:
+        at, oldest = body.at, await self._journal.oldest()
+        if body.step:
+            at = await self._journal.neighbour(at, body.step)
+            if not at:
+                raise ProblemError("no-past", f"there is no event {'before' if body.step < 0 else 'after'} that")
+        place = await self._journal.place(at)
+        if place is None:
+            raise ProblemError(
+                "no-past", f"No data before {units.moment(oldest)}" if oldest else "No data of the past yet"
+            )
+        known = ReplayedState()
+        first = place.first
+        while first <= place.last:
+            events = await self._journal.events(first, place.last)
+            if not events:
+                break
+            await asyncio.to_thread(replay_events, known, events)
+            first = events[-1][0] + 1
+        return wire.Past(
+            at,
+            oldest,
+            place.heard if place.over else 0.0,
+            place.last,
+            tuple(_without_live_console_state(known.states.get(name) or NodeState(name)) for name in self._store.nodes),
+            operations_at(await self._journal.operations(at, KEPT_OPERATIONS, summaries=body.summaries), at),
+            await self._journal.lines(place.last, MAX_KEPT_EVENTS),
+            tuple(each for name, each in known.services.items() if name in self._store.nodes),
+            known.raft_groups,
+        )
+
+    async def _timelines_at(self, _: Session, __: int, body: wire.AskTimelineAt) -> wire.ReplyBody:
+        self._require_known_node(body.node)
+        boots = await self._boots.timelines(body.node, MAX_BOOTS_SEARCHED)
+        return wire.Timelines(boots_at(boots, body.at)[: max(1, min(body.limit, MAX_BOOTS_SEARCHED))])
+
+    async def _console_at(self, _: Session, __: int, body: wire.ConsoleAt) -> wire.ReplyBody:
+        self._require_known_node(body.node)
+        length = max(0, min(body.length, MAX_HISTORY_BYTES))
+        return wire.ConsoleChunk(*await self._consoles.read_until(body.node, body.at, length))
+
+    def _require_known_node(self, node: str) -> None:
+        if node not in self._store.nodes:
+            raise ProblemError("unknown-node", f"the inventory has no node {node}")
+
+
+def _without_live_console_state(state: NodeState) -> NodeState:
+    """Clear a console's readers, typist and recording offsets, since their changes are not stored."""
+    return replace(state, console=replace(state.console, readers=0, start=0, end=0, typist=None))

@@ -1,0 +1,123 @@
+"""Checks whether the provisioning key will be accepted by the boot image and by the new system."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from plasmatui.base.files import write_atomic
+from plasmatui.certs.authorized import has_key, with_key, without_key
+from plasmatui.certs.sshkeys import KeyFileError, public_line
+from plasmatui.flake.generated import is_generated, place_of
+from plasmatui.inventory.inventory import Inventory, SshEntry
+from plasmatui.nix.install_configuration import Configuration
+from plasmatui.pxe.images.store import Manifest, Store, StoreError
+from plasmatui.pxe.render.site import FALLBACK_IMAGE
+
+AUTHORIZED_KEYS_SUBPATH = "etc/ssh/authorized_keys.d/root"
+"""Path of root's authorized keys file, relative to the store path of a NixOS system."""
+
+
+def why_login_refused(node: str, inventory: Inventory, configuration: Configuration | None, *, boots: bool) -> str:
+    """Return why the login with `ssh.key` would be refused, or "" if it would work or this cannot be determined.
+    Reads files.
+
+    Args:
+        configuration: that of the new system; None while it is unknown.
+        boots: the node has yet to boot its installer, from the published image.
+    """
+    public = _public_key(inventory)
+    if not public:
+        return ""
+    key = f"{inventory.ssh.key}.pub"
+    own = inventory.ssh_entries.get(node, SshEntry())
+    if own.key:
+        return ""
+    user = own.user or inventory.ssh.user
+    let_in = configuration.authorized_keys_for(user) if configuration is not None else None
+    if let_in is not None and not has_key(let_in, public):
+        return (
+            f"{node}'s configuration does not accept ssh.key for {user}. Add {key} to {_keys_file(inventory)}. Then "
+            f"run {_image_renewal_commands(inventory, node)}"
+        )
+    let_in = _image_authorized_keys(inventory, node) if boots else None
+    if let_in is not None and not has_key(let_in, public):
+        return (
+            f"the netboot image of {node} does not accept ssh.key. Make sure that {key} is in "
+            f"{_keys_file(inventory)}. Then run {_image_renewal_commands(inventory, node)}"
+        )
+    return ""
+
+
+def advice_after_rotation(node: str, inventory: Inventory) -> str:
+    """Return the steps that the user must take after rotating `ssh.key` before nodes can be installed again, or "" if
+    there are none. Reads files."""
+    public = _public_key(inventory)
+    if not public or not inventory.flake:
+        return ""
+    directory = inventory.flake_directory
+    beside = directory / "authorized_keys" if directory is not None else None
+    known = beside is not None and beside.is_file() and has_key(beside.read_text("utf-8", "replace"), public)
+    if known and has_key(_image_authorized_keys(inventory, node) or "", public):
+        return ""
+    add = "" if known else f"add {inventory.ssh.key}.pub to {_keys_file(inventory)}, and "
+    return f"no node can be installed until you {add}run {_image_renewal_commands(inventory, node)}"
+
+
+def replace_key_in_flake(inventory: Inventory, old: str, new: str) -> bool:
+    """Replace the public key `old` with `new` in the generated flake's `authorized_keys`, and keep the other keys.
+    Return False without a change if plasmatui did not generate the flake. Raises OSError."""
+    if not is_generated(inventory):
+        return False
+    file = (place_of(inventory) / "authorized_keys").resolve()
+    text = os.fsdecode(file.read_bytes())
+    if (changed := without_key(with_key(text, old, new), old)) != text:
+        write_atomic(file, os.fsencode(changed), 0o644)
+    return True
+
+
+def _image_renewal_commands(inventory: Inventory, node: str) -> str:
+    """Return the commands that the user runs to get a netboot image that accepts the current key. A fetched image is
+    recognised by the keys in its manifest."""
+    image = _active_image(inventory, inventory.nodes[node].profile) or _active_image(inventory, FALLBACK_IMAGE)
+    is_fetched = bool(image.authorized_keys) if image is not None else inventory.pxe.builtin
+    return "`plasmatui images fetch`" if is_fetched else "`plasmatui images build` and `plasmatui images deploy`"
+
+
+def _public_key(inventory: Inventory) -> str:
+    """Return the public half of the key, or "" if it comes from an agent or is accepted through a certificate."""
+    given = inventory.ssh.key
+    if not given or Path(os.path.expanduser(f"{given}-cert.pub")).exists():
+        return ""
+    try:
+        return public_line(given)
+    except KeyFileError:
+        return ""
+
+
+def _keys_file(inventory: Inventory) -> str:
+    """Return the path of the flake's `authorized_keys` file for a message, or a general phrase if there is no such
+    file."""
+    directory = inventory.flake_directory
+    beside = directory / "authorized_keys" if directory is not None else None
+    return str(beside) if beside is not None and beside.is_file() else "the flake's authorized keys"
+
+
+def _image_authorized_keys(inventory: Inventory, node: str) -> str | None:
+    """Return root's authorized keys on the image that the node boots, or None if the image was built elsewhere."""
+    active = _active_image(inventory, inventory.nodes[node].profile)
+    try:
+        return (
+            None if active is None else (Path(active.toplevel) / AUTHORIZED_KEYS_SUBPATH).read_text("utf-8", "replace")
+        )
+    except OSError:
+        return None
+
+
+def _active_image(inventory: Inventory, profile: str) -> Manifest | None:
+    try:
+        return next(
+            (each.manifest for each in Store(Path(inventory.pxe.assets)).versions(profile) if each.active), None
+        )
+    except (StoreError, OSError):
+        return None

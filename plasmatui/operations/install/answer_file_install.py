@@ -1,0 +1,377 @@
+"""Installs a node with a third-party installer and the answer files of its profile: boots it, serves the answer files,
+follows the console, and waits for the installer's report. See `pxe.installers.offers` for the boot service's part."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import re
+import secrets
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+from urllib.parse import unquote_plus
+
+import msgspec
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import Installer
+from plasmatui.inventory.secrets import SecretError, secrets_in
+from plasmatui.model.bmc import BootDevice, Device
+from plasmatui.model.boot import BootTimeline
+from plasmatui.model.event import LifecycleChanged
+from plasmatui.model.node import Node
+from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.step import Effect
+from plasmatui.model.step import Phase as StepPhase
+from plasmatui.model.words import Lifecycle, Stage
+from plasmatui.operations.install import boot_order
+from plasmatui.operations.install.installer_progress import InstallerMonitor, switched_off_error
+from plasmatui.operations.install.new_system_check import FIRST_BOOT_TIMEOUT
+from plasmatui.operations.install.prerequisites import with_ignored_keys
+from plasmatui.operations.power.boot import BOOT_TIMEOUT, power_up, power_up_steps, wait_for_network_boot
+from plasmatui.operations.power.boot_after_command import boot_started_by
+from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, NetworkBootGoal, SystemSshGoal, poll_until_reached
+from plasmatui.operations.power.boot_service_control import boot_offers_of, send_to_disk
+from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
+from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
+from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.pxe.installers.answers import Answers, AnswersError, fill, missing_files
+from plasmatui.pxe.installers.offers import Offer, Phase
+from plasmatui.pxe.render.site import FALLBACK_IMAGE
+from plasmatui.pxe.service.once import StateFileError
+from plasmatui.remote.console_fingerprints import MAX_FINGERPRINTS, fingerprint_of
+from plasmatui.text import clean_line
+
+FILL_ANSWERS_TIMEOUT: Final = 300.0
+"""Seconds for filling the answers. A command that decrypts a secret may wait for a person."""
+
+REPORT_TIMEOUT: Final = 300.0
+"""Seconds that a system on the disk gets to report. Ignition and cloud-init can only do that at the first boot."""
+
+_HOST_KEY_RE: Final = re.compile(r"(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d{3}) [A-Za-z0-9+/]+=*")
+_PROGRESS_TEXT_BY_PHASE: Final = {
+    Phase.RELEASED: "the node has not fetched its boot script yet",
+    Phase.BOOTED: "the installer is starting",
+    Phase.FETCHED: "the installer has its answers",
+}
+_STATE_IF_CANCELLED: Final = (
+    "its answer files are no longer served, but an installer that has fetched them continues. Look at its console, "
+    "or run `plasmatui power off {}`"
+)
+
+
+@dataclass(frozen=True)
+class FilledAnswers:
+    """A node's rendered answer files, and the token in their URLs. `answers` is None if an earlier run has already
+    handed them to the boot service. `inventory_node` is the node's inventory entry at the time of rendering."""
+
+    token: str = ""
+    answers: Answers | None = None
+    inventory_node: Node | None = None
+
+
+def fill_answers_steps(installer: Installer) -> tuple[Step, ...]:
+    """Return the step that fills in the installer's answer files."""
+    return (
+        Step(
+            "check-answers",
+            "Fill in the answer files",
+            " ".join(installer.answers),
+            FILL_ANSWERS_TIMEOUT,
+            phase=StepPhase.PREPARE,
+        ),
+    )
+
+
+def boot_and_install_steps(installer: Installer, uefi: bool | None, node: str, site: SiteAccess) -> tuple[Step, ...]:
+    """Return the steps from the boot to SSH of the new system."""
+    return (
+        *power_up_steps(BootDevice(Device.PXE, uefi=uefi), node, site),
+        Step(
+            "wait-request", "Watch the boot until the node asks the boot service", "boot watch", BOOT_TIMEOUT, retries=1
+        ),
+        Step(
+            "run-installer",
+            "Serve the installer and its answer file, and wait for its report",
+            f"boot {installer.kernel} {installer.args}",
+            installer.timeout,
+            settles=True,
+            precondition="the node that was switched on asks for its boot script",
+            proof="the installer's report",
+            effect=Effect.DESTROYS,
+            phase=StepPhase.INSTALL,
+        ),
+        boot_order.BOOT_ORDER_STEP,
+        Step(
+            "wait-system",
+            "Wait until the new system answers on SSH with the host key that the installer reported",
+            f"ssh {node} cat /proc/sys/kernel/random/boot_id",
+            FIRST_BOOT_TIMEOUT,
+            phase=StepPhase.REBOOT,
+        ),
+    )
+
+
+async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
+    """Return the plan with a note on which disks its answer file lets the installer wipe. Skip the node if it could not
+    be installed."""
+    try:
+        answers = await _fill_and_check_answers(site.inventory(), plan.node, "TOKEN", trial=True)
+        plan = await with_ignored_keys(plan, site, boots=True)
+    except NodeFailedError as error:
+        return NodePlan(plan.node, skipped=error.message, error=error.id)
+    note = (
+        "its installer will wipe the disks in its answer file as soon as it starts. plasmatui cannot check the disks "
+        "first"
+    )
+    if answers.unnamed_disks:
+        note = f"its answer file does not name {', '.join(answers.unnamed_disks)}, so the installer may wipe ANY disk"
+    return msgspec.structs.replace(plan, notes=(*plan.notes, note))
+
+
+async def prepare(work: NodeWork) -> FilledAnswers:
+    """Fill in and check the node's answer files, unless an earlier run has already handed them to the boot service."""
+    if work.history.was_done_earlier("run-installer") or _are_answers_released(work):
+        work.record_as_done_earlier("check-answers")
+        for secret in secrets_in(work.site.inventory().installer_of(work.node)):
+            with contextlib.suppress(SecretError):
+                await asyncio.to_thread(secret.reveal)  # so that it is masked in what the installer says
+        return FilledAnswers()
+    return await work.run_read_step("check-answers", lambda: _fill_with_new_token(work))
+
+
+async def _fill_with_new_token(work: NodeWork) -> FilledAnswers:
+    token, inventory = secrets.token_hex(16), work.site.inventory()
+    return FilledAnswers(token, await _fill_and_check_answers(inventory, work.node, token), inventory.nodes[work.node])
+
+
+async def install(work: NodeWork, filled: FilledAnswers, uefi: bool | None) -> None:
+    """Boot the node into its installer, serve the answer files, and wait for the installer's report and for the new
+    system's SSH. The runner withdraws the boot offer when the node's work ends."""
+    device = BootDevice(Device.PXE, uefi=uefi)
+    if filled.answers is None:
+        for id_ in (*(step.id for step in power_up_steps(device, work.node, work.site)), "wait-request"):
+            work.record_as_done_earlier(id_)
+    else:
+        if work.history.was_started_earlier("wait-request"):
+            _require_offer(work)  # without it, nothing shows whether the installer has run
+        # `replace` has written the new machine's MAC.
+        if filled.inventory_node != work.site.inventory().nodes[work.node]:
+            filled = await work.run_read_step("check-answers", lambda: _fill_with_new_token(work))
+        await work.wait_until_restart_allowed("power-up")
+        await work.recheck_plan()
+        await _announce_offer(work)
+        await power_up(work, device)
+        while not await wait_for_network_boot(work, "wait-request", _BootScriptRequested()):
+            await power_up(work, device)
+
+    def stop() -> None:
+        work.answer(ANSWER_STOP)
+
+    async def run() -> None:
+        await _release_answers(work, filled)
+        await _wait_for_report(work)
+
+    async def seen() -> bool:
+        if filled.answers is None:
+            await _wait_for_report(work)
+        return filled.answers is None
+
+    await work.run_change_step("run-installer", run, took_effect=seen, stop=stop)
+    await send_to_disk(work)
+    await boot_order.make_disks_boot_first(work, ())
+    await work.run_read_step("wait-system", lambda: _wait_for_new_system(work))
+    work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
+
+
+async def _fill_and_check_answers(inventory: Inventory, node: str, token: str, *, trial: bool = False) -> Answers:
+    from plasmatui.certs.sshkeys import public_half
+
+    def checked() -> Answers:
+        installer = inventory.installer_of(node)
+        assert installer is not None
+        answers = fill(inventory, node, token, public_half, trial=trial)
+        if not inventory.nodes[node].macs:
+            learn = f"To learn it without wiping anything, run `plasmatui boot {node} --netboot {FALLBACK_IMAGE}`"
+            raise AnswersError(f"it has no `mac`, so the boot service cannot recognise it. {learn}")
+        if missing := missing_files(installer, Path(os.path.expanduser(inventory.pxe.assets))):
+            raise AnswersError(f"{missing[0]} is missing. Copy the installer's kernel and initrd below pxe.assets")
+        if boot_offers_of(inventory) is None:
+            raise AnswersError("answer files need the boot service. Run `plasmatui serve` on this host, as this user")
+        return answers
+
+    try:
+        return await asyncio.to_thread(checked)
+    except AnswersError as error:
+        raise NodeFailedError("answers-unusable", clean_line(f"{node}: {error}", 600)) from None
+
+
+# --- the offer ----------------------------------------------------------------------------------------------------
+
+
+def _find_own_offer(work: NodeWork) -> Offer | None:
+    offers = boot_offers_of(work.site.inventory())
+    try:
+        offer = offers.get(work.node) if offers is not None else None
+    except StateFileError as error:
+        raise NodeFailedError("uncertain", f"{work.node}: {error}") from None
+    return offer if offer is not None and offer.owner == work.operation_mark else None
+
+
+def _require_offer(work: NodeWork) -> Offer:
+    if (offer := _find_own_offer(work)) is None:
+        text = "the boot service's record of this installation is gone. Look at its console before you try again"
+        raise NodeFailedError("uncertain", f"{work.node}: {text}")
+    return offer
+
+
+def _are_answers_released(work: NodeWork) -> bool:
+    offer = _find_own_offer(work)
+    return offer is not None and offer.phase is not Phase.ANNOUNCED
+
+
+async def _update_offer(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
+    """Apply `change` to the node's boot offer, creating one if this operation has none. Cancellation is deferred
+    meanwhile, so that nothing is written after the offer is withdrawn."""
+
+    def changed(offer: Offer | None) -> Offer:
+        return change(
+            offer if offer is not None and offer.owner == work.operation_mark else Offer(work.operation_mark, 0.0)
+        )
+
+    try:
+        if (offers := boot_offers_of(work.site.inventory())) is None:
+            raise StateFileError("the boot service's state directory is gone. Start `plasmatui serve` again")
+        with work.defer_cancel():
+            await asyncio.to_thread(offers.change, work.node, changed)
+    except StateFileError as error:
+        raise NodeFailedError("answers-unusable", f"{work.node}: {error}") from None
+
+
+async def _announce_offer(work: NodeWork) -> None:
+    await _update_offer(work, lambda offer: msgspec.structs.replace(offer, until=time.time() + 2 * BOOT_TIMEOUT))
+
+
+async def _release_answers(work: NodeWork, filled: FilledAnswers) -> None:
+    answers, until = filled.answers, time.time() + work.timeout_of("run-installer")
+    if answers is None:
+        return
+    work.record_event(LifecycleChanged(Lifecycle.DEPLOYING))
+    await work.site.hosts().host_key_file.remove(work.node)
+    given = {"token": filled.token, "script": answers.script, "files": answers.files}
+    await _update_offer(work, lambda offer: offer.entering(Phase.RELEASED, until=until, **given))
+
+
+def _refused_request_note(offer: Offer) -> str:
+    return (
+        f"A request for its answer file from {offer.refused} was refused, because that is not the node's address"
+        if offer.refused
+        else ""
+    )
+
+
+# --- waiting ------------------------------------------------------------------------------------------------------
+
+
+class _BootScriptRequested(NetworkBootGoal):
+    """Boot goal that is reached when the node requests its boot script during the boot that this operation started."""
+
+    async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
+        await poll_until_reached(work, lambda: self._has_requested_script(work), timeout, follow)
+
+    async def _has_requested_script(self, work: NodeWork) -> bool:
+        power_up_step = work.history.last_record("power-up")
+        assert power_up_step is not None
+        offer = _require_offer(work)
+        self.obstacle = _refused_request_note(offer)
+        return boot_started_by(work, "power-up") is not None and offer.asked > (
+            power_up_step.end or power_up_step.begin
+        )
+
+    def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
+        if not self.obstacle:
+            super().check_boot(work, boot)
+        if boot.is_up_from_disk or boot.outcome == "installer-up":
+            why = self.obstacle or (
+                "Check the boot order in its firmware. Also check that the DHCP server points iPXE to `plasmatui serve`"
+            )
+            raise NodeFailedError(
+                WRONG_BOOT_ERROR, f"{work.node} came up without its installer, so nothing was wiped. {why}"
+            )
+
+
+async def _wait_for_report(work: NodeWork) -> None:
+    """Follow the installer until it reports, and trust the host keys in its report."""
+    follower, node = InstallerMonitor(work, _STATE_IF_CANCELLED.format(work.node)), work.node
+    phase, quiet_since = Phase.RELEASED, time.monotonic()
+    while not (offer := _require_offer(work)).ended:
+        if work.cancel_reason_in_effect:
+            raise NodeCancelledError(f"{work.cancel_reason_in_effect}; {_STATE_IF_CANCELLED.format(node)}")
+        if offer.phase is not phase:
+            phase = offer.phase
+            work.log(_PROGRESS_TEXT_BY_PHASE[phase])
+            if phase is Phase.FETCHED:
+                work.site.boots.record_stage(node, Stage.INSTALLER_UP, "done", _PROGRESS_TEXT_BY_PHASE[phase])
+        await eject_if_kernel_runs(work)
+        boot = work.site.boots.current_boot(node)
+        if boot is None or not boot.is_up_from_disk:
+            quiet_since = time.monotonic()
+        elif time.monotonic() - quiet_since > REPORT_TIMEOUT:
+            why = (
+                _refused_request_note(offer)
+                or "Check that the command in the answer file which posts to {{ report }} works"
+            )
+            got = "sent no report" if phase is Phase.FETCHED else "never fetched its answers"
+            raise NodeFailedError("installer-failed", f"{node} runs from its disk, but its installer {got}. {why}")
+        doing = "; ".join(filter(None, (_PROGRESS_TEXT_BY_PHASE[phase], _refused_request_note(offer))))
+        await follower.poll(boot, doing, installing=phase is Phase.FETCHED, is_done=lambda: _require_offer(work).ended)
+    if offer.phase is Phase.FAILED:
+        lines = tuple(line for line in offer.report.splitlines() if line.strip())
+        raise NodeFailedError("installer-failed", f"{node}: its installer reports that it has failed", lines)
+    keys = parse_host_keys(offer.report)
+    await work.site.hosts().host_key_file.replace(node, keys)
+    if unsaved := await asyncio.to_thread(work.site.hosts().host_key_file.site_file_problem):
+        work.update_record(message=unsaved)
+    work.log(f"the installer is done; host keys: {', '.join(str(fingerprint_of(key)) for key in keys) or 'none'}")
+
+
+def parse_host_keys(report: str) -> list[str]:
+    """Return the public keys in a report: the content of `.pub` files, or a form as cloud-init's `phone_home` posts."""
+    found = []
+    for key in dict.fromkeys((*_HOST_KEY_RE.findall(report), *_HOST_KEY_RE.findall(unquote_plus(report)))):
+        with contextlib.suppress(ValueError):
+            fingerprint_of(key)
+            found.append(key)
+    return found[:MAX_FINGERPRINTS]
+
+
+async def _wait_for_new_system(work: NodeWork) -> None:
+    from plasmatui.remote.target import Role
+
+    hosts, follower = work.site.hosts(), InstallerMonitor(work, "it is installed. A retry continues from there")
+    if not hosts.knows_host_key(await hosts.resolve_target(work.node, Role.SYSTEM)):
+        raise NodeFailedError(
+            "ssh-refused",
+            f"{work.node} is installed, but its report had no SSH host key. Add the key to known_hosts. For"
+            f" the next installation, make the answer file post "
+            f"/etc/ssh/ssh_host_*.pub to {{{{ report }}}}",
+        )
+    answers = asyncio.create_task(
+        wait_for_boot(work, SystemSshGoal(is_new=True), "wait-system"), name=f"boot of {work.node}"
+    )
+    try:
+        while not answers.done():
+            await follower.hold_at_dialog(is_done=answers.done)  # the installer may still ask before it reboots
+            await asyncio.wait({answers}, timeout=1.0)
+        answers.result()
+    except NodeFailedError as error:
+        raise switched_off_error(work) if error.id == POWER_CUT else error from None
+    finally:
+        answers.cancel()
+        await asyncio.gather(answers, return_exceptions=True)

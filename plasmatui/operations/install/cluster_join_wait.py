@@ -1,0 +1,253 @@
+"""Waits for a newly installed node to join the cluster: follows its systemd join units, adds it to etcd, and checks its
+services and raft membership."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from plasmatui.cluster.calls import members_call
+from plasmatui.model.command import CommandError
+from plasmatui.model.event import LifecycleChanged
+from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
+from plasmatui.model.words import Lifecycle, Stage
+from plasmatui.operations.etcd import joining as etcd
+from plasmatui.operations.health_gate import wait_for_services
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_services import cluster_raft_groups as cluster_raft_groups
+from plasmatui.operations.runner.node_services import raft_groups_that_may_list as raft_groups_that_may_list
+from plasmatui.operations.runner.node_services import services_of as services_of
+from plasmatui.operations.runner.node_services import voting_groups_of as voting_groups_of
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.retrying import run_with_retries
+
+if TYPE_CHECKING:
+    from plasmatui.cluster.join import JoinProgress
+
+FIRST_BOOT_TIMEOUT = 900.0
+"""Seconds for the join units. Their own health check gives up after 120."""
+
+JOIN_TIMEOUT = 600.0
+COMMAND_TIMEOUT = 30.0
+NON_VOTER_JOIN_RETRIES = 3
+"""Number of retries for a node without a vote."""
+
+POLL_INTERVAL = 1.0
+
+MAX_JOURNAL_LINES = 500
+"""Maximum number of journal lines to read from a join unit."""
+
+
+def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
+    """Return the steps that watch the first boot of a node with this profile; none for a profile without services."""
+    from plasmatui.cluster.join import UNITS
+
+    services, groups = services_of(node, site), voting_groups_of(node, site)
+    found: list[Step] = []
+    joins = _groups_with_join_unit(groups) or (_groups_with_join_unit(cluster_raft_groups(site)) if services else ())
+    units = " ".join(UNITS[group] for group in joins)
+    if joins:
+        text = "Restart join units that failed before"
+        found.append(
+            Step(
+                "start-join",
+                text,
+                f"ssh {node} systemctl restart {units}",
+                COMMAND_TIMEOUT,
+                effect=Effect.HARMLESS,
+                phase=Phase.JOIN,
+                repeatable=True,
+            )
+        )
+    if _groups_with_join_unit(groups):
+        text = "Watch the join units of the first boot"
+        found.append(
+            Step(
+                "wait-first-boot",
+                text,
+                f"ssh {node} journalctl -o json -u ... ({units})",
+                FIRST_BOOT_TIMEOUT,
+                phase=Phase.JOIN,
+            )
+        )
+    found += etcd.join_steps(node, site)
+    if services:
+        found.append(
+            Step(
+                "see-health",
+                "Wait until its services are healthy",
+                "GET /health of each",
+                wait_for_services.HEALTHY_TIMEOUT,
+                phase=Phase.JOIN,
+            )
+        )
+    if groups:
+        text = f"Wait until it is a healthy voter of {' and '.join(groups)}"
+        found.append(Step("see-joined", text, members_call(site.inventory(), groups), JOIN_TIMEOUT))
+    elif joins:
+        text = "If it has a join unit, wait until it is a healthy member that does not vote"
+        found.append(Step("see-listed", text, members_call(site.inventory(), joins), JOIN_TIMEOUT))
+    return tuple(found)
+
+
+def _groups_with_join_unit(groups: Iterable[str]) -> tuple[str, ...]:
+    """Return those of `groups` that a node joins through a systemd unit at its first boot."""
+    from plasmatui.cluster.join import UNITS
+
+    return tuple(group for group in groups if group in UNITS)
+
+
+async def wait_for_join(work: NodeWork) -> None:
+    """Wait until the new node has joined its raft groups and its services are healthy, and then mark it as active. This
+    also adds it to its etcd groups, and on a retry restarts failed join units."""
+    node, boots = work.node, work.site.boots
+    services, groups = services_of(node, work.site), voting_groups_of(node, work.site)
+    units = _groups_with_join_unit(groups)
+    joins = units or (_groups_with_join_unit(cluster_raft_groups(work.site)) if services else ())
+    work.record_event(LifecycleChanged(Lifecycle.JOINING))
+    if joins and work.is_retry:
+        await work.run_change_step("start-join", lambda: _restart_failed_join_units(work, joins))
+    elif joins:
+        work.skip_step("start-join", "it is their first start")
+    if units:
+        boots.record_stage(node, Stage.FIRST_BOOT, "running", "the join units of the first boot")
+        await work.run_read_step("wait-first-boot", lambda: _wait_for_join_units(work, units))
+        boots.record_stage(node, Stage.FIRST_BOOT, "done", "the join units have finished")
+    await etcd.join(work)
+    if services:
+        boots.record_stage(node, Stage.SERVICES_UP, "running", "the services of its profile")
+        seen = await work.run_read_step("see-health", lambda: wait_for_services.wait_for_healthy_services(work))
+        boots.record_stage(node, Stage.SERVICES_UP, "done", seen)
+    if groups:
+        boots.record_stage(node, Stage.JOINING, "running", " and ".join(groups))
+        text = await work.run_read_step("see-joined", lambda: _wait_for_membership(work, groups))
+        boots.record_stage(node, Stage.JOINING, "done", text)
+        boots.record_stage(node, Stage.VOTER, "done", text)
+    elif joins:
+        boots.record_stage(node, Stage.JOINING, "running", "as a member without a vote")
+        text = await work.run_read_step("see-listed", lambda: _wait_for_non_voter_join(work, joins))
+        boots.record_stage(node, Stage.JOINING, "done", text)
+    boots.record_stage(node, Stage.HEALTHY, "done", "in service")
+    work.record_event(LifecycleChanged(Lifecycle.ACTIVE))
+
+
+async def _restart_failed_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
+    """Start the failed join units again, and leave the others alone."""
+    from plasmatui.cluster.join import UNITS
+
+    host = system_host(work)
+    for group in groups:
+        state = await run_with_retries(host, ("systemctl", "is-active", UNITS[group]), timeout=COMMAND_TIMEOUT)
+        if state.out.strip() == b"failed":
+            work.log(f"{UNITS[group]} failed before; restarting it")
+            await host.run(("systemctl", "restart", UNITS[group]), timeout=COMMAND_TIMEOUT)
+
+
+async def _wait_for_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
+    """Follow the join units until each has joined its group.
+
+    Raises:
+        NodeFailedError: "join-refused" or "first-boot-timeout", with the unit's own message.
+    """
+    from plasmatui.cluster.join import JoinState
+
+    async for _ in PollLoop(POLL_INTERVAL):
+        found = [await _read_join_progress(work, group) for group in groups]
+        refused = [each for each in found if each.state is JoinState.REFUSED]
+        if refused:
+            raise _report_refusal(work, refused[0])
+        if all(each.state in (JoinState.JOINED, JoinState.VOTER) or each.bootstrap for each in found):
+            return
+        work.show_progress("; ".join(f"{each.group}: {each.message or each.state}" for each in found))
+
+
+async def _read_join_progress(work: NodeWork, group: str) -> JoinProgress:
+    from plasmatui.cluster.join import UNITS, JoinProgress, progress
+
+    argv = ("journalctl", "--output=json", f"--lines={MAX_JOURNAL_LINES}", "--no-pager", f"--unit={UNITS[group]}")
+    try:
+        ran = await system_host(work).run(argv, timeout=COMMAND_TIMEOUT)
+    except CommandError as error:
+        if error.lasting:
+            raise
+        return JoinProgress(group, message=error.message)
+    return progress(group, ran.out.decode(errors="replace").splitlines())
+
+
+def _report_refusal(work: NodeWork, found: JoinProgress) -> NodeFailedError:
+    work.site.boots.record_stage(work.node, Stage.FIRST_BOOT, "failed", found.message)
+    text = f"{work.node}: {found.group}: {found.reason}"
+    return NodeFailedError(found.finding, text, (found.message,), found.remedy)
+
+
+async def _wait_for_non_voter_join(work: NodeWork, groups: tuple[str, ...]) -> str:
+    """Wait until a non-voting node is a healthy member, restarting failed join units if necessary, and return a status
+    text. Groups whose join unit has logged nothing are skipped."""
+    from plasmatui.cluster.join import JoinState
+
+    found = [await _read_join_progress(work, group) for group in groups]
+    joins = tuple(each.group for each in found if each.state is not JoinState.UNKNOWN)
+    if not joins:
+        return "no join unit of the node has printed anything"
+    for again in range(NON_VOTER_JOIN_RETRIES, -1, -1):
+        try:
+            await _wait_for_join_units(work, joins)
+            break
+        except NodeFailedError as error:
+            if not again:
+                raise
+            await _wait_for_leaders(work, joins, error)
+            await _restart_failed_join_units(work, joins)
+            await asyncio.sleep(POLL_INTERVAL)  # until the unit prints something again
+    return await _wait_for_membership(work, joins)
+
+
+async def _wait_for_leaders(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) -> None:
+    """Wait until all `groups` have a leader. A node is refused for lack of a leader if it boots before the voters that
+    are installed with it.
+
+    Raises:
+        NodeFailedError: `error`, if there is no leader within half of the step's timeout.
+    """
+    from plasmatui.cluster.members import read_group
+
+    work.log(f"{error.message}; it will be retried when {' and '.join(groups)} have a leader")
+    try:
+        async with asyncio.timeout(JOIN_TIMEOUT / 2):
+            for group in groups:
+                async for _ in PollLoop(POLL_INTERVAL):
+                    if (await read_group(work.site.cluster(), group)).leader:
+                        break
+                    work.show_progress(f"{group} has no leader yet")
+    except TimeoutError:
+        raise error from None
+
+
+async def _wait_for_membership(work: NodeWork, groups: tuple[str, ...]) -> str:
+    """Wait until every group lists the node as a healthy voter, or as a healthy member if it is a non-voter. Return a
+    text about its membership.
+
+    Raises:
+        NodeFailedError: "join-refused", shortly before the step's timeout.
+    """
+    from plasmatui.cluster.members import read_group
+    from plasmatui.cluster.services import joined
+
+    votes = voting_groups_of(work.node, work.site)
+    async for _ in PollLoop(POLL_INTERVAL, JOIN_TIMEOUT * 0.95):
+        seen = []
+        for group in groups:
+            group_state = await read_group(work.site.cluster(), group)
+            member = group_state.member(work.node)
+            shown = joined(group_state, work.node)
+            seen.append((bool(shown.ok) and member is not None and (member.voter or group not in votes), shown.message))
+        text = "; ".join(message for _, message in seen)
+        if all(ok for ok, _ in seen):
+            return text
+        work.show_progress(text)
+    raise NodeFailedError("join-refused", f"{work.node}: {text}", tuple(message for _, message in seen))

@@ -1,0 +1,28 @@
+"""Fails a network boot if the machine's CPU architecture differs from that of its installer."""
+
+from __future__ import annotations
+
+import contextlib
+
+from plasmatui.inventory.catalogue import ARCHITECTURES
+from plasmatui.operations.power.boot_service_control import boot_offers_of
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.pxe.service.once import StateFileError
+
+
+def check_architecture(work: NodeWork) -> None:
+    """Raise `NodeFailedError` if the boot service has refused to serve the installer because the machine has another
+    CPU architecture."""
+    inventory, found = work.site.inventory(), ""
+    with contextlib.suppress(StateFileError):  # the boot then fails by what its logs show
+        if (offers := boot_offers_of(inventory)) is not None and (offer := offers.get(work.node)) is not None:
+            found = offer.other_architecture
+    if not found:
+        return
+    remedy = f"Give it a profile with `arch: {found}`, and run `plasmatui images fetch`."
+    raise NodeFailedError(
+        "refused",
+        f"{work.node}: The machine is {found}, and its installer is for another architecture. "
+        + (remedy if found in ARCHITECTURES else f"Only {' and '.join(ARCHITECTURES)} can be installed."),
+    )

@@ -1,0 +1,90 @@
+"""Supports `boot --netboot IMAGE`: checks in the plan that each node can boot the image, and verifies afterwards that
+the machine runs it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from plasmatui.inventory.catalogue import ARCHITECTURES
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.operation import BootOrder, NodePlan, Step
+from plasmatui.operations.power.boot_service_control import boot_offers_of
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.ssh import running_installer_host
+from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
+from plasmatui.pxe.images.choice import login_fault
+from plasmatui.pxe.images.chosen import ChosenImage, find_image
+from plasmatui.pxe.images.store import Store, StoreError
+from plasmatui.remote.retrying import run_with_retries
+
+
+def check_image_step(node: str) -> Step:
+    """Return the step of `check_running_image`."""
+    return Step(
+        "check-image",
+        "Check that it is running the chosen image",
+        f"ssh {node} (installer) cat /proc/cmdline",
+        BMC_CALL_TIMEOUT,
+    )
+
+
+async def pin_image_and_check_plans(
+    order: BootOrder, plans: Sequence[NodePlan], inventory: Inventory
+) -> tuple[BootOrder, tuple[NodePlan, ...]]:
+    """Return the order with its image pinned to the current version, so that a later deployment does not change what
+    was confirmed. Also return the plans, with nodes skipped that cannot boot the image."""
+    try:
+        image = await _find_image(inventory, order.netboot)
+    except StoreError as error:
+        return order, tuple(_refused_plan(plan, f"{error}; {error.hint}") for plan in plans)
+    if not inventory.pxe.builtin and boot_offers_of(inventory) is None:
+        why = "only plasmatui serve can give it a chosen image. Run that on this host, as the engine's user"
+        return order, tuple(_refused_plan(plan, why) for plan in plans)
+
+    def checked(plan: NodePlan) -> NodePlan:
+        profile = inventory.profiles.get(inventory.nodes[plan.node].profile)
+        if profile is not None and not ARCHITECTURES[profile.arch].startswith(image.architecture):
+            return _refused_plan(plan, f"its profile is for {profile.arch}, and {image.name} for {image.architecture}")
+        if fault := login_fault(image.netboot, image.profile, inventory.nodes[plan.node], inventory):
+            return _refused_plan(plan, fault)
+        return msgspec.structs.replace(
+            plan, notes=(*plan.notes, f"it will boot the image {image.name} for this boot only")
+        )
+
+    return msgspec.structs.replace(order, netboot=image.name), tuple(map(checked, plans))
+
+
+async def expected_init_path(work: NodeWork, name: str) -> str:
+    """Return the `init=` path on the kernel command line of the image `name`. Raises `NodeFailedError` if the image has
+    been removed since the plan."""
+    try:
+        return (await _find_image(work.site.inventory(), name)).netboot.init
+    except StoreError as error:
+        raise NodeFailedError("other-image", f"{work.node}: {error}; {error.hint}") from None
+
+
+async def check_running_image(work: NodeWork, name: str, init: str) -> None:
+    """Raise `NodeFailedError` unless the machine's kernel command line has the image's `init` path. An older boot
+    service ignores the choice of image."""
+    done = await run_with_retries(
+        running_installer_host(work), ("cat", "/proc/cmdline"), timeout=work.timeout_of("check-image") * 0.9, check=True
+    )
+    if f"init={init}".encode() not in done.out.split():
+        raise NodeFailedError(
+            "other-image",
+            f"{work.node} did not boot the image {name}. Restart `plasmatui serve`, and check that the DHCP server "
+            "points iPXE to it. Then boot the node again",
+        )
+
+
+async def _find_image(inventory: Inventory, name: str) -> ChosenImage:
+    return await asyncio.to_thread(find_image, Store(Path(inventory.pxe.assets)), name)
+
+
+def _refused_plan(plan: NodePlan, why: str) -> NodePlan:
+    return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="refused")

@@ -1,0 +1,280 @@
+"""Builds the next step for one node, from the treatment for its diagnosis or from a finding. A command that was already
+tried is not recommended again."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui.model.array_repairs import repair_of, urgency_of
+from plasmatui.model.diagnosis import Cause
+from plasmatui.model.evidence import OF_SERVICES, failed_workloads
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.findingkind import Recipe
+from plasmatui.model.health import GENERATION_DRIFT, LOGIN_LOST, POWER_LOST, STORAGE_MISSING, kind_of
+from plasmatui.model.judgement import Fault, boot_fault, judge
+from plasmatui.model.next_step import Basis, ByHand, NextStep
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import Order
+from plasmatui.model.parts import Verdict
+from plasmatui.model.repairs import (
+    ACTIONS,
+    BEFORE_POWER_ON,
+    DOWN,
+    FAILED_OPERATION,
+    FOR_CRASHED_CHECK,
+    FOR_LOGIN,
+    MISSING_STORAGE,
+    POWER_CYCLE,
+    PROVEN_SYSTEM_FAILS,
+    REMEDIES,
+    TREATMENTS,
+    Treatment,
+)
+from plasmatui.model.retry_evidence import allows_undrain
+from plasmatui.model.why_off import bmc_lines
+from plasmatui.model.words import BmcStatus
+from plasmatui.report.fault_text import build_fault_text
+from plasmatui.report.faults import are_crashed_checks
+from plasmatui.report.operation_next_steps import (
+    command_step,
+    error_id_on_node,
+    failure_evidence_of,
+    failure_sentence,
+    recipe_after_failure,
+    retry_command,
+)
+from plasmatui.report.switch_ports import describe_last_known_ports
+from plasmatui.units import first_few
+
+MAX_REPAIRS_PER_DAY: Final = 3
+"""If a fault returns after this many repairs within a day, a manual step is recommended instead of the same command."""
+
+_FIX_CAUSE_ADVICE: Final = "Fix the cause."
+_POSSIBLE_CABLE_CAUSES: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
+
+
+def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
+    """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the failed operation behind it."""
+    treatment = _treatment_for(state, cause)
+    by_hand = _manual_step_for_cause(state, cause, treatment)
+    if cause is Cause.CORDON and failure is not None and not allows_undrain(state, failure):
+        return _step_before_undrain(state, failure, by_hand)
+    if treatment.findings:
+        of_parts = manual_step_for_finding(
+            state, [each for each in judge(state).faults if each.finding.id in treatment.findings]
+        )
+        if cause is Cause.UNIT and _has_no_unit_to_start(state):
+            return replace(of_parts, what=_FIX_CAUSE_ADVICE)
+        return replace(of_parts, then=by_hand.then)
+    explained = _step_refined_by_finding(state, cause, by_hand)
+    if explained is None and failure is not None:
+        explained = _step_refined_by_failure(cause, failure, by_hand, is_rented=is_rented)
+    step = explained or _command_unless_tried(state, cause, treatment, by_hand)
+    may_be_cable = cause in _POSSIBLE_CABLE_CAUSES and not _login_advice(state)
+    if may_be_cable and isinstance(step, ByHand) and (ports := describe_last_known_ports(state)):
+        return replace(step, notes=(*step.notes, ports))
+    return step
+
+
+def _login_advice(state: NodeState) -> str:
+    """Return what to do about a login that fails for a known reason, or ""."""
+    lost = state.finding(LOGIN_LOST)
+    defects = (part.defect for part in lost.subjects) if lost is not None else ()
+    return next((FOR_LOGIN[defect] for defect in defects if defect is not None), "")
+
+
+def _has_no_unit_to_start(state: NodeState) -> bool:
+    """Whether `recover` would find no unit to start. systemd itself restarts a unit in a crash loop, so `recover` would
+    skip its node."""
+    has_logged_in = state.facts.system is not None
+    parts = (fault.part for fault in judge(state).faults if fault.part is not None)
+    has_exited = any(part.ending for part in parts)
+    return has_logged_in and not (has_exited or state.units_down.others or state.units_down.of_services)
+
+
+def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
+    if cause is Cause.BOOT and state.proven_system_fails:
+        return PROVEN_SYSTEM_FAILS
+    if cause is Cause.LOGIN and (repair := _login_advice(state)):
+        return dataclasses.replace(TREATMENTS[cause], by_hand=repair, same_fact_as=(LOGIN_LOST,))
+    if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
+        fact = "The console of NODE is still active, so only its network may have failed."
+        return dataclasses.replace(TREATMENTS[cause], fact=fact, command=POWER_CYCLE, needs_bmc=True)
+    treatment = TREATMENTS[cause]
+    if cause is Cause.LOGIN and judge(state).verdict is not Verdict.DOWN:  # or it is news that the node lives
+        return dataclasses.replace(treatment, same_fact_as=(LOGIN_LOST,))
+    if cause is Cause.LOGIN and not (state.signs.answers or state.signs.refuses_connections):
+        return dataclasses.replace(treatment, fact="SSH login fails, but the cluster still reaches NODE.")
+    why_off = state.why_off
+    if why_off is None or not (cause is Cause.POWER or (why_off.reasons and cause.precedes(Cause.POWER))):
+        return treatment
+    checks = " ".join(check for reason, check in BEFORE_POWER_ON.items() if reason in why_off.reasons)
+    if checks and cause in (Cause.POWER, Cause.SHUT_DOWN):
+        treatment = dataclasses.replace(treatment, by_hand=checks)
+    if cause is Cause.POWER:
+        return dataclasses.replace(treatment, fact=f"{treatment.fact} {why_off.sentence()}")
+    return treatment
+
+
+def _evidence_for_cause(state: NodeState, cause: Cause, treatment: Treatment) -> Basis:
+    """Return the `Basis` for a diagnosed `cause`: the id of the finding that shows it, and that finding's evidence."""
+    why_off = state.why_off
+    if why_off is not None and cause in (Cause.POWER, Cause.MAINS_LOST):
+        return Basis(bmc_lines(why_off), POWER_LOST)
+    if why_off is not None and why_off.reasons and cause.precedes(Cause.POWER):
+        return Basis((why_off.sentence(), *bmc_lines(why_off)), POWER_LOST, is_same_fact=False)
+    if cause in (Cause.BOOT, Cause.BOOT_STALLED) and (stopped := boot_fault(state)) is not None:
+        return Basis(build_fault_text(state, (stopped,)).details, stopped.finding.id)
+    if cause is Cause.LOCK_UP and state.signs.last_line:
+        return Basis((f"console: {state.signs.last_line}",))
+    symptoms = OF_SERVICES if cause.is_of_service or cause is Cause.WORKLOAD else ()
+    for id_ in (*treatment.same_fact_as, *symptoms):
+        if faults := [each for each in judge(state).faults if each.finding.id == id_]:
+            evidence = tuple(line for fault in faults for line in fault.evidence)
+            return Basis(evidence, id_, is_same_fact=id_ in treatment.same_fact_as)
+    return Basis()
+
+
+def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:
+    """Return the manual step `by_hand`, made more specific with the failed workloads or the boot's finding, or None if
+    neither applies."""
+    if cause is Cause.WORKLOAD:
+        return replace(by_hand, parts=tuple(sorted(failed_workloads(state))))
+    if cause not in (Cause.BOOT, Cause.BOOT_STALLED) or (stopped := boot_fault(state)) is None:
+        return None
+    kind = kind_of(stopped.finding.id)
+    if kind is None or kind.recipe is None:  # another generation may help
+        return None
+    return replace(by_hand, what=_FIX_CAUSE_ADVICE, recipe=kind.recipe, basis=replace(by_hand.basis, has_own_fix=True))
+
+
+def _step_refined_by_failure(
+    cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool
+) -> ByHand | None:
+    """Return the manual step `by_hand`, adapted to the failed operation that led to `cause`, or None if that adds
+    nothing."""
+    (node,) = by_hand.nodes
+    if cause is Cause.INSTALLER and failure.wipes:
+        step = replace(
+            by_hand,
+            fact=failure_sentence(failure),
+            basis=failure_evidence_of(node, failure),
+            notes=(f"{node} is in the installer, and still has its installed system.",),
+            what=_FIX_CAUSE_ADVICE,
+            recipe=recipe_after_failure(failure),
+        )
+        if is_rented:  # `recover` leaves an installer through the BMC
+            what = "Fix the cause. To boot its system, reset it in the provider's control panel."
+            return replace(step, what=what, then=None)
+        return step
+    if cause is Cause.OUT_OF_REACH and not failure.wipes:
+        return replace(by_hand, then=retry_command(failure))
+    return None
+
+
+def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: ByHand) -> ByHand:
+    """Return the manual step to do before undraining a node that a failed operation left out of service, since the
+    failure's cause may still exist."""
+    node = state.name
+    step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(node, failure))
+    if error_id_on_node(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
+        return replace(step, what="Check that all its file systems, arrays and pools are back.", recipe=MISSING_STORAGE)
+    if node in failure.not_back:
+        notes = [f"{node} is out of service, because its previous system did not work either."]
+    else:
+        notes = [f"{node} is out of service."]
+    if state.units_down.others:
+        notes.append(f"Failed units: {first_few(state.units_down.others)}.")
+    return replace(step, notes=tuple(notes))
+
+
+def _command_unless_tried(state: NodeState, cause: Cause, treatment: Treatment, by_hand: ByHand) -> NextStep:
+    """Return the treatment's command as the next step. Return the manual step `by_hand` instead if there is no clear
+    command, if it was already tried, or if the cause keeps returning."""
+    if treatment.command is None:
+        return by_hand
+    command = command_step(treatment.command, state.name)
+    own = [each for each in state.attempts if each.cause in (cause, None)]
+    tried = next((each for each in own if not each.over and each.words == treatment.command.brief()), None)
+    if tried is not None and not tried.could_run:
+        what = f"`{command.name}` could not run. `plasmatui ops show {tried.operation}` says what it needs."
+        return replace(by_hand, what=what, recipe=FAILED_OPERATION, then=command)
+    if tried is not None:
+        why = f", and `plasmatui ops show {tried.operation}` says why" if tried.message else ""
+        return replace(by_hand, notes=(*by_hand.notes, f"`{command.without_nodes}` has not helped{why}."))
+    if not treatment.is_clear:
+        return by_hand
+    repaired = len({each.over for each in own if each.over and each.cause is cause})
+    if repaired >= MAX_REPAIRS_PER_DAY:
+        return replace(by_hand, notes=(*by_hand.notes, f"This was repaired {repaired} times within a day."))
+    return replace(command, why=by_hand.fact, basis=by_hand.basis)
+
+
+def _manual_step_for_cause(state: NodeState, cause: Cause, treatment: Treatment) -> ByHand:
+    step = ByHand(
+        treatment.by_hand.replace("NODE", state.name),
+        treatment.recipe or DOWN,
+        (state.name,),
+        fact=treatment.fact.replace("NODE", state.name),
+        basis=_evidence_for_cause(state, cause, treatment),
+    )
+    if cause in (Cause.BUSY, Cause.LOGIN, Cause.OUT_OF_REACH) and state.signs.last_line and not state.signs.answers:
+        line = state.signs.last_line.replace("`", "'")  # or it could pose as our command
+        step = replace(step, notes=(f'Its last console line is "{line}".',))
+    if treatment.needs_bmc and state.bmc.status is BmcStatus.NONE:
+        return replace(step, what=f"{step.what} It has no BMC, so you will have to restart it by hand.")
+    return step if treatment.command is None else replace(step, then=command_step(treatment.command, state.name))
+
+
+def step_for_faults(state: NodeState, faults: Sequence[Fault], *, was_rolled_back: bool) -> NextStep:
+    """Return the next step for the first of `faults`, which have no diagnosis. `REMEDIES` has the command for its
+    finding, if there is one."""
+    finding = faults[0].finding
+    by_hand = manual_step_for_finding(state, faults)
+    command = REMEDIES.get(finding.id)
+    if command is None:
+        return by_hand
+    if was_rolled_back and finding.id == GENERATION_DRIFT:  # our own rollback has not finished
+        return command_at_most_once(state, command, by_hand)
+    return replace(by_hand, then=command_step(command, state.name))
+
+
+def command_at_most_once(state: NodeState, order: Order, by_hand: ByHand) -> NextStep:
+    """Return `order` as the next step for a fault without a diagnosis. If it has already been tried without success,
+    return the manual step `by_hand`, with `order` to follow."""
+    if any(each.words == order.brief() and not each.succeeded for each in state.attempts):
+        return replace(by_hand, then=command_step(order, state.name))
+    return replace(command_step(order, state.name, by_hand.fact), basis=by_hand.basis)
+
+
+def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:
+    """Return the manual step for the first of `faults`. It names all parts that have the same finding."""
+    id_ = faults[0].finding.id
+    alike = [each for each in faults if each.finding.id == id_]
+    text = build_fault_text(state, alike)
+    most_urgent = min(alike, key=lambda each: urgency_of(each.part))
+    repair = repair_of(most_urgent.part)
+    what = ACTIONS.get(id_, _FIX_CAUSE_ADVICE) if repair is None else repair.what
+    if are_crashed_checks(alike):
+        what = FOR_CRASHED_CHECK.replace("NODE", state.name)
+    return ByHand(
+        what,
+        recipe_of(most_urgent),
+        (state.name,),
+        tuple(each.part.name for each in alike if each.part and each.part.name),
+        fact=f"{state.name}: {text.fact}.",
+        basis=Basis(text.details, id_, has_own_fix=id_ not in ACTIONS),
+    )
+
+
+def recipe_of(fault: Fault) -> Recipe:
+    """Return the section of the manual that helps with a fault."""
+    kind = kind_of(fault.finding.id)
+    if kind is None:
+        return FAILED_OPERATION
+    repair = repair_of(fault.part)
+    return kind.recipe_for(fault.part) if repair is None else repair.recipe
