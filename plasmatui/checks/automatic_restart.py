@@ -38,7 +38,7 @@ class WillRestart(StrEnum):
 
 
 @dataclass(frozen=True)
-class RestartVerdict:
+class AutoRestartAssessment:
     """Whether one precondition for an automatic restart is met, with the reason and the fix if it is not."""
 
     answer: WillRestart
@@ -55,24 +55,26 @@ class RestartFacts:
     is_nixos: bool
 
 
-_YES_VERDICT: Final = RestartVerdict(WillRestart.YES)
-_UNREADABLE_VERDICT: Final = RestartVerdict(WillRestart.NOT_KNOWN, "its system could not be read")
+_YES_VERDICT: Final = AutoRestartAssessment(WillRestart.YES)
+_UNREADABLE_VERDICT: Final = AutoRestartAssessment(WillRestart.NOT_KNOWN, "its system could not be read")
 
 _VERDICT_BY_UNLOCKING: Final = {
-    UnlockMethod.LUKS_PASSPHRASE: RestartVerdict(
+    UnlockMethod.LUKS_PASSPHRASE: AutoRestartAssessment(
         WillRestart.NO,
         "its disk needs a passphrase",
         "run `systemd-cryptenroll --tpm2-device=auto DEVICE`, after reading its risk in "
         "`plasmatui help encryption unlock-with-a-tpm`",
     ),
-    UnlockMethod.ZFS_PASSPHRASE: RestartVerdict(
+    UnlockMethod.ZFS_PASSPHRASE: AutoRestartAssessment(
         WillRestart.NO, "a ZFS dataset needs a passphrase", "run `zfs set keylocation=file:///KEY_FILE DATASET`"
     ),
-    UnlockMethod.UNKNOWN: RestartVerdict(WillRestart.NOT_KNOWN, "it does not show whether a disk needs a passphrase"),
+    UnlockMethod.UNKNOWN: AutoRestartAssessment(
+        WillRestart.NOT_KNOWN, "it does not show whether a disk needs a passphrase"
+    ),
     UnlockMethod.AUTOMATIC: _YES_VERDICT,
 }
 _VERDICT_BY_RESTORE_POLICY: Final = {
-    RestorePolicy.ALWAYS_OFF: RestartVerdict(
+    RestorePolicy.ALWAYS_OFF: AutoRestartAssessment(
         WillRestart.NO,
         "its power restore policy is always-off",
         "run `ipmitool chassis policy previous` on the node (`always-on` behind a UPS), "
@@ -80,36 +82,38 @@ _VERDICT_BY_RESTORE_POLICY: Final = {
     ),
     RestorePolicy.PREVIOUS: _YES_VERDICT,
     RestorePolicy.ALWAYS_ON: _YES_VERDICT,
-    None: RestartVerdict(WillRestart.NOT_KNOWN, "its BMC does not report a power restore policy"),
+    None: AutoRestartAssessment(WillRestart.NOT_KNOWN, "its BMC does not report a power restore policy"),
 }
 
 
-def verdict_on_panic(system: RestartFacts) -> RestartVerdict:
+def verdict_on_panic(system: RestartFacts) -> AutoRestartAssessment:
     if system.kernel_settings.has_crash_kernel:
-        return RestartVerdict(WillRestart.NOT_KNOWN, "a crash kernel takes over, and decides what happens next")
+        return AutoRestartAssessment(WillRestart.NOT_KNOWN, "a crash kernel takes over, and decides what happens next")
     # Nothing feeds it after a panic.
     is_reset_by_watchdog = any(each.is_armed for each in system.kernel_settings.watchdogs)
     if system.kernel_settings.panic_timeout or is_reset_by_watchdog:
         return _YES_VERDICT
     if any(each.is_armed is None for each in system.kernel_settings.watchdogs):
-        return RestartVerdict(WillRestart.NOT_KNOWN, "kernel.panic is 0, and its watchdog may or may not be armed")
+        return AutoRestartAssessment(
+            WillRestart.NOT_KNOWN, "kernel.panic is 0, and its watchdog may or may not be armed"
+        )
     if system.is_nixos:
         fix = 'add `boot.kernelParams = [ "panic=30" ];` to its configuration'
     else:
         fix = "run `echo kernel.panic=30 > /etc/sysctl.d/90-panic.conf; sysctl --system` on the node"
-    return RestartVerdict(WillRestart.NO, "kernel.panic is 0", fix)
+    return AutoRestartAssessment(WillRestart.NO, "kernel.panic is 0", fix)
 
 
-def verdict_on_hang(system: RestartFacts) -> RestartVerdict:
+def verdict_on_hang(system: RestartFacts) -> AutoRestartAssessment:
     watchdogs = system.kernel_settings.watchdogs
     if any(each.is_armed for each in watchdogs):
         return _YES_VERDICT
     if any(each.is_armed is None for each in watchdogs):
-        return RestartVerdict(WillRestart.NOT_KNOWN, "its watchdog's driver does not say whether it is armed")
+        return AutoRestartAssessment(WillRestart.NOT_KNOWN, "its watchdog's driver does not say whether it is armed")
     if not watchdogs:
         fix = "enable the watchdog in the firmware's setup, or give a virtual machine one"
-        return RestartVerdict(WillRestart.NO, "Linux finds no hardware watchdog that can reset it", fix)
-    return RestartVerdict(WillRestart.NO, "its watchdog is not armed", _how_to_arm(watchdogs[0], system))
+        return AutoRestartAssessment(WillRestart.NO, "Linux finds no hardware watchdog that can reset it", fix)
+    return AutoRestartAssessment(WillRestart.NO, "its watchdog is not armed", _how_to_arm(watchdogs[0], system))
 
 
 def _how_to_arm(watchdog: Watchdog, system: RestartFacts) -> str:
@@ -141,7 +145,7 @@ async def check_after_hang(context: CheckContext) -> CheckResult:
 
 
 async def check_after_power_cut(context: CheckContext) -> CheckResult:
-    async def one(node: str) -> tuple[RestartVerdict, ...]:
+    async def one(node: str) -> tuple[AutoRestartAssessment, ...]:
         policy = await _restore_policy_verdict(context, node)
         system = await _read_restart_facts(context, node)
         return policy, _UNREADABLE_VERDICT if system is None else _VERDICT_BY_UNLOCKING[system.disk_unlocking]
@@ -150,9 +154,9 @@ async def check_after_power_cut(context: CheckContext) -> CheckResult:
 
 
 async def _check_after_crash(
-    context: CheckContext, verdict_of: Callable[[RestartFacts], RestartVerdict]
+    context: CheckContext, verdict_of: Callable[[RestartFacts], AutoRestartAssessment]
 ) -> CheckResult:
-    async def one(node: str) -> tuple[RestartVerdict, ...]:
+    async def one(node: str) -> tuple[AutoRestartAssessment, ...]:
         system = await _read_restart_facts(context, node)
         return (
             (_UNREADABLE_VERDICT,)
@@ -169,12 +173,12 @@ def _nodes_with_a_system(context: CheckContext) -> tuple[str, ...]:
     return tuple(node for node in context.inventory.nodes if context.is_installed(node) or context.is_running(node))
 
 
-async def _restore_policy_verdict(context: CheckContext, node: str) -> RestartVerdict:
+async def _restore_policy_verdict(context: CheckContext, node: str) -> AutoRestartAssessment:
     if node not in context.inventory.bmcs:
-        return RestartVerdict(WillRestart.NOT_KNOWN, "it has no BMC to ask")
+        return AutoRestartAssessment(WillRestart.NOT_KNOWN, "it has no BMC to ask")
     answer = await query_bmc(context, node, "restore-policy")
     if isinstance(answer, CheckResult):
-        return RestartVerdict(WillRestart.NOT_KNOWN, "its BMC could not be asked")
+        return AutoRestartAssessment(WillRestart.NOT_KNOWN, "its BMC could not be asked")
     return _VERDICT_BY_RESTORE_POLICY[answer.restore_policy]
 
 
@@ -199,7 +203,7 @@ async def _read_restart_facts(context: CheckContext, node: str) -> RestartFacts 
     return await context.run_once(f"coming back {node}", read) if context.is_running(node) else None
 
 
-def summarize_verdicts(verdicts: Mapping[str, Sequence[RestartVerdict]]) -> CheckResult:
+def summarize_verdicts(verdicts: Mapping[str, Sequence[AutoRestartAssessment]]) -> CheckResult:
     """Combine the verdicts into one check result. Each node gets its worst verdict, and nodes with the same text are
     grouped. The result is at worst a warning."""
     if all(_UNREADABLE_VERDICT in each for each in verdicts.values()) and WillRestart.NO not in map(
@@ -225,7 +229,7 @@ def summarize_verdicts(verdicts: Mapping[str, Sequence[RestartVerdict]]) -> Chec
     )
 
 
-def _worst_answer(verdicts: Sequence[RestartVerdict]) -> WillRestart:
+def _worst_answer(verdicts: Sequence[AutoRestartAssessment]) -> WillRestart:
     return next(answer for answer in WillRestart if any(each.answer is answer for each in verdicts))
 
 

@@ -210,7 +210,9 @@ class Engine:
             self._undeclared_members(),
             self._store.cordoned_nodes,
             self._coordinator,
-            WorkloadGuard(workloads, lambda: self._store.states, self._undeclared_members().idle_nodes),
+            WorkloadGuard(
+                workloads, lambda: self._store.states, self._undeclared_members().nodes_without_running_system
+            ),
             lambda: self._connections.hosts,
             self._store.drained_nodes,
         )
@@ -629,7 +631,7 @@ class Engine:
             lambda: self._quorum_guard.reserved_voters(),
             self._on_other_engines_changed,
             self._shared_facts,
-            out_until=lambda node: self._quorum_guard.counts_as_out_until(node),
+            out_until=lambda node: self._quorum_guard.pending_disruption_expiry(node),
         )
 
     def _on_audit_line(self, line: AuditLine) -> None:

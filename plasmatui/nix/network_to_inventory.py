@@ -26,7 +26,7 @@ _ETHERNET_MTU: Final = 1500
 
 
 @dataclass(frozen=True)
-class ReproducedNetwork:
+class ConvertedNetwork:
     """A running machine's network, expressed as the inventory's `interfaces`. `omissions` has a sentence for each part
     that could not be expressed."""
 
@@ -38,20 +38,20 @@ class _UnsupportedError(Exception):
     """An interface cannot be expressed in the inventory. The message says what kind of interface it is."""
 
 
-def reproduce_network(network: RunningNetwork) -> ReproducedNetwork:
+def network_as_interfaces(network: RunningNetwork) -> ConvertedNetwork:
     """Describe a running network as `interfaces`. Raises ValueError if the running system has printed an invalid
     address."""
-    return _NetworkReproducer(network).build()
+    return _NetworkConverter(network).build()
 
 
-class _NetworkReproducer:
+class _NetworkConverter:
     def __init__(self, network: RunningNetwork) -> None:
         self._network = network
         self._omissions: list[str] = []
         self._interfaces: dict[str, Interface] = {}
         self._lost_routes: list[str] = []
 
-    def build(self) -> ReproducedNetwork:
+    def build(self) -> ConvertedNetwork:
         for link in self._network.links:
             if addresses := [each for each in link.addr_info if each.local and each.scope not in ("link", "host")]:
                 self._add_link(link, addresses)
@@ -61,7 +61,7 @@ class _NetworkReproducer:
             self._omissions.append(f"These routes are not reproduced: {first_few(self._lost_routes)}.")
         self._add_name_servers()
         omissions = dict.fromkeys(clean_line(text, 300) for text in self._omissions)
-        return ReproducedNetwork(tuple(self._interfaces.values()), tuple(omissions))
+        return ConvertedNetwork(tuple(self._interfaces.values()), tuple(omissions))
 
     def _add_link(self, link: Link, addresses: list[Address]) -> None:
         try:

@@ -11,7 +11,7 @@ from plasmatui.report.conditions import NodeActivity
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.node_summary import node_status
 from plasmatui.report.overdue import describe_if_slow
-from plasmatui.report.system_labels import describe_load, nixpkgs_date, raft_role_of, revision_of
+from plasmatui.report.system_labels import describe_workloads, nixpkgs_date, raft_role_of, revision_of
 
 NODE_TABLE_HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "LOAD", "FINDINGS", "DETAIL")
 """Columns of `plasmatui nodes`. The Nodes view has the same columns, but here the one with the longest text comes
@@ -31,7 +31,7 @@ def node_table_row(
         _system_label_with_date(state),
         str(system.generation or "") if system is not None else "",
         raft_role_of(node, groups),
-        describe_load(state),
+        describe_workloads(state),
         joined_finding_ids(state),
         found.detail.text,
     )

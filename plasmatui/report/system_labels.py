@@ -62,6 +62,6 @@ def raft_role_of(node: Node, groups: Iterable[GroupState]) -> str:
     return next((role for role in ("leader", "voter", "learner") if role in roles), "")
 
 
-def describe_load(state: NodeState) -> str:
+def describe_workloads(state: NodeState) -> str:
     """Return the counts of a node's workloads, such as `3 VMs, 12 pods`."""
     return ", ".join(each.load for each in state.facts.workloads if each.load)

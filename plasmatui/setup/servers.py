@@ -18,7 +18,7 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.inventory import values
 from plasmatui.inventory.inventory import Ssh
-from plasmatui.nix.network_to_inventory import ReproducedNetwork, reproduce_network
+from plasmatui.nix.network_to_inventory import ConvertedNetwork, network_as_interfaces
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
 from plasmatui.remote.known_hosts import default_known_hosts
 from plasmatui.setup.flake import SSH_TIMEOUT, Candidate, DisksError, read_candidates
@@ -53,7 +53,7 @@ class Destination:
 class ServerFacts:
     """`firmware`: "uefi" or "bios". `machine`: as `uname -m` prints it."""
 
-    network: ReproducedNetwork
+    network: ConvertedNetwork
     firmware: str
     machine: str
     disks: Sequence[Candidate]
@@ -129,7 +129,7 @@ class Server:
         if self.user != "root" and (await self._run("sudo", "-n", "true")).code:
             raise ServerError(f"{self.user} cannot use sudo without a password, which an installation needs")
         try:
-            network = reproduce_network(parse_network((await self._run(*READ_NETWORK_ARGV)).out))
+            network = network_as_interfaces(parse_network((await self._run(*READ_NETWORK_ARGV)).out))
         except ValueError as error:
             raise ServerError(f"its network cannot be read: {error}") from None
         if not network.interfaces:

@@ -220,16 +220,19 @@ async def test_a_voter_counts_as_out_while_an_act_may_take_effect(cluster, seen,
     guard_.resume_as_lost(node, 1)
     guard_.begin_disruption(node, delayed=delayed)
     guard_.end_disruption(node, effective=effective)
-    assert guard_.counts_as_out_until(node) == 0, "its operation still has it"
+    assert guard_.pending_disruption_expiry(node) == 0, "its operation still has it"
     guard_.release_node(node, 1)
-    assert (guard_.counts_as_out_until(node) > 0, guard_.reserved_voters()) == (is_out, {node} if is_out else set())
+    assert (guard_.pending_disruption_expiry(node) > 0, guard_.reserved_voters()) == (
+        is_out,
+        {node} if is_out else set(),
+    )
     watching = asyncio.create_task(guard_.run())
     await asyncio.sleep(1)
     cluster.down = node
     await asyncio.sleep(1)
     readings = cluster.readings
     await asyncio.sleep(5)
-    assert (guard_.counts_as_out_until(node), cluster.readings) == (0, readings), (
+    assert (guard_.pending_disruption_expiry(node), cluster.readings) == (0, readings), (
         "it was seen down, so its group decides"
     )
     watching.cancel()

@@ -168,7 +168,7 @@ async def test_operations_services_and_logs(rig: Rig) -> None:
     )
     rig.store.set_raft_groups((GroupState("chainfire", healthy=2, voters=3, needed=2, leader="n1", readable=True),))
     for path, lag in (("/a", 1.0), ("/b", 7.0)):
-        rig.store.update_source(SourceState(path, "dhcp", "kea", "this host", "running", lag=lag))
+        rig.store.update_log_source(SourceState(path, "dhcp", "kea", "this host", "running", lag=lag))
     found = rig.samples()
     assert found["plasmatui_services{health=ok,service=iam}"] == 1
     assert found["plasmatui_services{health=failed,service=iam}"] == 0

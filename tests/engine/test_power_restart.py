@@ -46,7 +46,7 @@ class Work:
         self.ended: list[str] = []
         told = SimpleNamespace(current_boot=lambda _: None, record_power_cycle=lambda node, _: self.ended.append(node))
         self.site = SimpleNamespace(boots=told)
-        self.history = SimpleNamespace(note_clock=lambda: None)
+        self.history = SimpleNamespace(save_clock_offset=lambda: None)
 
     def controller(self) -> Bmc:
         return self.bmc

@@ -541,4 +541,7 @@ async def test_workloads_are_still_asked_about_a_machine_whose_firmware_found_no
 
     stage = StageState(Stage.FIRMWARE, 1.0, state="failed", outcome="stopped", nothing_boots=True)
     members = UndeclaredMembers(lambda node: NodeState(node, stage=stage), on)
-    assert (await members.possible_members(("n1",)), await members.idle_nodes(frozenset({"n1"}))) == ((), frozenset())
+    assert (await members.possible_members(("n1",)), await members.nodes_without_running_system(frozenset({"n1"}))) == (
+        (),
+        frozenset(),
+    )

@@ -90,7 +90,7 @@ class Recovery(StepWork):
         )
         answer(monkeypatch, last_good_generation, describe_planned_attempts="an older generation is tried")
         answer(monkeypatch, recover, SystemSshGoal=None)
-        answer(monkeypatch, provider_rescue, is_rented_server=False)
+        answer(monkeypatch, provider_rescue, is_ssh_only_without_bmc=False)
         repairs = {
             "request_reboot": "reboot",
             "restart_by_bmc": "reset",
@@ -314,5 +314,5 @@ async def test_plan_names_only_what_may_follow(work, condition, suggested, names
 
 
 async def test_plan_for_a_rented_server_needs_neither_console_nor_network_boot(work, monkeypatch):
-    answer(monkeypatch, provider_rescue, is_rented_server=True)
+    answer(monkeypatch, provider_rescue, is_ssh_only_without_bmc=True)
     assert "provider's rescue system" in (await work.plan(SILENT)).notes[-1]

@@ -194,6 +194,6 @@ async def test_node_that_comes_back_keeps_its_boot_numbers(start: Start, invento
     watch = running.engine._boot_watch
     await watch.apply_inventory(dataclasses.replace(inventory, nodes={"n2": inventory.nodes["n2"]}))
     await watch.apply_inventory(inventory)
-    watch.boots.new_boot_id("n1")
+    watch.boots.record_new_boot_id("n1")
     await until(lambda: watch.boots.current_boot("n1"))
     assert [(boot.number, boot.outcome) for boot in await boots(running, "n1")] == [(2, "healthy"), (1, "installer-up")]

@@ -478,7 +478,7 @@ def _read_inventory(command: Any) -> tuple[FruField, ...]:
                 raise
             fields.append(FruField(area, "unreadable", _clean_text(error) or type(error).__name__))
         else:
-            fields += _fru_fields(area, info or {})
+            fields += _convert_fru_info(area, info or {})
     return tuple(fields)
 
 
@@ -488,7 +488,7 @@ def _read_part_fru(command: Any, number: int, record: Any) -> dict[str, Any] | N
     return processed
 
 
-def _fru_fields(area: str, info: dict[str, Any]) -> Iterator[FruField]:
+def _convert_fru_info(area: str, info: dict[str, Any]) -> Iterator[FruField]:
     for name, value in info.items():
         # Fields without a name in the standard come as a partly binary list, which is useless to users.
         extra = isinstance(value, list | tuple)

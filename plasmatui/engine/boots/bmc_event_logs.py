@@ -61,7 +61,7 @@ class EventLogs:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    def reset_signal_count(self, node: str) -> None:
+    def forget_node(self, node: str) -> None:
         """Forget for which of the node's boots the event log was read."""
         self._reads_done.pop(node, None)
 

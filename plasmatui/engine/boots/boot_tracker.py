@@ -148,8 +148,9 @@ class BootTracker:
         # Nothing is awaited from here on, so no evaluation sees half of the change.
         identity, owners = self._node_lookup, self.line_owners
         for node in identity.nodes.keys() - names:
-            for part in (self._power_events, self._findings, self._pending_writes, self.event_logs):
-                part.reset_signal_count(node)
+            for part in (self._power_events, self._findings, self.event_logs):
+                part.forget_node(node)
+            self._pending_writes.reset_signal_count(node)
             for table in (
                 self._published_boots,
                 self._boot_number_offset,
@@ -274,7 +275,7 @@ class BootTracker:
             case FactsSeen(system=system) if system is not None and _has_continued_to_disk(before, system):
                 self.record_stage(node, Stage.FIRST_BOOT, "done", "its system accepts a login")
             case FactsSeen(system=system) if system is not None and _has_left_installer(before, system):
-                self.new_boot_id(node, math.inf)  # the id is not the installer's, whenever that has booted
+                self.record_new_boot_id(node, math.inf)  # the id is not the installer's, whenever that has booted
             case FactsSeen(system=system) if system is not None and _is_still_running(before, system):
                 evidence = _evidence_from_event(event, "its system accepts a login")
                 self.feed(
@@ -283,7 +284,7 @@ class BootTracker:
                 )
             case FactsSeen(system=system) if system is not None and (last := before.facts.system) is not None:
                 if last.boot_id and system.boot_id not in (last.boot_id, ""):
-                    self.new_boot_id(node, last.at)
+                    self.record_new_boot_id(node, last.at)
                 return
             case FactsSeen(system=system) if system is not None and before.finding(OTHER_SYSTEM):
                 pass  # the first login shows that the system is the node's after all
@@ -346,7 +347,7 @@ class BootTracker:
             self.feed(Signal(kind=SignalKind.POWER_OFF, evidence=evidence, wall=now, node=node), now)
         self._mark_dirty(node)
 
-    def new_boot_id(self, node: str, last_read: float | None = None) -> None:
+    def record_new_boot_id(self, node: str, last_read: float | None = None) -> None:
         """Record that a changed kernel boot id was read over SSH. This begins a new boot, unless a boot has already
         begun since the previous id was read.
 
@@ -428,7 +429,7 @@ class BootTracker:
                     self._dirty_nodes[node] = None
             if self._unknown_clients_changed:
                 self._unknown_clients_changed = False
-                self._store.set_unknown_clients(self._node_lookup.unknown_clients())
+                self._store.set_unknown_machines(self._node_lookup.unknown_clients())
             begun, worked = time.perf_counter(), 0.0
             for _ in range(len(self._dirty_nodes)):  # new signals wait for the next round
                 if not self._dirty_nodes:

@@ -105,5 +105,5 @@ class BootWatchHub:
             if await self._journal.written(JOURNAL_WRITE_INTERVAL):
                 self._write_to_journal()
             for feed in self.log_feeds.feeds:
-                self._store.update_source(feed.state)
+                self._store.update_log_source(feed.state)
             await self.boots.backpressure.wait_until_full(JOURNAL_WRITE_INTERVAL)

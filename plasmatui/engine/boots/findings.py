@@ -44,7 +44,7 @@ class BootFindings:
         if self._raised_by_node.get(boot.node) and self._is_switched_off(boot.node):
             self.update(boot)
 
-    def reset_signal_count(self, node: str) -> None:
+    def forget_node(self, node: str) -> None:
         """Forget which findings were raised for the node."""
         self._raised_by_node.pop(node, None)
 

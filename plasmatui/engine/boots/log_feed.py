@@ -101,7 +101,7 @@ class LogFeed:
         self._unrecognized_lines = 0  # lines without meaning before the first one with a meaning
         self._has_recognized_line = False
         self._start_task: asyncio.Task[None] | None = None
-        self._last_aside_signal: Signal | None = None
+        self._last_non_boot_request: Signal | None = None
         lines.add_source(name, entry.kind)
         self.source: LogSource = make_source(
             entry,
@@ -232,7 +232,7 @@ class LogFeed:
         its node."""
         text = decode(line.raw)
         wall, owner = line.wall, ""
-        aside = self._last_aside_signal
+        aside = self._last_non_boot_request
         if aside is not None and wall is None and self._parser.repeats(text):
             owner = self._boots.line_owners.node_of(aside) or self._boots.line_owners.node_by_mac_in(text)
             return self._sort_time(aside.wall, arrived), owner
@@ -278,8 +278,8 @@ class LogFeed:
     def _repeats_previous_signal(self, signal: Signal) -> bool:
         """Remember `signal`, and return whether it only repeats the previous request of a running system: same address,
         same time. Such a system may fetch thousands of files at once."""
-        before, self._last_aside_signal = self._last_aside_signal, signal if is_aside(signal) else None
-        if before is None or self._last_aside_signal is None:
+        before, self._last_non_boot_request = self._last_non_boot_request, signal if is_aside(signal) else None
+        if before is None or self._last_non_boot_request is None:
             return False
         return before.ip == signal.ip and before.wall == signal.wall
 

@@ -152,7 +152,7 @@ class PowerEvents:
             self._attached_events[boot.node] = (boot.number, prelude)
         return alone
 
-    def reset_signal_count(self, node: str) -> None:
+    def forget_node(self, node: str) -> None:
         """Forget all events of the node."""
         self._unattached_events.pop(node, None)
         self._attached_events.pop(node, None)

@@ -105,7 +105,7 @@ class MachineMonitor:
         self._repair_attempts = RepairAttempts(store, memory)
         self.life_signs = LifeSignMonitor(store, memory, self.any_service_answers)
         self.life_signs.can_unlock_disk = self._can_unlock_disk
-        self.life_signs.has_unread_boot = self._has_unread_boot
+        self.life_signs.has_unread_boot = self._has_booted_since_last_reading
         self._repair_attempts.was_read_since = self._was_read_since
         self._repair_attempts.request_reading = lambda node: self.life_signs.request_login(node)
         self._services_read_at: dict[str, float] = {}  # Unix seconds
@@ -244,7 +244,7 @@ class MachineMonitor:
         expects_services = self.has_services(state.name) and bool(self._memory.get(ANSWERED + state.name))
         return (has_read_system or not self.expects_login(state)) and (has_read_services or not expects_services)
 
-    def _has_unread_boot(self, state: NodeState) -> bool:
+    def _has_booted_since_last_reading(self, state: NodeState) -> bool:
         """Whether the node has booted since monitoring last read its storage and units, as an operation's login shows.
         Older readings may be wrong: a disk that was unlocked by hand is locked again."""
         system = state.facts.system
@@ -287,7 +287,7 @@ class MachineMonitor:
             return
         if row.state is OperationState.CANCELLED and disrupts_machine(row):
             self._power_cycling_until[row.node] = time.monotonic() + POWER_CYCLE_GRACE_PERIOD
-        needs_step = row.state is not OperationState.DONE and self._has_unread_boot(state)
+        needs_step = row.state is not OperationState.DONE and self._has_booted_since_last_reading(state)
         if needs_step or state.units_down.stopped:  # the operation may have started those again
             self.life_signs.request_login(row.node)
         system = state.facts.system
@@ -309,7 +309,7 @@ class MachineMonitor:
             self._compare_with_expected(state)
         for id_, evidence in self.restart_monitor.evidence_by_finding(node).items():
             self.set_finding(node, id_, evidence)
-        missed = self.missed_updates.update_missed_by(state)
+        missed = self.missed_updates.missed_update_number(state)
         self.set_finding(
             node, MISSED_UPDATE, (f"it was skipped by update {missed}",) if missed else (), operation=missed
         )

@@ -53,7 +53,7 @@ class MissedUpdates:
             for node in filter(self._store.states.__contains__, nodes):
                 self._save(node, replace(self._load(node), pending=record.number))
 
-    def update_missed_by(self, state: NodeState) -> int:
+    def missed_update_number(self, state: NodeState) -> int:
         """Return the number of the update operation that a node has missed, if it is reachable again and still runs its
         old system, else 0. Forget the missed update once its system has changed."""
         skip, system = self._load(state.name), state.facts.system

@@ -16,7 +16,7 @@ from plasmatui.journal.memory import Memory
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
 
-OUT_UNTIL_KEY_PREFIX: Final = "out:"
+PENDING_DISRUPTION_KEY_PREFIX: Final = "out:"
 """Journal key prefix, followed by a node's name. The value is the Unix time at which its pending disruption expires."""
 
 GO_DOWN_TIMEOUT: Final = 120.0
@@ -56,7 +56,7 @@ class PendingDisruptions:
         """Load the unexpired pending disruptions from the journal. Called at engine start and after a node is
         renamed."""
         now = time.monotonic()
-        for node, until in self._memory.under(OUT_UNTIL_KEY_PREFIX).items():
+        for node, until in self._memory.under(PENDING_DISRUPTION_KEY_PREFIX).items():
             if node in self._pending_by_node:
                 continue
             if until.isdigit() and (left := min(int(until) - time.time(), GO_DOWN_TIMEOUT)) > 0:
@@ -70,7 +70,7 @@ class PendingDisruptions:
         if is_action_running or awaited is None:
             awaited = self._pending_by_node[node] = _PendingDisruption(now, now)
         awaited.until, awaited.is_action_running = now + GO_DOWN_TIMEOUT, is_action_running
-        self._memory.put(OUT_UNTIL_KEY_PREFIX + node, b"%d" % (time.time() + GO_DOWN_TIMEOUT))
+        self._memory.put(PENDING_DISRUPTION_KEY_PREFIX + node, b"%d" % (time.time() + GO_DOWN_TIMEOUT))
         self._on_change()
 
     def update_from_groups(self, groups: Iterable[RaftGroup], asked_at: float) -> None:
@@ -92,5 +92,5 @@ class PendingDisruptions:
 
     def stop_expecting(self, node: str) -> None:
         if self._pending_by_node.pop(node, None) is not None:
-            self._memory.put(OUT_UNTIL_KEY_PREFIX + node, b"")
+            self._memory.put(PENDING_DISRUPTION_KEY_PREFIX + node, b"")
             self._on_change()

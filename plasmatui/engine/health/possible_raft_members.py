@@ -37,7 +37,7 @@ class UndeclaredMembers:
         words = {Power.ON: "is on", Power.UNKNOWN: "may be on: its power is unknown"}
         return tuple(f"{node} {words[power]}" for node, power in zip(asked, powers, strict=True) if power in words)
 
-    async def idle_nodes(self, nodes: frozenset[str]) -> frozenset[str]:
+    async def nodes_without_running_system(self, nodes: frozenset[str]) -> frozenset[str]:
         """Return the `nodes` that can run no workload, because they are off, in the installer or being installed. A BMC
         is only queried to confirm that its machine is off."""
         off = [node for node in nodes if self._state_of(node).power.value is Power.OFF]
@@ -60,6 +60,6 @@ def _is_installing(state: NodeState) -> bool:
 
 def _has_nothing_to_boot(state: NodeState) -> bool:
     """Return whether the firmware found nothing to boot. A failed network boot is not enough: the machine may have
-    continued with its disk, without output on the console. `idle_nodes` does not use this, because a running workload
-    can be asked."""
+    continued with its disk, without output on the console. `nodes_without_running_system` does not use this, because a
+    running workload can be asked."""
     return state.stage is not None and state.stage.nothing_boots

@@ -110,7 +110,7 @@ class QuorumGuard:
         ):
             self._pending_disruptions.expect_down(node, is_action_running=False)
 
-    def counts_as_out_until(self, node: str) -> float:
+    def pending_disruption_expiry(self, node: str) -> float:
         """Return the Unix time at which the node's pending disruption expires. Return 0 if it has none, or if an
         operation still reserves the node."""
         left = 0.0 if self._operations_by_reserved_node.get(node) else self._pending_disruptions.seconds_left(node)

@@ -104,14 +104,14 @@ class RepairAttempts:
         now, cause = time.time(), self._diagnose_cause(state)
         is_blank = not state.holds_system and not state.runs_installer
         attempts = (
-            replace(each, over=now) if not is_blank and self._has_just_helped(each, state, cause) else each
+            replace(each, over=now) if not is_blank and self._is_cause_newly_gone(each, state, cause) else each
             for each in state.attempts
         )
         kept = tuple(each for each in attempts if _is_still_relevant(each, state, now))
         if kept != state.attempts:
             self._publish_and_save(state.name, kept)
 
-    def _has_just_helped(self, attempt: Attempt, state: NodeState, cause: Cause | None) -> bool:
+    def _is_cause_newly_gone(self, attempt: Attempt, state: NodeState, cause: Cause | None) -> bool:
         """Whether the cause of an open `attempt` is now gone. Faults are suppressed during an operation, so their
         absence counts only after the node was read again."""
         if attempt.over or _may_cause_persist(attempt.cause, cause):

@@ -77,7 +77,7 @@ class BootEnd(msgspec.Struct, frozen=True):
         return bool(self.console_panic) or (self.traces.dump is not None and self.traces.dump.is_panic)
 
     @property
-    def has_hidden_crash(self) -> bool:
+    def has_crashed_without_console_panic(self) -> bool:
         """Whether the machine has crashed without showing that on its console."""
         has_fault = (
             self.has_panicked

@@ -205,7 +205,7 @@ class RestartMonitor:
         if shutdown is ShutdownEvidence.UNKNOWN and not end.has_panicked:
             return record
         # An operation's reset leaves no shutdown either. Then only a trace shows that the node had crashed before.
-        is_counted = not record.is_explained or has_crashed or end.has_hidden_crash
+        is_counted = not record.is_explained or has_crashed or end.has_crashed_without_console_panic
         if is_counted:
             record = _with_restart(record, end.evidence(), had_own_alert=is_announced and bool(panic))
         if (earlier := self._event_log_tasks.pop(node, None)) is not None:
@@ -237,7 +237,7 @@ class RestartMonitor:
         end = replace(end, logged=bmc_events_between_boots(report, seen_at, booted_at, time.time()))
         if is_counted:
             self._save(node, replace(self._load(node), evidence=end.evidence()))
-        elif end.has_hidden_crash:
+        elif end.has_crashed_without_console_panic:
             self._save(node, _with_restart(self._load(node), end.evidence(), had_own_alert=False))
         elif end.causes_logged_by_bmc:
             self._store.publish_note(

@@ -41,7 +41,7 @@ from plasmatui.engine.health.system_faults import MAX_UNREADABLE_SECONDS as UNRE
 from plasmatui.engine.health.systemd_journal_requests import read_node_journal
 from plasmatui.engine.health.unreachable_nodes import REBOOT_GRACE_PERIOD as REBOOT  # noqa: F401 - released here
 from plasmatui.engine.health.unreachable_nodes import VISIBLE_BOOT_GRACE_PERIOD as SEEN_BOOT  # noqa: F401 - released here
-from plasmatui.engine.health.unreachable_nodes import UnreachableNodes, describe_other_unreachable
+from plasmatui.engine.health.unreachable_nodes import UnreachableNodes, describe_unreachable_bmc_or_services
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
@@ -493,7 +493,7 @@ class SystemMonitor:
         has_failed_service = bool(failed_services(self._store.states[node]))  # its unit decides the next step
         is_urgent = (has_fault or has_failed_unit or has_failed_service) and not stays_unreadable
         may_be_switching = bool(system.drift) and self._change_probes.has_changed_recently(node)
-        if is_urgent or may_be_switching or describe_other_unreachable(self._store.states[node]):
+        if is_urgent or may_be_switching or describe_unreachable_bmc_or_services(self._store.states[node]):
             self._periodic_checks.check_within(node, FAULTY_CHECK_INTERVAL)
 
     def _note_failed_login(self, system: NodeSystem, *, refused: bool, defect: Defect | None) -> None:
@@ -557,7 +557,7 @@ class SystemMonitor:
             each.name for each in healthy if not self._machine_monitor.expectations.expected_of(each).is_out_of_service
         }
         ports = needed_ports(inventory, node, running_voters(inventory, serving)) if node in inventory.nodes else []
-        groups = self._joined_raft_groups(node)
+        groups = self._raft_groups_to_join(node)
         programs = (
             USAGE_ARGV,
             probe_argv(ports),
@@ -630,7 +630,7 @@ class SystemMonitor:
             evaluated = msgspec.structs.replace(latest, declared=declared, undeclared=undeclared, evaluated=time.time())
             self._store.update_system(evaluated)
 
-    def _joined_raft_groups(self, node: str) -> list[str]:
+    def _raft_groups_to_join(self, node: str) -> list[str]:
         """Return the raft groups that a systemd unit makes the node join at its first boot."""
         from plasmatui.cluster.join import UNITS
 

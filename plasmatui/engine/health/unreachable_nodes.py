@@ -38,7 +38,7 @@ class _LoginFailure:
     defect: Defect | None = None
 
 
-def describe_other_unreachable(state: NodeState) -> str:
+def describe_unreachable_bmc_or_services(state: NodeState) -> str:
     """Return a line of evidence if the node's BMC or its services are unreachable, to go with a failed SSH login.
     Otherwise return ""."""
     if state.bmc.finding == "bmc-unreachable":
@@ -85,7 +85,7 @@ class UnreachableNodes:
 
     def has_just_become_suspect(self, state: NodeState) -> bool:
         """Record whether the node's BMC or services are unreachable, and return True only when that has just begun."""
-        if not describe_other_unreachable(state):
+        if not describe_unreachable_bmc_or_services(state):
             self._suspected_since.pop(state.name, None)
             return False
         is_new = state.name not in self._suspected_since
@@ -122,7 +122,7 @@ class UnreachableNodes:
         if is_alive:
             self._machine_monitor.set_finding(state.name, NODE_DOWN, ())
             return
-        evidence = describe_other_unreachable(state)
+        evidence = describe_unreachable_bmc_or_services(state)
         if not evidence and not boots and state.name in self._vanished_at:
             evidence = "its system has stopped answering without a shutdown"
         if evidence and failing_for >= (REBOOT_GRACE_PERIOD if boots else NODE_DOWN_DELAY):

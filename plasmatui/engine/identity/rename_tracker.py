@@ -25,7 +25,7 @@ from plasmatui.engine.health.expected_state import (
 from plasmatui.engine.health.life_signs import LAST_SCREEN_KEY_PREFIX
 from plasmatui.engine.health.machine_monitor import FINDINGS_KEY_PREFIX
 from plasmatui.engine.health.missed_updates import SKIPPED_KEY_PREFIX
-from plasmatui.engine.health.pending_disruptions import OUT_UNTIL_KEY_PREFIX
+from plasmatui.engine.health.pending_disruptions import PENDING_DISRUPTION_KEY_PREFIX
 from plasmatui.engine.health.repair_attempts import ATTEMPTS_KEY_PREFIX
 from plasmatui.engine.health.restart_monitor import RESTARTS_KEY_PREFIX
 from plasmatui.engine.health.switch_ports import SWITCH_PORTS_KEY_PREFIX
@@ -98,7 +98,7 @@ _PER_MACHINE_KEY_PREFIXES: Final = (
     HOLDS_SYSTEM_KEY_PREFIX,
     GENERATIONS_KEY_PREFIX,
     UNSHARED_LOCK_KEY_PREFIX,
-    OUT_UNTIL_KEY_PREFIX,
+    PENDING_DISRUPTION_KEY_PREFIX,
     WIPED_KEY_PREFIX,
     TIMES_SERVED_KEY_PREFIX,
     VIRTUAL_CD_KEY_PREFIX,

@@ -37,7 +37,7 @@ class FailedOperations:
         store.on_operation_header = self._on_operation_changed
 
     def restore(self) -> None:
-        self._store.set_failed(self._memory.read_one(JOURNAL_KEY, _DECODER.decode, ()) or ())
+        self._store.set_failed_operations(self._memory.read_one(JOURNAL_KEY, _DECODER.decode, ()) or ())
 
     def _on_operation_changed(self, header: OperationRecord) -> None:
         """Update the list when an operation begins, changes or ends: drop the failures that it retries or supersedes,
@@ -62,7 +62,7 @@ class FailedOperations:
 
     def _publish(self, failed: tuple[FailedOperation, ...]) -> None:
         if failed != self._store.failed_operations:
-            self._store.set_failed(failed)
+            self._store.set_failed_operations(failed)
             self._memory.put(JOURNAL_KEY, msgspec.msgpack.encode(failed))
 
 
@@ -102,7 +102,7 @@ def _has_phase_in_state(row: NodeRecord, phase: Phase, state: PhaseState) -> boo
     return any(each.phase is phase and each.state is state for each in row.phases)
 
 
-def _matters_after_reboot_check(failure: FailedOperation, state: NodeState | None) -> bool:
+def _matters_after_skipped_reboot(failure: FailedOperation, state: NodeState | None) -> bool:
     """Whether `failure` stays in the list after a `reboot --if-needed` that only checked the node and did not reboot
     it."""
     is_out_of_service = state is not None and is_cordoned(state)
@@ -125,7 +125,7 @@ def _without_superseded_nodes(
     }
     if isinstance(later.order, RebootOrder) and later.order.if_needed and not later.order.run:
         only_asked = (row.node for row in later.nodes if not row.disturbed)
-        over -= {node for node in only_asked if _matters_after_reboot_check(failure, states.get(node))}
+        over -= {node for node in only_asked if _matters_after_skipped_reboot(failure, states.get(node))}
     return replace(
         failure,
         nodes=tuple(row for row in failure.nodes if row.node not in over),

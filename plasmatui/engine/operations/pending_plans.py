@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 MAX_PENDING_PLANS = 20
 MAX_OUTPUT_LINES = 500
 """The last lines of a plan's output that are kept."""
-ANSWER_TIMEOUT = 24 * 3600.0
+CONFIRMATION_TIMEOUT = 24 * 3600.0
 """Seconds after which a finished plan expires unless a user confirms or cancels it."""
 
 TextCallback = Callable[[str], None]
@@ -102,7 +102,7 @@ class PendingPlans:
         pending = wire.PendingPlan(
             number, planning.request, session.id.user, planning.started_at, body.retry_of, planning.progress
         )
-        self._store.set_pending((*self._store.pending_plans, pending))
+        self._store.set_pending_plans((*self._store.pending_plans, pending))
         return wire.PlanKept(pending)
 
     def drop_superseded(self, order: Order | UnknownOrder, nodes: Collection[str], *, by: str | None = None) -> None:
@@ -146,17 +146,19 @@ class PendingPlans:
             planning.task.cancel()
         if (timer := self._expiry_timers.pop(number, None)) is not None:
             timer.cancel()
-        self._store.set_pending(tuple(each for each in self._store.pending_plans if each.number != number))
+        self._store.set_pending_plans(tuple(each for each in self._store.pending_plans if each.number != number))
 
     def _update(self, number: int, **fields: Any) -> None:
         pending = self._store.pending_plans
-        self._store.set_pending(tuple(replace(each, **fields) if each.number == number else each for each in pending))
+        self._store.set_pending_plans(
+            tuple(replace(each, **fields) if each.number == number else each for each in pending)
+        )
 
     def _on_planning_done(self, number: int, task: asyncio.Task[Plan]) -> None:
         if task.cancelled() or number not in self._pending_by_number:
             self._forget(number)
             return
-        self._expiry_timers[number] = asyncio.get_running_loop().call_later(ANSWER_TIMEOUT, self._forget, number)
+        self._expiry_timers[number] = asyncio.get_running_loop().call_later(CONFIRMATION_TIMEOUT, self._forget, number)
         if (error := task.exception()) is not None:
             if not isinstance(error, ProblemError | BmcError):
                 log.error("a pending plan failed", exc_info=error)

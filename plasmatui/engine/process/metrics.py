@@ -94,7 +94,7 @@ class EngineMetrics:
             registry=registry,
         )
         registry.register(_GaugeCollector(store, status))
-        self._initialized_profiles: set[str] = set()
+        self._profiles_with_zero_series: set[str] = set()
         self._errors_by_operation: dict[int, dict[str, str]] = {}  # of the failed nodes of running operations
         self._kinds_with_failure_series: set[str] = set()
         self._create_zero_series()
@@ -120,8 +120,8 @@ class EngineMetrics:
     def _create_profile_series(self) -> None:
         """Initialize the counters of new inventory profiles to 0. Only the stage that alerts use gets a histogram,
         because each stage has fifteen series."""
-        for profile in {node.profile for node in self._store.nodes.values()} - self._initialized_profiles:
-            self._initialized_profiles.add(profile)
+        for profile in {node.profile for node in self._store.nodes.values()} - self._profiles_with_zero_series:
+            self._profiles_with_zero_series.add(profile)
             self._boots_begun_counter.labels(profile)
             self._stage_histogram.labels(Stage.HTTP_INITRD, profile)
             for outcome in BOOT_OUTCOMES:

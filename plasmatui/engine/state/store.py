@@ -304,7 +304,7 @@ class Store:
         self._unsent_changes.current_notices = tuple(self.notices.values())
         self._schedule_flush()
 
-    def update_source(self, state: SourceState) -> None:
+    def update_log_source(self, state: SourceState) -> None:
         """Update the state of a log source."""
         if self.log_sources.get(state.name) != state:
             self.log_sources[state.name] = self._unsent_changes.log_sources[state.name] = state
@@ -316,7 +316,7 @@ class Store:
             self.log_sources.pop(name, None)
             self._unsent_changes.log_sources.pop(name, None)
 
-    def set_unknown_clients(self, clients: tuple[UnknownClient, ...]) -> None:
+    def set_unknown_machines(self, clients: tuple[UnknownClient, ...]) -> None:
         """Update the unknown machines that try to boot."""
         if clients != self.unknown_machines:
             self.unknown_machines = self._unsent_changes.unknown_machines = clients
@@ -367,12 +367,12 @@ class Store:
             self.health_check_state = self._unsent_changes.health_check_state = look
             self._schedule_flush()
 
-    def set_failed(self, failed: tuple[FailedOperation, ...]) -> None:
+    def set_failed_operations(self, failed: tuple[FailedOperation, ...]) -> None:
         if failed != self.failed_operations:
             self.failed_operations = self._unsent_changes.failed_operations = failed
             self._schedule_flush()
 
-    def set_pending(self, pending: tuple[wire.PendingPlan, ...]) -> None:
+    def set_pending_plans(self, pending: tuple[wire.PendingPlan, ...]) -> None:
         if pending != self.pending_plans:
             self.pending_plans = self._unsent_changes.pending_plans = pending
             self._schedule_flush()

@@ -14,7 +14,7 @@ from plasmatui.nix.install_configuration import Configuration
 from plasmatui.pxe.images.store import Manifest, Store, StoreError
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 
-AUTHORIZED_KEYS_SUBPATH = "etc/ssh/authorized_keys.d/root"
+ROOT_KEYS_PATH_IN_SYSTEM = "etc/ssh/authorized_keys.d/root"
 """Path of root's authorized keys file, relative to the store path of a NixOS system."""
 
 
@@ -108,7 +108,7 @@ def _image_authorized_keys(inventory: Inventory, node: str) -> str | None:
     active = _active_image(inventory, inventory.nodes[node].profile)
     try:
         return (
-            None if active is None else (Path(active.toplevel) / AUTHORIZED_KEYS_SUBPATH).read_text("utf-8", "replace")
+            None if active is None else (Path(active.toplevel) / ROOT_KEYS_PATH_IN_SYSTEM).read_text("utf-8", "replace")
         )
     except OSError:
         return None

@@ -33,6 +33,7 @@ from plasmatui.operations.recover.unresponsive_node import (
     wait_until_up_or_dead,
 )
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import find_powered_off
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -137,13 +138,6 @@ def _service_step(step: ServiceStep, node: str, verb: str, effect: Effect, phase
         phase=phase,
         repeatable=True,
     )
-
-
-def services_of(node: str, site: SiteAccess) -> tuple[str, ...]:
-    """Return the services that a node runs according to its profile."""
-    inventory = site.inventory()
-    profile = inventory.profiles.get(inventory.nodes[node].profile)
-    return profile.services if profile is not None else ()
 
 
 async def complete_plans(

@@ -25,12 +25,12 @@ from plasmatui.operations.drain.cordon_workloads import (
 )
 from plasmatui.operations.drain.drain import (
     CORDONED_FLAG,
-    services_of,
     stop_service_steps,
     stop_services,
     transfer_etcd_leadership,
 )
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE
 from plasmatui.operations.runner.rollout import Waves, group_into_waves
@@ -116,7 +116,7 @@ def _was_draining(node: str, site: SiteAccess) -> bool:
     return site.state(node).is_draining
 
 
-def _etcds_it_may_lead(node: str, site: SiteAccess) -> list[str]:
+def _etcd_services_with_vote(node: str, site: SiteAccess) -> list[str]:
     """Return the etcd services in which the node is a voter, and so could be the leader."""
     inventory = site.inventory()
     names = (name for name in services_of(node, site) if name in inventory.services and inventory.nodes[node].voter)
@@ -163,7 +163,9 @@ async def _annotate_plans(
             details = plan.details
             if node in leads:
                 how = (
-                    HANDOVER_FIRST_TEXT if set(leads[node]) <= set(_etcds_it_may_lead(node, site)) else NO_HANDOVER_TEXT
+                    HANDOVER_FIRST_TEXT
+                    if set(leads[node]) <= set(_etcd_services_with_vote(node, site))
+                    else NO_HANDOVER_TEXT
                 )
                 details += (f"{node} leads {' and '.join(leads[node])}, and goes last: {how}",)
             found[node] = msgspec.structs.replace(plan, details=details, consequences=turn)
@@ -209,7 +211,7 @@ def leave_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) 
             phase=Phase.DRAIN,
             repeatable=True,
         )
-        for name in _etcds_it_may_lead(node, site)
+        for name in _etcd_services_with_vote(node, site)
     ]
     return tuple(found)
 
@@ -352,7 +354,7 @@ async def leave_service(work: NodeWork, order: MaintenanceOptions) -> None:
         and (stopped := await work.run_read_step("wait-window", lambda: _wait_for_window(work, order)))
     ):
         raise NodeCancelledError(f"{stopped}; it was not disrupted")
-    for name in _etcds_it_may_lead(work.node, work.site):
+    for name in _etcd_services_with_vote(work.node, work.site):
         await work.run_change_step(f"move-leader-{name}", partial(transfer_etcd_leadership, work, name))
 
 

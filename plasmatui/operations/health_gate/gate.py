@@ -27,7 +27,7 @@ from plasmatui.operations.health_gate.verdict import (
     build_baseline,
     find_health_problems,
     ignore_unit_advice,
-    restarted_run_names,
+    restarted_invocation_ids,
     why_not_working,
 )
 from plasmatui.operations.runner.errors import MAX_EVIDENCE_LINES, NodeFailedError
@@ -217,7 +217,7 @@ class _RestartTracker:
     async def find_restart_loops(self, units: UnitsSnapshot) -> list[HealthProblem]:
         """Return the units that have restarted in a loop since the last sample. Raises `CommandError`."""
         last = self._restart_rate.last_reading
-        runs = restarted_run_names(units)
+        runs = restarted_invocation_ids(units)
         restarts = {
             name: count
             for name, count in restarts_between(last, units).items()

@@ -51,7 +51,7 @@ class HealthBaseline(msgspec.Struct, frozen=True):
         boot: "unfinished" if a job of its last boot had never ended.
         works: "yes" if `why_not_working` found nothing.
         ignored: patterns of the units whose failure the user accepts.
-        restarted: the units that systemd had restarted, as `restarted_run_names` names them.
+        restarted: the units that systemd had restarted, as `restarted_invocation_ids` names them.
         storage: the file systems, arrays and pools that it had, and that a boot must bring up.
         steady: the `steady_seconds_by_unit` of its services.
     """
@@ -143,12 +143,12 @@ def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = (
         unseen=tuple(name for name in others if not last.unit_state(name)),
         boot=("unfinished",) if last.units.is_booting else (),
         works=() if why_not_working(last) else ("yes",),
-        restarted=tuple(restarted_run_names(last.units).values()),
+        restarted=tuple(restarted_invocation_ids(last.units).values()),
         steady=steady_seconds_by_unit(last.units, {}),
     )
 
 
-def restarted_run_names(units: UnitsSnapshot) -> dict[str, str]:
+def restarted_invocation_ids(units: UnitsSnapshot) -> dict[str, str]:
     """Return an identifier of the current invocation of each unit that systemd has restarted, by unit name. The restart
     counter alone may be weeks old."""
     return {

@@ -17,7 +17,7 @@ from plasmatui import units
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix import reachability
 from plasmatui.nix.install_configuration import Configuration
-from plasmatui.nix.network_to_inventory import reproduce_network
+from plasmatui.nix.network_to_inventory import network_as_interfaces
 from plasmatui.nix.reachability import LoginObstacle
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, Link, RunningNetwork, parse_network
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
@@ -64,7 +64,7 @@ async def read_connection(node: str, host: Host, site: SiteAccess) -> CurrentCon
     network, problem = None, ""
     try:
         network = parse_network(output)
-        reproduce_network(network)
+        network_as_interfaces(network)
     except ValueError as error:
         network, problem = None, str(error)
     target = await site.hosts().resolve_target(node, Role.SYSTEM)
@@ -214,7 +214,7 @@ def _find_obstacles(configuration: Configuration, connection: CurrentConnection)
 def _describe_lost_settings(access: reachability.AccessSettings, network: RunningNetwork) -> Iterator[str]:
     """Yield a note for each part of the running network, such as an address or a route, that the new system will
     lack."""
-    reproduced, kept = reproduce_network(network), reachability.static_addresses(access)
+    reproduced, kept = network_as_interfaces(network), reachability.static_addresses(access)
     yield from (text.removesuffix(".") for text in reproduced.omissions)
     lost = [str(own.ip) for each in reproduced.interfaces for own in each.addresses if own.ip not in kept]
     if lost:

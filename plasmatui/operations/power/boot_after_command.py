@@ -21,7 +21,7 @@ server logs are timed by another clock."""
 def remember_current_boot(work: NodeWork) -> None:
     """Store the number of the node's current boot in `work.previous_boot`, so that the next boot can be told from it.
     Call this right before each power command or reboot."""
-    work.history.note_clock()
+    work.history.save_clock_offset()
     former = work.site.boots.current_boot(work.node)
     work.previous_boot = former.number if former is not None else 0
     if former is not None and former.stages and all(span.stage in _COMMAND_STAGES for span in former.stages):

@@ -104,7 +104,7 @@ class SystemSshGoal(_DiskBootGoal):
     def _on_ssh_attempt(self, attempt: FailedAttempt) -> None:
         from plasmatui.remote.connection_errors import ConnectFailure
 
-        self.old_boot_answers = attempt.is_same_boot
+        self.is_previous_boot_answering = attempt.is_same_boot
         self._has_other_host_key = attempt.connect_failure is ConnectFailure.HOST_KEY
 
     def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:

@@ -61,12 +61,12 @@ class BootGoal(ABC):
     Attributes:
         grace_after_halt: see `StallTimer`.
         obstacle: what holds the boot up outside the machine, for the step's progress; "" if nothing does.
-        old_boot_answers: the last SSH attempt still reached the previous boot, which should have ended.
+        is_previous_boot_answering: the last SSH attempt still reached the previous boot, which should have ended.
     """
 
     grace_after_halt = STALL_GRACE
     obstacle = ""
-    old_boot_answers = False
+    is_previous_boot_answering = False
 
     @abstractmethod
     async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
@@ -98,7 +98,7 @@ async def wait_for_boot(work: NodeWork, goal: BootGoal, *boot_steps: str) -> Non
         CommandError: the system is up, and SSH fails.
     """
     wait = _BootWait(work, goal, boot_steps)
-    async with in_background(wait.follow_console(), f"console of {work.node}"):
+    async with in_background(wait.poll_console_tail(), f"console of {work.node}"):
         try:
             await goal.wait_until_reached(work, BOOT_WAIT_TIMEOUT, wait.check_and_show_progress)
         except TimeoutError:
@@ -155,11 +155,11 @@ class _BootWait:
         self._has_logged_shutdown = False
 
     def _awaited_boot(self) -> BootTimeline | None:
-        if self._goal.old_boot_answers:
+        if self._goal.is_previous_boot_answering:
             return None  # whatever the console shows is still of that one
         return boot_started_by(self._work, *self._boot_steps)
 
-    async def follow_console(self) -> None:
+    async def poll_console_tail(self) -> None:
         """Poll the console until cancelled, and keep the last lines that it has printed since the boot was
         requested."""
         work = self._work
@@ -211,7 +211,7 @@ class _BootWait:
         """Return the progress text for the time before the new boot begins, such as "it is still shutting down"."""
         work = self._work
         stop_job = self._find_stop_job()
-        if not stop_job and not self._goal.old_boot_answers:
+        if not stop_job and not self._goal.is_previous_boot_answering:
             asked_for_power = self._boot_steps == ("power-up",) and is_powered_by_hand(work.node, work.site)
             return PRESS_POWER_BUTTON_TEXT if asked_for_power else "no sign of its boot yet"
         text = f"it is still shutting down: {stop_job or 'the old system answers on SSH'}"
@@ -243,7 +243,7 @@ class _BootWait:
         node = self._work.node
         boot = self._awaited_boot()
         limit = units.duration(BOOT_WAIT_TIMEOUT)
-        if boot is None and (self._find_stop_job() or self._goal.old_boot_answers):
+        if boot is None and (self._find_stop_job() or self._goal.is_previous_boot_answering):
             sign = self._find_stop_job() or "the old system still answers on SSH"
             return NodeFailedError(
                 SHUTDOWN_HANGS_ERROR, f"{node} did not shut down within {limit}: {sign}", self._console_evidence()

@@ -183,7 +183,7 @@ def why_impossible(node: str, site: SiteAccess) -> str:
     inventory = site.inventory()
     if inventory.installer_of(node) is not None:
         return "its profile installs a system other than NixOS"  # its network boot would wipe it
-    if provider_rescue.is_rented_server(node, site):
+    if provider_rescue.is_ssh_only_without_bmc(node, site):
         return ""
     if node not in inventory.bmcs and node not in inventory.power:
         return "it has no BMC"
@@ -217,7 +217,7 @@ async def why_netboot_needs_consent(site: SiteAccess) -> str:
 
 
 def _steps_to_installer(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    if provider_rescue.is_rented_server(node, site):
+    if provider_rescue.is_ssh_only_without_bmc(node, site):
         first = Step(
             CHECK_NETBOOT_STEP, "Continue from the provider's rescue system", "-", 2 * QUERY_TIMEOUT, phase=Phase.BOOT
         )
@@ -263,7 +263,7 @@ def _installer_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 def last_good_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps of `boot_last_good`."""
-    is_rented = provider_rescue.is_rented_server(node, site)
+    is_rented = provider_rescue.is_ssh_only_without_bmc(node, site)
     steps = (
         *_installer_steps(node, site),
         Step(

@@ -182,7 +182,7 @@ async def read_condition(
         shows_other_host_key=shows_other_host_key,
         default_is_broken=not ssh and await _is_default_broken(node, site),
     )
-    state, is_rented = site.state(node), provider_rescue.is_rented_server(node, site)
+    state, is_rented = site.state(node), provider_rescue.is_ssh_only_without_bmc(node, site)
     evidence = evidence_of(state, site.raft_groups(), time.time(), is_rented=is_rented, readings=readings)
     unwell = [each for each in services if each.status is not Health.OK]
     faults, workloads = judge(state).faults, failed_workloads(state)

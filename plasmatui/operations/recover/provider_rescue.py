@@ -31,7 +31,7 @@ _HOST_KEY_PROBE_TIMEOUT: Final = 20.0
 _REBOOT_ARGV: Final = ("sh", "-c", "sync; PATH=$PATH:/usr/sbin:/sbin; reboot")
 
 
-def is_rented_server(node: str, site: SiteAccess) -> bool:
+def is_ssh_only_without_bmc(node: str, site: SiteAccess) -> bool:
     inventory = site.inventory()
     return inventory.is_ssh_only(node) and node not in inventory.bmcs
 
@@ -39,7 +39,7 @@ def is_rented_server(node: str, site: SiteAccess) -> bool:
 async def may_be_running(node: str, site: SiteAccess) -> bool:
     """Whether the provider's rescue system may be running: the node's address answers with a host key that is not the
     installed system's. This does not log in to that system."""
-    if not is_rented_server(node, site):
+    if not is_ssh_only_without_bmc(node, site):
         return False
     try:
         async with asyncio.timeout(_HOST_KEY_PROBE_TIMEOUT):

@@ -290,7 +290,7 @@ def _is_out_on_purpose(node: str, site: SiteAccess) -> bool:
 
 
 async def _last_good_note(node: str, site: SiteAccess) -> str:
-    if provider_rescue.is_rented_server(node, site):
+    if provider_rescue.is_ssh_only_without_bmc(node, site):
         return f"{node}: if its system does not boot, start the provider's rescue system, and run `recover` again"
     if why := await last_good_generation.why_cannot_netboot(node, site):
         return f"{node}: if its system does not boot, no other generation can be tried: {why}"
@@ -305,7 +305,7 @@ def _new_nic_advice(node: str, site: SiteAccess, now: NodeCondition) -> str:
     has_dead_network = now.cause in (Cause.SILENT, Cause.NEVER_SEEN, Cause.OUT_OF_REACH, Cause.BOOTING)
     has_dead_network |= now.evidence.is_off
     has_dead_network |= now.cause is Cause.LOGIN and not now.evidence.signs.answers
-    needs_console = provider_rescue.is_rented_server(node, site)
+    needs_console = provider_rescue.is_ssh_only_without_bmc(node, site)
     return new_hardware_advice(node, site) if has_dead_network and not needs_console else ""
 
 
@@ -354,7 +354,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     """
     was_down = bool(work.saved_step_value("diagnose", bool))  # as an earlier engine has found it
     is_resumed = work.history.was_done_earlier("diagnose")
-    now = await work.run_read_step("diagnose", lambda: _observe_past_restart(work))
+    now = await work.run_read_step("diagnose", lambda: _read_condition_after_panic(work))
     may_downgrade = not is_resumed and was_started_for_failed_boot(work, now)
     was_down = was_down or not now.accepts_login
     work.save_step_value("diagnose", was_down)
@@ -385,7 +385,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     raise NodeFailedError("not-recovered", text, now.lines())
 
 
-async def _observe_past_restart(work: NodeWork, *, needs_stopped_boot: bool = False) -> NodeCondition:
+async def _read_condition_after_panic(work: NodeWork, *, needs_stopped_boot: bool = False) -> NodeCondition:
     """Read the node's condition. If it is restarting after a kernel panic, wait for that boot and read again: during
     the self-test, no repair would seem to apply."""
     now = await read_condition(work.node, work.site)
@@ -447,7 +447,7 @@ async def _try_repair(
 
     async def why_not() -> str:
         nonlocal latest
-        latest = await _observe_past_restart(work, needs_stopped_boot=repair is Repair.LAST_GOOD)
+        latest = await _read_condition_after_panic(work, needs_stopped_boot=repair is Repair.LAST_GOOD)
         is_same = latest.next_untried_repair(tried) is repair and latest.accepts_login == now.accepts_login
         if is_same and (repair is not Repair.REBOOT or latest.accepts_login or await _may_restart(work)):
             return ""

@@ -34,14 +34,14 @@ class StepHistory:
         self._ignore_before = 0.0
         self._clock_offset = time.time() - time.monotonic()
 
-    def note_clock(self) -> None:
+    def save_clock_offset(self) -> None:
         """Store the current offset between the wall clock and the monotonic clock, from which `seconds_clock_set_back`
         is measured."""
         self._clock_offset = time.time() - time.monotonic()
 
     @property
     def seconds_clock_set_back(self) -> float:
-        """The whole seconds by which the clock has been set back since `note_clock`."""
+        """The whole seconds by which the clock has been set back since `save_clock_offset`."""
         return max(0, round(self._clock_offset - (time.time() - time.monotonic())))
 
     def from_earlier_run(self, id_: str) -> StepRecord | None:

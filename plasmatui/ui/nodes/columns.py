@@ -31,7 +31,7 @@ from plasmatui.report.node_summary import (
     role_cell,
 )
 from plasmatui.report.node_summary import role_style as role_style
-from plasmatui.report.system_labels import describe_load, raft_role_of, revision_of
+from plasmatui.report.system_labels import describe_workloads, raft_role_of, revision_of
 from plasmatui.text import clean_line
 from plasmatui.ui.nodes.activity import Shown, ShownActivity
 from plasmatui.ui.widgets.gridlayout import Cell, Column
@@ -149,8 +149,8 @@ COLUMNS: tuple[Field, ...] = (
     Field("memory", "MEM", 12, 110, None, lambda node, state: 0),
     Field("temperature", "TEMP", 13, 140, None, lambda node, state: 0),
     Field("watts", "WATTS", 14, 140, None, lambda node, state: 0),
-    Field("load", "LOAD", 18, 120, lambda node, state, glyph: Cell(describe_load(state)),
-           lambda node, state: natural(describe_load(state))),
+    Field("load", "LOAD", 18, 120, lambda node, state, glyph: Cell(describe_workloads(state)),
+           lambda node, state: natural(describe_workloads(state))),
     Field("serial", "SERIAL", 16, 150, lambda node, state, glyph: _plain(state.facts.serial),
            lambda node, state: state.facts.serial),
     Field("bmc", "BMC", 19, ASKED, lambda node, state, glyph: bmc_cell(state, glyph),

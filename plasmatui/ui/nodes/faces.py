@@ -21,7 +21,7 @@ from plasmatui.report.conditions import (
 from plasmatui.report.faults import fault_label, faults_to_show, serials_of
 from plasmatui.report.lines import TextPart
 from plasmatui.report.node_summary import node_status, silenced_parts_label
-from plasmatui.report.system_labels import describe_load, raft_role_of
+from plasmatui.report.system_labels import describe_workloads, raft_role_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.activity import shown_activity, tile_lines
 from plasmatui.ui.nodes.fault_lines import duty_of
@@ -59,7 +59,7 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool, ro
         return Face(sign, style, loud, told.word, (silenced, ""))
     if condition is Condition.ON and state.health is Health.OK:  # its sign says the rest, and a card is narrow
         word = ("health unknown", told.style)
-    runs = "" if condition in (Condition.OFF, Condition.READY) else describe_load(state)
+    runs = "" if condition in (Condition.OFF, Condition.READY) else describe_workloads(state)
     # The sign of a healthy node says enough. Any other state keeps its line.
     lines = room.height if condition is Condition.HEALTHY else room.height - 1
     readings = tile_lines(shown_activity(context, name), context.glyphs, room.width, lines, runs) if lines > 0 else ()
@@ -88,7 +88,7 @@ def shown_words(context: Context, name: str) -> str:
         node_status(state, context.glyphs, 0.0, context.work.get(name)).word,
         raft_role_of(node, context.store.groups),
         duty_of(context, name),
-        describe_load(state),
+        describe_workloads(state),
         *node.disks,
         *(identity.model for identity in state.facts.identities),
     ]

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from rich.cells import cell_len
 
-from plasmatui.report.system_labels import count_revisions, describe_load
+from plasmatui.report.system_labels import count_revisions, describe_workloads
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.activity import shown_activity
@@ -46,7 +46,7 @@ class Table:
             "system": any(state.facts.system for state in states),
             "generation": bool(common),
             "role": bool(store.groups),
-            "load": any(map(describe_load, states)),
+            "load": any(map(describe_workloads, states)),
             "serial": any(state.facts.serial for state in states),
         }
         activities = store.activity.values() if store.past is None else ()

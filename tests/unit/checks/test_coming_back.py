@@ -9,8 +9,8 @@ import pytest
 
 from plasmatui.checks import automatic_restart, checklist
 from plasmatui.checks.automatic_restart import (
+    AutoRestartAssessment,
     RestartFacts,
-    RestartVerdict,
     WillRestart,
     summarize_verdicts,
     verdict_on_hang,
@@ -94,11 +94,11 @@ def test_fix_warns_that_another_program_may_need_an_idle_watchdog():
 
 def test_equal_nodes_are_named_together_and_each_no_has_its_fix():
     yes, unarmed, locked = (
-        RestartVerdict(YES),
-        RestartVerdict(NO, "unarmed", "arm it"),
-        RestartVerdict(NO, "locked", "enrol it"),
+        AutoRestartAssessment(YES),
+        AutoRestartAssessment(NO, "unarmed", "arm it"),
+        AutoRestartAssessment(NO, "locked", "enrol it"),
     )
-    silent = RestartVerdict(NOT_KNOWN, "silent")
+    silent = AutoRestartAssessment(NOT_KNOWN, "silent")
     found = summarize_verdicts(
         {"n1": (yes, yes), "n2": (silent, yes), "n3": (unarmed, silent), "n4": (unarmed, yes), "n5": (unarmed, locked)}
     )

@@ -12,7 +12,7 @@ from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import flow
-from plasmatui.nix.network_to_inventory import reproduce_network
+from plasmatui.nix.network_to_inventory import network_as_interfaces
 from plasmatui.nix.reachability import (
     AccessSettings,
     login_obstacles,
@@ -177,7 +177,7 @@ NETWORKS = {
 
 def generated(tmp_path, network):
     """Return the system that the recorded interfaces give, through the inventory's text."""
-    interfaces = flow([as_value(each) for each in reproduce_network(network).interfaces])
+    interfaces = flow([as_value(each) for each in network_as_interfaces(network).interfaces])
     file = tmp_path / "inventory.yaml"
     file.write_text(f"version: 1\ncluster: {{name: c}}\nnodes:\n  n1: {{interfaces: {interfaces}}}\n")
     return AccessSettings(unit_texts(load(file), "n1"))
@@ -185,7 +185,7 @@ def generated(tmp_path, network):
 
 @pytest.mark.parametrize(("network", "interfaces"), NETWORKS.values(), ids=NETWORKS)
 def test_network_is_reproduced_and_the_generated_system_is_reachable(tmp_path, network, interfaces):
-    reproduced = reproduce_network(network)
+    reproduced = network_as_interfaces(network)
     assert ([as_value(each) for each in reproduced.interfaces], reproduced.omissions) == (interfaces, ())
     assert login_obstacles(generated(tmp_path, network), network, "root") == []
 
@@ -207,7 +207,7 @@ def test_network_is_reproduced_and_the_generated_system_is_reachable(tmp_path, n
     ],
 )
 def test_what_cannot_be_reproduced_is_named(changes, named):
-    assert named in " ".join(reproduce_network(running(**{"links": [DUAL]} | changes)).omissions)
+    assert named in " ".join(network_as_interfaces(running(**{"links": [DUAL]} | changes)).omissions)
 
 
 @pytest.mark.parametrize("output", [b"", b"==== links\nOption -json is unknown\n==== end\n", b"==== links\n[]\n"])
@@ -275,7 +275,7 @@ def test_name_server_of_a_tunnel_and_routes_of_a_daemon_are_not_copied():
     routes = [default(GATEWAY, protocol="bird"), {"dst": "100.100.100.100", "dev": "tailscale0", "table": "52"}]
     routes += [default(GATEWAY, protocol="bird") | {"dst": f"10.{number}.0.0/16"} for number in range(200)]
     routes += [{"type": "blackhole", "dst": f"172.16.{number}.0/24"} for number in range(200)]
-    reproduced = reproduce_network(running([STATIC, tunnel], routes, dns="100.100.100.100"))
+    reproduced = network_as_interfaces(running([STATIC, tunnel], routes, dns="100.100.100.100"))
     assert list(map(as_value, reproduced.interfaces)) == [{"mac": A, "addresses": [f"{V4}/26"], "gateways": [GATEWAY]}]
     assert len(reproduced.omissions) == 6
 
