@@ -29,8 +29,9 @@ class ActiveInventory:
     """Holds the inventory in use, reloads it, and applies the changes to the engine.
 
     Args:
-        path: returns the path of the inventory file, which changes when a symlink to it is redirected. Blocks.
-        frozen_entries: keeps the entries of nodes that operations work on.
+        path: returns the path of the inventory file, which changes when a symlink to it is redirected. It does blocking
+            I/O.
+        frozen_entries: holds back inventory changes to nodes that have a running operation.
         apply: called with a changed inventory; makes all parts of the engine use it.
         retry_bmc_login: retries the login to a node's BMC.
 
@@ -100,8 +101,8 @@ class ActiveInventory:
             return True
 
     def _current_version(self) -> tuple[object, ...]:
-        """Return a value that changes when the inventory file changes, or the address or gateway of the NIC of the
-        built-in boot servers."""
+        """Return a value that changes whenever the inventory file changes. With the built-in boot servers, it also
+        changes with the address or gateway of their NIC."""
         nic = read_card(self.latest.pxe.interface) if self.latest.pxe.builtin else None
         return *_file_version(self._current_path()), nic and (nic.address, nic.gateway)
 

@@ -22,7 +22,7 @@ class SharedInput:
     about `MAX_COMMAND_INPUT` bytes behind.
 
     Args:
-        on_full: called when a node wants more, and has to wait until the others have read their part.
+        on_full: called when a node needs more input, but the buffer is full until slower nodes have read it.
     """
 
     def __init__(self, nodes: Iterable[str], on_full: Callable[[], None]) -> None:

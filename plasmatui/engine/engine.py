@@ -114,7 +114,8 @@ class Engine:
     """A running engine. `start` creates it, `close` ends it.
 
     Attributes:
-        stop_requested: set when the engine wants to end. stop_reason: why.
+        stop_requested: set when the engine wants to end. stop_reason: the reason for the shutdown, for the log and for
+            clients.
     """
 
     def __init__(
@@ -404,13 +405,13 @@ class Engine:
         """Create and start an engine.
 
         Args:
-            idle: stop after this many seconds without clients, 0 for never. None is the default, which does not
-                apply while consoles are recorded.
+            idle: stop after this many seconds without clients, 0 for never. With None, the default timeout is used,
+                except while consoles are recorded.
             backend: creates the connection to the hardware; tests pass one without devices.
             before_serving: called before the first client can connect.
 
         Raises:
-            EngineStartError: the socket cannot be created, or what `policy.shared` names cannot be used.
+            EngineStartError: the socket cannot be created, or the etcd store in `policy.shared` cannot be used.
         """
         await asyncio.to_thread(mask_all, inventory)
         inventory = with_router_addresses(inventory)

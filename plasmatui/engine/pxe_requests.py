@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from plasmatui.pxe.render.rendering import Prepared
 
 SERVICES_MAX_AGE, IMAGES_MAX_AGE, DRIFT_MAX_AGE = 15.0, 5.0, 5.0
-"""Seconds for which each answer is cached, because the boot servers log every query."""
+"""Seconds for which each answer is cached, so that repeated checks do not fill the boot servers' logs."""
 CHECK_TIMEOUT: Final = 30.0
 PROGRESS_INTERVAL: Final = 0.5
 """Seconds between two progress messages while reading an image."""

@@ -28,8 +28,8 @@ from plasmatui.text import clean_line
 
 UNSENT_KEY: Final = "unsent-message"
 HOOK_SINCE_KEY: Final = "notify-since"
-"""Journal keys: of the messages that the hook has not accepted yet, and of the Unix time at which a hook was
-configured."""
+"""Journal keys. `UNSENT_KEY` stores the messages that the hook has not accepted yet, and `HOOK_SINCE_KEY` the Unix time
+at which a hook was configured."""
 
 POLL_INTERVAL: Final = 5.0
 RETRY_DELAYS: Final = (30.0, 60.0, 300.0)

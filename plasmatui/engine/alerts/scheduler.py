@@ -53,9 +53,9 @@ RELAPSE_WINDOW: Final = 86400.0
 often it has recurred within `RELAPSE_WINDOW` seconds."""
 MIN_STORAGE_FAULT_SECONDS: Final = 120.0
 MIN_REPAIR_SECONDS: Final = 45.0
-"""Seconds that a storage fault, and its repair, must persist to be reported after a recent change on the node. The
-change probe also sees transient states of an administrator's work, such as a remount. Failed units have their own grace
-period."""
+"""After a recent change on a node, a storage fault must last `MIN_STORAGE_FAULT_SECONDS` to raise an alert, and a fault
+must be gone for `MIN_REPAIR_SECONDS` to count as resolved. This hides the transient states that the change probe sees
+while an administrator works, such as a remount. Failed units have their own grace period."""
 
 _STORAGE_FINDINGS: Final = (STORAGE_MISSING, DISK_FULL, FILE_SYSTEM_FAILED, MIRROR_DEGRADED)
 _UNREACHABLE_FINDINGS: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
@@ -177,8 +177,8 @@ class AlertScheduler:
     def _lower_improved_levels(
         self, notified: dict[AlertSubject, _LastAlert], faults: Mapping[AlertSubject, Fault]
     ) -> None:
-        """Lower the stored level of a fault that has steadily become less bad, so that it raises an alert again when it
-        gets worse."""
+        """Lower the severity level in `notified` for each fault that has stayed less severe for a while, so that it
+        raises a new alert if it gets worse again."""
         common = notified.keys() & faults.keys()
         self._better_since = _listed_since(
             self._better_since, [each for each in common if _level_increase(faults[each], notified[each]) < 0]
@@ -237,8 +237,8 @@ class AlertScheduler:
         return any(subject.id in _SYMPTOMS_BY_CAUSE.get(each.id, ()) for each in state.findings)
 
     def _is_status_reliable(self, subject: AlertSubject) -> bool:
-        """Whether the presence or absence of this fault can be trusted now. It cannot while an operation disrupts the
-        node or its BMC, which causes and hides findings, or before the BMC's first poll."""
+        """Whether the presence or absence of this fault can be trusted now. False before the BMC's first poll, and
+        while an operation disrupts the node or its BMC, because that can both cause and hide findings."""
         state = self._store.states.get(subject.node)
         if state is None or subject.operation:
             return True
@@ -337,8 +337,8 @@ class AlertScheduler:
 def _restarts_in_outages(
     faults: Mapping[AlertSubject, Fault], open_alerts: Mapping[AlertSubject, _LastAlert]
 ) -> dict[AlertSubject, Fault]:
-    """Return the unclean restarts to report in the message that resolves their outage, so that a power cut causes no
-    extra message.
+    """Map each alerted outage to the unclean restart that came with it. The restart is then reported in the outage's
+    "resolved" message, so that a power cut causes no extra alert.
 
     Recurring outages are excluded, because they are reported as resolved only after hours, which is too late.
     """

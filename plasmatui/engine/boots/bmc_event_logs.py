@@ -17,7 +17,8 @@ log = logging.getLogger(__name__)
 
 EVIDENCE_SOURCE = "event-log"
 STALL_SECONDS = 120.0
-"""Seconds without progress after which the log is read. Firmware that finds no memory prints nothing at all."""
+"""Seconds without boot progress after which the SEL is read. A stall may be the only sign of a fault, because firmware
+that finds no memory prints nothing at all."""
 MAX_CLOCK_SKEW = 60.0
 """Seconds by which the BMC's clock may differ from ours."""
 MAX_RECORDS = 8
@@ -37,7 +38,7 @@ class EventLogs:
     hardware may have caused.
 
     Attributes:
-        read_sel: returns the event log of a node; None: there are no BMCs.
+        read_sel: returns the event log of a node. It is None if there are no BMCs.
     """
 
     def __init__(self, rules: Callable[[], Rulebook], on_signal: Callable[[BootTimeline, Signal], None]) -> None:

@@ -71,8 +71,8 @@ class BootTracker:
     """Updates the store with the stage, findings and timeline of each node.
 
     `feed` is cheap and is called for every signal. Evaluation happens later, at most ten times a second per node, and
-    only for nodes with new signals or a notably longer silence. `on_line_owner` is called with the node of a line that
-    only names an address.
+    only for nodes that have new signals or are due to be checked for a stalled boot. `on_line_owner` is called with the
+    node of a line that only names an address.
     """
 
     def __init__(
@@ -337,8 +337,8 @@ class BootTracker:
         self.feed(signal, time.time())
 
     def record_power_cycle(self, node: str, text: str) -> None:
-        """Record that a power cycle ended the node's boot. Polls may miss the "off" state, and the logs alone would be
-        read as part of the previous boot."""
+        """Record that a power cycle ended the node's boot. Power polls may miss the short "off" state, and the log
+        lines of the new boot would then be attributed to the previous one."""
         self._power_events.record_power_off(node, self._current_boot_number(node))
         self.on_power_off(node)
         if node in self._published_boots:
@@ -564,8 +564,9 @@ def _is_still_running(state: NodeState, system: SystemFacts) -> bool:
 
 
 def _has_booted_unseen(state: NodeState) -> bool:
-    """Whether a health report proves that the node's running boot has completed, because no console output will show
-    it. False if the report may only reflect that the node is unreachable."""
+    """Whether a health report may be taken as the end of the node's running boot, because no console output will show
+    that end. False if SSH login is lost or a workload reports the node as not ready, since the report may then only
+    mean that the node is down."""
     if state.stage is None or state.stage.outcome != "running" or state.operation:
         return False
     unseen = state.lifecycle is Lifecycle.ACTIVE and state.console.status is not ConsoleStatus.OPEN

@@ -26,8 +26,8 @@ class LineReader(ConsoleReader):
 
     @property
     def is_timing_downloads(self) -> bool:
-        """Whether iPXE is printing, so that exact arrival times matter: one of its lines holds both the start and the
-        end of a download."""
+        """Whether iPXE is printing. Output must not be batched then: iPXE prints the start and the end of a download on
+        one line, so only the arrival times of the bytes give its duration."""
         return self._phase == Phase.IPXE
 
     def feed_pieces(self, pieces: Sequence[TimedChunk]) -> Sequence[Signal]:

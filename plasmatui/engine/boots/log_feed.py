@@ -50,7 +50,7 @@ MAX_RESTORED_BYTES = 512 * 1024
 RESTORE_BATCH_LINES = 128
 
 MAX_UNRECOGNIZED_LINES = 200
-"""Number of unrecognized lines, without a recognized one, after which the configured log format is probably wrong."""
+"""If the parser has recognized none of this many lines, the configured log format is reported as probably wrong."""
 
 _STATUS_NAMES = {SourceStatus.RUNNING: "running", SourceStatus.FAILED: "failed"}
 
@@ -141,8 +141,8 @@ class LogFeed:
         )
 
     def _count_unrecognized_line(self, text: str) -> None:
-        """Count a line that the parser did not recognize, unless another daemon wrote it. A source may be a whole
-        syslog."""
+        """Count a line that the parser did not recognize. Lines of other daemons are not counted, because the source
+        may be a whole syslog."""
         program = self._prefix_reader.split(text)[1]
         if not program or (isinstance(self._parser, LineParser) and self._parser.owns(program)):
             self._unrecognized_lines += 1
@@ -276,8 +276,9 @@ class LogFeed:
             return ()
 
     def _repeats_previous_signal(self, signal: Signal) -> bool:
-        """Remember `signal`, and return whether it only repeats the previous request of a running system: same address,
-        same time. Such a system may fetch thousands of files at once."""
+        """Remember `signal`, and return whether it and the previous signal are both non-boot requests with the same IP
+        address and timestamp. Such repeats are skipped, because a running system may fetch thousands of files at
+        once."""
         before, self._last_non_boot_request = self._last_non_boot_request, signal if is_aside(signal) else None
         if before is None or self._last_non_boot_request is None:
             return False

@@ -88,7 +88,8 @@ class LogFeeds:
 
 
 def entries_by_unique_name(entries: tuple[LogEntry, ...]) -> dict[str, LogEntry]:
-    """Give each entry a unique name. Two entries for the same log differ by their format."""
+    """Return the log entries keyed by a unique name. If two entries name the same log, the second gets its format
+    appended."""
     found: dict[str, LogEntry] = {}
     for entry in entries:
         name = source_name(entry)

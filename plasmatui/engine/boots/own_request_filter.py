@@ -10,7 +10,7 @@ from plasmatui.inventory.inventory import LogSource
 
 class OwnRequests:
     """Matches the log lines caused by plasmatui's own requests: by user agent in access logs, and by client address in
-    TFTP logs and nginx's error log. A machine never boots with an address of this host."""
+    TFTP logs and nginx's error log. Matching by address is safe, because no node boots with an address of this host."""
 
     def __init__(self, entry: LogSource) -> None:
         own = "|".join(re.escape(each) for each in ("127.0.0.1", *(str(card.address.ip) for card in cards())))

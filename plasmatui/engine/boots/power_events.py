@@ -19,7 +19,7 @@ MAX_CLOCK_SKEW = 1.0
 """Tolerated clock difference in seconds. Signals older than our power command minus this belong to an earlier boot."""
 
 MAX_EVIDENCE_LINES = 20
-"""Most lines of evidence of a power-on: a machine may repeat its self-test for ever."""
+"""Most evidence lines that are kept for a power-on stage, because a machine may repeat its POST for ever."""
 
 PRE_BOOT_STAGES = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
 
@@ -114,8 +114,8 @@ class PowerEvents:
             waiting.is_switched_off_again = waiting.power_on_span is not None and not _is_running(waiting.power_on_span)
 
     def _last_boot_with_signals(self, node: str, shown: int) -> int:
-        """Return the number of the node's last boot that has sent a signal. A boot that was only a power-on passes its
-        number on to the next boot."""
+        """Return the number of the node's last boot that has sent a signal. A boot that consisted only of a power-on
+        does not count, and the next boot reuses its number."""
         waiting = self._unattached_events.get(node)
         return (
             min(shown, waiting.previous_boot_number)

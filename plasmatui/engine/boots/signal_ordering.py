@@ -67,8 +67,8 @@ class SignalOrdering:
         self._wake.set()
 
     def take_unsaved(self) -> Iterator[tuple[float, Signal]]:
-        """Yield the held signals that are not saved yet, with their arrival times, and mark them as saved. `on_release`
-        later gets that mark as its last argument."""
+        """Yield the held signals that are not saved yet, with their arrival times, and mark them as saved. When such a
+        signal is released, the last argument of `on_release` is True."""
         new = sorted(held for held in self._heap if held[2] > self._last_saved_number)
         self._last_saved_number = self._last_pushed_number
         for heard, _, _, signal in new:

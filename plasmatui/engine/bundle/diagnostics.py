@@ -110,7 +110,7 @@ async def _describe_bmc(node: str, keeper: RecentExchanges, query: BmcQuery) -> 
 
 def _parse_ipmi_device_id(records: list[Record]) -> dict[str, str]:
     """Return firmware version, manufacturer and product from the last Get Device ID response in `records` (IPMI 2.0,
-    table 20-2). That response exists even if reading the FRU timed out."""
+    table 20-2). The trace has that response even if reading the FRU timed out."""
     for record in reversed(records):
         if record.request == _GET_DEVICE_ID_REQUEST and len(data := record.output) >= 11:
             return {

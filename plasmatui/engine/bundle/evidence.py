@@ -119,8 +119,8 @@ async def collect_operations(
     journal: Journal, nodes: tuple[str, ...], since: float, known_since: float
 ) -> tuple[OperationRecord, ...]:
     """Return the operations on `nodes` since the Unix time `since`, without other nodes' records and without the output
-    of the user's commands. Operations that began before `known_since` also lose their command arguments (see
-    `RecentExchanges`)."""
+    of the user's commands. Operations that began before `known_since` also lose all command arguments, because it is
+    unknown which commands were the user's (see `RecentExchanges`)."""
     found = []
     for record in await journal.operations(MAX_OPERATIONS, nodes=frozenset(nodes)):
         register_private_arguments(record)  # later errors and events may name an older operation

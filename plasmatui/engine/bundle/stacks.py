@@ -13,7 +13,7 @@ from typing import Final
 from plasmatui.paths import crash_dir
 
 MAX_STACKS: Final = 20
-"""How many of the newest stack traces are taken from the crash files, and how many from the log."""
+"""Most stack traces that are taken from the crash files, and as many from the log. The newest are kept."""
 
 _LOG_ENTRY_RE: Final = re.compile(r"^(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d),\d+ ", re.MULTILINE)
 _FRAME_RE: Final = re.compile(r'[ |]+File ".*", line \d+, in \S+')

@@ -44,8 +44,8 @@ def register_private_arguments(record: OperationRecord) -> None:
 
 
 def without_user_output(record: OperationRecord, row: NodeRecord) -> NodeRecord:
-    """Return a node's record without what the user's commands have printed. The error of a failed command quotes its
-    last lines."""
+    """Return a node's record without the output of the user's commands. If such a command failed, the node's error is
+    withheld too, because it quotes the last lines of that output."""
     own = user_command_steps(record, row)
     row = replace(row, steps=tuple(_without_output(step) if step in own else step for step in row.steps))
     return replace(row, message=ERROR_WITHHELD_TEXT, evidence=()) if any(map(_has_failed, own)) else row
@@ -60,8 +60,8 @@ def without_command_arguments(row: NodeRecord) -> NodeRecord:
 
 
 def without_user_errors(events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> tuple[EventLine, ...]:
-    """Return the events without the errors of the user's commands. A node's events repeat the errors of its
-    operations."""
+    """Return `events` with a placeholder instead of each error of a user's command. This is needed because a node's
+    events repeat the errors of its operations."""
     failed = {
         (row.node, f"operation {record.number}")
         for record in operations

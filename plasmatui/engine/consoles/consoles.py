@@ -64,7 +64,7 @@ class ConsoleHub:
 
     Args:
         directory: where recordings are kept, one directory per node.
-        records_always: policy "always": record every console. Otherwise record only watched ones.
+        records_always: whether to record every console (policy "always"), or only those in use.
         busy: nodes that an operation works on.
         tap: called with all bytes of all consoles as they arrive.
         make_files: makes the `SegmentFiles`; tests pass files that fail.
@@ -145,7 +145,7 @@ class ConsoleHub:
 
     @property
     def keeps_engine_running(self) -> bool:
-        """Return whether recording keeps the engine running."""
+        """Whether consoles are recorded permanently, so that the engine must not stop when it is idle."""
         return self.records_always and bool(self._consoles)
 
     def update_wanted_soon(self) -> None:

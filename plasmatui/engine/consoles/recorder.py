@@ -37,8 +37,8 @@ class ConsoleRecorder:
     """Keeps the console recording of each node, and flushes new output to disk in the background.
 
     Args:
-        directory: one directory per node in it.
-        on_change: called with a node whose extent or problem changed.
+        directory: where the recordings are stored, in one subdirectory per node.
+        on_change: called with a node whose recorded range or write error changed.
         on_problem: called with one line that names the failing recordings, "" when all work again.
         make_files: makes the `SegmentFiles`; tests pass files that fail.
     """

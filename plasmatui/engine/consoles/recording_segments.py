@@ -48,7 +48,8 @@ class Chunk:
 
 @dataclass(frozen=True)
 class OffsetRange:
-    """Range on disk: offset of the oldest byte, and the offset after the last one."""
+    """The part of a recording that is on disk: `start` is the offset of its oldest byte, and `end` the offset after its
+    last byte."""
 
     start: int
     end: int

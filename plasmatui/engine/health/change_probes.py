@@ -57,9 +57,9 @@ class _TokenBucket:
 
 @dataclass
 class _NodeProbe:
-    """The state of one node's change probe. `changed_subjects` names the things, such as units, whose change awaits a
-    reading. Each has its own rate limit, so that a flapping unit does not use up the node's. `changed_at` is in
-    monotonic seconds."""
+    """The state of one node's change probe. `changed_subjects` names the units and other items that have changed since
+    the last full reading was triggered. Each item has its own rate limit, so that one flapping unit cannot exhaust the
+    node's `budget` of readings. `changed_at` is in monotonic seconds."""
 
     snapshot: ProbeSnapshot = field(default_factory=ProbeSnapshot)
     task: asyncio.Task[None] | None = None

@@ -11,8 +11,9 @@ from plasmatui.model.parts import Reading
 
 
 class CrashGuard:
-    """Logs the exceptions of one periodic check, and reports the check as an unreadable source. `on_result` is called
-    with each affected node and a `Reading` of the outcome."""
+    """Catches and logs the exceptions of one periodic check, so that they can be reported as a monitoring fault. After
+    each run, `on_result` is called with each checked node and a `Reading`, whose `problem` is set if the check
+    crashed."""
 
     def __init__(self, name: str, on_result: Callable[[str, Reading], None]) -> None:
         self._check_name = name

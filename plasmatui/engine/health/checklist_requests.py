@@ -113,7 +113,8 @@ class ChecklistRequests:
             await context.close()
 
     async def _read_unknown_power_states(self) -> None:
-        """Read the power of nodes whose BMC has not answered yet. Checks skip nodes that are not known to run."""
+        """Query the power state of the nodes whose BMC has not answered yet. Otherwise the checks would skip these
+        nodes, because they are not known to be on."""
         unasked = [
             name
             for name, state in self._store.states.items()

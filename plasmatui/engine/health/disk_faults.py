@@ -37,8 +37,9 @@ def stable_name_of(disk: DiskHealth) -> str:
 
 
 def worst_report_by_disk(reports: Sequence[SmartReport]) -> dict[str, SmartReport]:
-    """Return the worst SMART report of each disk by its stable name, and skip reports without a status. A disk with two
-    paths reports twice, and some enclosures give all their disks one serial number."""
+    """Return the worst SMART report of each disk by its stable name, and skip reports without a status. Several reports
+    can have the same name: a multipath disk reports twice, and some enclosures give all their disks one serial
+    number."""
     answers: dict[str, SmartReport] = {}
     for report in sorted(reports, key=lambda each: tuple(DiskCondition).index(each.health.condition)):
         if report.answer is SmartAnswer.STATUS:
@@ -135,8 +136,8 @@ def _disk_name_of(fault: PartFault) -> str:
 
 
 def _failure_part_name(disk: str) -> str:
-    """Return the part name for the failure of a worn-out disk. It differs from the disk's name, so that silencing the
-    wear does not silence the failure."""
+    """Return the part name under which a worn-out disk's later failure is reported. It differs from the disk's own
+    name, so that a user who has silenced the wear alert still gets the failure alert."""
     return f"{disk} failure"
 
 

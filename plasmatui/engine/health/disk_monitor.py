@@ -47,8 +47,8 @@ class _NodeDiskState:
     Attributes:
         configuration_hash: changes with a boot, and when a disk comes or goes.
         why_unusable: why smartctl cannot be used, or cannot read the disks. None if it can.
-        hung_at_by_device: when each disk last failed to answer. Each such question may leave a process that nothing can
-            end.
+        hung_at_by_device: when each disk last failed to answer. Such a disk is skipped for a while, because each query
+            may leave an unkillable process.
         last_health_by_device: the last health of each disk that had a status since the last boot or change of disks.
     """
 

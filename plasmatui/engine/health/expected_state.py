@@ -1,5 +1,5 @@
-"""Derives the state that each node is expected to be in, such as serving, drained or off. Monitoring compares its
-readings with this state, and accepts no other excuse for a node."""
+"""Derives the state that each node is expected to be in, such as serving, drained or off. Monitoring uses only this
+state to decide whether a node that is down or off has a fault."""
 
 from __future__ import annotations
 
@@ -126,8 +126,8 @@ class Expectations:
             self._memory.put(REBOOT_COMMAND_KEY_PREFIX + node, b"0")  # the login of this reading counts
 
     def _is_healthy_after_command(self, state: NodeState) -> bool:
-        """Whether a node has been found healthy since its command of `reboot --run`. Monitoring has excused the node
-        during the operation, so only a later login counts."""
+        """Whether the node was found healthy after its `reboot --run` command. Only an SSH login after that command
+        counts, because findings are suppressed during the operation."""
         has_logged_in = self._memory.get(REBOOT_COMMAND_KEY_PREFIX + state.name) not in (
             _COMMAND_MAY_BE_RUNNING,
             _encoded_last_login(state),

@@ -43,9 +43,9 @@ class _RestartSeries:
     """Counts a systemd unit's current series of consecutive restarts. Times are monotonic seconds.
 
     Attributes:
-        restart_count: the restarts of this series, 0 if there is none. A run that ends well ends a series.
-        crash_count: how many of them are known to have followed a failure.
-        first_seen_at, last_seen_at: the readings that showed the first and the last of them.
+        restart_count: the restarts of this series, 0 if there is none. A successful run resets it.
+        crash_count: how many of these restarts are known to have followed a failure.
+        first_seen_at, last_seen_at: when the first and the last restart were seen.
     """
 
     restart_count: int = 0
@@ -79,7 +79,7 @@ class _RestartSeries:
 
 class UnitHistory:
     """Tracks the failures and restarts of one node's systemd units across readings. `recheck_delay` is the seconds
-    until another reading would settle an open case, or None."""
+    after which the units should be read again to see whether one has recovered, or None if there is no need."""
 
     def __init__(self) -> None:
         self.recheck_delay: float | None = None

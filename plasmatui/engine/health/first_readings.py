@@ -50,7 +50,8 @@ class FirstReadings:
             self.publish()
 
     def mark_skipped(self, node: str) -> None:
-        """Mark a node that monitoring skips as read, if it is off or `STARTUP_GRACE_PERIOD` has passed."""
+        """Remove a node that monitoring skips from the list of unread nodes, but only if it is off or
+        `STARTUP_GRACE_PERIOD` has passed."""
         is_off = self._store.states[node].power.value is Power.OFF
         if is_off or time.monotonic() - self._started_at >= STARTUP_GRACE_PERIOD:
             self.mark_read(node)

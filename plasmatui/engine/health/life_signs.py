@@ -48,8 +48,8 @@ NETWORK_CONVERGENCE_SECONDS: Final = 120.0
 port for up to 50 s (IEEE 802.1D), and then the node must be asked again."""
 
 MAX_FAILED_LOGIN_AGE: Final = 900.0
-"""Seconds after which a failed login no longer counts towards an outage. Monitoring retries even a drained node more
-often."""
+"""Seconds after which a failed login no longer counts towards an outage. A node that is still unreachable has a newer
+one, because monitoring retries every node more often than this, even a drained one."""
 
 REREAD_TIMEOUT: Final = 45.0
 """Most seconds for which a node counts as awaiting a new reading, after a service has failed or the node has come
@@ -103,14 +103,14 @@ class LifeSignMonitor:
     """Maintains `NodeState.signs`: the evidence of whether a node is alive while its SSH login fails.
 
     Args:
-        services_answer: whether a service shows that a machine runs.
+        services_answer: returns whether any of a node's services responds.
 
     Attributes:
         last_console_output_at: returns the monotonic seconds of the last bytes of a node's console.
         last_console_line: returns the last line of text on it.
         request_login: asks monitoring to log in to a node.
-        can_unlock_disk: whether the site has a way to open a node's disk.
-        has_unread_boot: whether a node's findings are those of an earlier boot.
+        can_unlock_disk: whether plasmatui can unlock a node's encrypted disk unattended.
+        has_unread_boot: whether a node has booted since monitoring last inspected it.
     """
 
     def __init__(self, store: Store, memory: Memory, services_answer: Callable[[NodeState], bool]) -> None:
@@ -188,15 +188,16 @@ class LifeSignMonitor:
         self.publish_signs(name)
 
     def note_successful_login(self, name: str) -> None:
-        """Mark a node as reachable after a login that read no system facts. Other logins are detected by their
-        facts."""
+        """Mark a node as reachable after an SSH login that read no system facts. Logins that read facts need no call,
+        because the new facts are noticed in the store."""
         if name in self._store.states and self._activity_of(name).unreachable_period is not None:
             self._mark_reachable(name, self._activity_of(name))
             self.publish_signs(name)
 
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
-        """Note an operation's disruptions and failed logins. A drained node gets no finding for being unreachable, so
-        only a failed operation shows that it needs help."""
+        """Update a node's life signs from its record in an operation: note a disruption, and note if the operation
+        failed to log in. For a drained node, that failure is the only sign of trouble, because it gets no finding for
+        being unreachable."""
         if disrupts_machine(row):  # a reset may begin a self-test that nothing else shows
             self._activity_of(row.node).power_or_boot_changed_at = time.monotonic()
             self._activity_of(row.node).last_lockup_at = -math.inf

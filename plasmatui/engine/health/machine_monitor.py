@@ -1,7 +1,7 @@
 """Maintains the findings about the machines themselves, as opposed to their services.
 
-Errors are stored in the journal, because only a new reading ends one. A restart of the engine or an unreachable BMC
-does not.
+Error findings are stored in the journal. They must stay until a new reading shows that the fault is gone, even if the
+engine restarts or the BMC becomes unreachable.
 """
 
 from __future__ import annotations
@@ -245,8 +245,8 @@ class MachineMonitor:
         return (has_read_system or not self.expects_login(state)) and (has_read_services or not expects_services)
 
     def _has_booted_since_last_reading(self, state: NodeState) -> bool:
-        """Whether the node has booted since monitoring last read its storage and units, as an operation's login shows.
-        Older readings may be wrong: a disk that was unlocked by hand is locked again."""
+        """Whether an operation's SSH login shows that the node has booted since monitoring last read its storage and
+        units. Those readings may then be outdated: for example, a manually unlocked disk is locked again."""
         system = state.facts.system
         if system is None or system.kind is SystemKind.INSTALLER or not accepts_login(state):
             return False
@@ -274,14 +274,14 @@ class MachineMonitor:
         return has_other_finding or not self.expectations.expected_of(state).runs_system
 
     def expects_login(self, state: NodeState) -> bool:
-        """Whether a failed SSH login to the node is a fault. It is not if plasmatui has neither installed the node nor
-        ever logged in, or if the node is excused from answering."""
+        """Whether a failed SSH login to the node counts as a fault. True if plasmatui has installed the node or has
+        logged in before, unless `is_excused_from_answering` applies."""
         has_logged_in = state.lifecycle in INSTALLED or bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
         return has_logged_in and not self.is_excused_from_answering(state)
 
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
-        """Update a node's findings when its operation ends. An operation that has ended excuses nothing, and its own
-        logins count as readings."""
+        """Update a node's findings when its operation ends, because they are no longer suppressed. Clear "login lost"
+        and "node down" if the operation has logged in since they were last confirmed."""
         state = self._store.states.get(row.node)
         if state is None or not row.state.ended:
             return

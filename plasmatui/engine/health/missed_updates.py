@@ -23,11 +23,12 @@ SKIPPED_KEY_PREFIX: Final = "skipped-by-update:"
 
 
 class _SkipRecord(msgspec.Struct, frozen=True):
-    """The updates that have skipped a node, by their numbers. 0 stands for none.
+    """The update operations that have skipped a node, by operation number. The number is 0 if there is none.
 
     Attributes:
-        pending: the last one, as long as it has changed no node. It may have nothing to deploy, or be rolled back.
-        missed: the last one that has changed another node. at: the Unix seconds at which it did.
+        pending: the latest such update, while it has changed no other node. It does not count as missed yet, because it
+            may have nothing to deploy, or be rolled back.
+        missed: the latest such update that has changed another node. at: the Unix time of that change.
         system: the store path that the node ran then, or "" until it is read.
     """
 

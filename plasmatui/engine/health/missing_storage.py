@@ -25,7 +25,7 @@ class StorageComparison:
     """Compares the storage that one reading found on a node with the storage that the node should have.
 
     Attributes:
-        data_disks: those of the inventory, by mount point.
+        data_disks: the node's data disks according to the inventory, by mount point.
         devices: the kernel's names of the node's disks and partitions.
         disk_names: None if the persistent names of the disks could not be read.
         mounts_without_device: the mount points of fstab whose device does not exist.
@@ -98,8 +98,8 @@ class StorageComparison:
         )
 
     def _with_missing_pools(self, reading: Reading) -> Reading:
-        """Return the reading with the pools that are missing. `zpool status -x` does not list a healthy pool, nor one
-        that is not imported."""
+        """Return `reading` with a fault for each expected ZFS pool that is not imported. This needs the list of
+        imported pools, because `zpool status -x` omits both healthy and missing pools."""
         pools = self.present.pools
         missing = self.expected_at_boot.missing_pools(self.present)
         faults = [_missing_array_fault(name, f"the pool {name} is not imported") for name in missing]

@@ -29,7 +29,7 @@ class SectorCounter(msgspec.Struct, frozen=True, array_like=True):
     """A disk's count of damaged sectors.
 
     Attributes:
-        base: before it began to grow. grown: Unix seconds of its last growth. steps: how often it has grown.
+        base: the count before it began to grow. grown: Unix seconds of its last growth. steps: how often it has grown.
     """
 
     base: int
@@ -43,8 +43,8 @@ class KnownDisk(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Attributes:
         first_seen: Unix seconds.
-        was_worn_out: at some reading, wear was its only failure. A person may have silenced its serial number for that.
-        is_only_worn_out: that still held at the last reading.
+        was_worn_out: wear was once its only failure, so a user may have silenced its serial number.
+        is_only_worn_out: wear was still its only failure at the last reading.
     """
 
     first_seen: float
@@ -57,16 +57,17 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
     """The stored state of a node's parts: their faults, and the hardware and storage that the node is expected to have.
 
     Attributes:
-        faults: also those that are silenced.
-        removed: the names of failed parts that have gone without a good reading, the latest last.
+        faults: all open faults, including silenced ones.
+        removed: the names of failed parts that disappeared without being seen healthy again, the latest last.
         expected: the power supplies, fans and redundancies that the BMC has shown, by their kind.
         old_errors: the error counters of single btrfs disks, as they were first seen.
-        holdings: the storage that its boots must bring up. boot_id: of the boot in which that was last read.
-        installation: distinguishes the system that had them from one that was installed later.
-        inherited_units: those that had failed before a version that raises alerts for units first read the node, and
-            have not recovered since. None until that is known.
+        holdings: the mounts, arrays and pools that every boot must bring up. boot_id: the boot during which the storage
+            was last read.
+        installation: changes when the node is reinstalled, which resets the expected storage.
+        inherited_units: the units that had failed before a version that raises alerts for units first read the node,
+            and have not recovered since. None until that is known.
         has_systemd: its units have been read.
-        disks: by serial number.
+        disks: the disks that have reported a SMART status, by serial number.
         steady_units: see `steady_seconds_by_unit`. kept_mounts: see `manual_mounts_to_keep`.
     """
 

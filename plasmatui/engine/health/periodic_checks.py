@@ -34,7 +34,8 @@ DELAY_AFTER_SKIP: Final = 10.0
 class PeriodicChecks:
     """Periodically calls `check` for each node that `should_check` accepts. A slow check delays no other.
 
-    `check` returns whether it has read the node. Only that shows that an earlier crash is over.
+    `check` returns whether it could read the node. A fault about earlier crashes of the check is cleared only when it
+    returns True.
     """
 
     def __init__(

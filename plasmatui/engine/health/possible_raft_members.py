@@ -1,5 +1,5 @@
 """Checks whether a voter may be running in a cluster that this engine has never seen, before the voter is disrupted. A
-lack of answers proves nothing: the machine must be unable to run a raft member."""
+node that merely does not respond is not ruled out. It must be known to be unable to run a raft member."""
 
 from __future__ import annotations
 
@@ -60,6 +60,6 @@ def _is_installing(state: NodeState) -> bool:
 
 def _has_nothing_to_boot(state: NodeState) -> bool:
     """Return whether the firmware found nothing to boot. A failed network boot is not enough: the machine may have
-    continued with its disk, without output on the console. `nodes_without_running_system` does not use this, because a
-    running workload can be asked."""
+    continued with its disk, without output on the console. `nodes_without_running_system` does not need this test,
+    because a workload's cluster can be asked about the node."""
     return state.stage is not None and state.stage.nothing_boots

@@ -1,11 +1,12 @@
 """Works out why a machine is off, from the chassis flags and event log records of its BMC that belong to the current
 power outage. Pure functions.
 
-A flag counts if it was not set while the machine ran. A record counts if no start follows it, and if it was written
-since the machine last ran. Its age is taken from the BMC's own clock, so that a wrong clock does no harm.
+A flag counts unless it was already set long before the outage. A record counts if it was written since the machine last
+ran, and no power-on record follows it. A record's age is taken from the BMC's own clock, so that a wrong clock does no
+harm.
 
-A loss of mains power leads to `power on`. So doubtful evidence is rejected for that reason, and accepted for all
-others.
+If the reason is a loss of mains power, the suggested repair is `power on`. So that reason needs clear evidence, while
+doubtful evidence is enough for all other reasons.
 """
 
 from __future__ import annotations
@@ -78,11 +79,11 @@ class PowerOutage(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Attributes:
         seen_at: when it was first seen off. ran_until: when it was last seen on; None if it never was.
-        cause_until: a later loss of mains power is not the reason, because the machine was already off.
-        longest_gap: seconds for which its power was not known, since it ran.
-        reasons: those that hold until it runs again, even if the log is cleared.
-        has_mains_flag: the flag for lost mains was new, and was seen in time.
-        had_lid_flag: a flag has shown the open lid, so it also shows when that is closed.
+        cause_until: a loss of mains power after this time is not the reason, because the machine was already off.
+        longest_gap: the longest time in seconds for which its power state was unknown since it last ran.
+        reasons: the reasons that are kept until it runs again, even if the event log is cleared.
+        has_mains_flag: the chassis flag for lost mains power is newly set, and was seen by `cause_until`.
+        had_lid_flag: a chassis flag has reported an open lid, so the lid counts as closed once that flag clears.
     """
 
     seen_at: float
@@ -99,8 +100,8 @@ class PowerHistory(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Attributes:
         running_since: when it was first seen on, after it was off or its power was not known.
-        unseen_since: since when its power is not known; None while it is.
-        flags: as the BMC last reported them while it ran: since when each is set, and None if it is clear.
+        unseen_since: since when its power state is unknown, or None if it is known.
+        flags: for each chassis flag last seen while the machine ran, since when it is set, or None if it is clear.
         hot_at: when its last reading of sensors had a critical temperature; None if it had none.
     """
 
@@ -204,8 +205,8 @@ def _is_mains_loss_between(begin: float, end: float, record: PowerRecord, report
 
 
 def _is_repeated_intrusion(record: PowerRecord, outage: PowerOutage, report: PowerReport, now: float) -> bool:
-    """Whether a record only repeats an old intrusion. A BMC logs a latched intrusion again when it starts. A record
-    from before it lost power is a real one."""
+    """Whether `record` only repeats an old chassis intrusion, which a BMC logs again when it restarts after a power
+    loss. An intrusion that was logged before the power loss is a real one."""
     if record.event is not PowerEvent.LID_OPENED or outage.ran_until is None or not outage.longest_gap:
         return False
     return _may_be_logged_since(outage.ran_until + TIMESTAMP_TOLERANCE, record, report, now)
@@ -291,8 +292,8 @@ def _was_lid_left_open(events: Sequence[PowerEvent]) -> bool:
 
 
 def _has_lost_mains(outage: PowerOutage, report: PowerReport, *, has_record: bool) -> bool:
-    """Whether lost mains is a reason for this outage. In a long gap, the machine may have started after the loss, and
-    have gone off again for another reason."""
+    """Whether a loss of mains power explains this outage. After a long gap in monitoring it does not, unless the BMC
+    logs power-ons: the machine may have run again after the loss, and gone off for another reason."""
     logs_starts = any(each.event is PowerEvent.STARTED for each in report.records)
     if has_record and logs_starts:
         return True

@@ -47,9 +47,10 @@ class QuorumGuard:
 
     Args:
         out_of_service: nodes that are out of service on purpose: they do not come back by themselves.
-        coordinator: knows which voters other engines take away.
-        workloads: asks Kubernetes, Slurm and Ceph. hosts: SSH, to see whether voters reach each other.
-        drained: those of `out_of_service` whose drain has ended.
+        coordinator: knows which voters other engines have reserved for disruption.
+        workloads: asks Kubernetes, Slurm and Ceph. hosts: the SSH connections, used to test whether voters reach each
+            other.
+        drained: the nodes in `out_of_service` whose drain has ended.
     """
 
     def __init__(
@@ -175,7 +176,7 @@ class QuorumGuard:
 
     def _cumulative_verdicts(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, Verdict]:
         """Return the quorum verdict for each of `voters` after the first, assuming that the earlier allowed ones stay
-        down. Each of them must be allowed on its own."""
+        down. The caller passes only voters whose loss alone is allowed."""
         from plasmatui.cluster.quorum import verdict
 
         found: dict[str, Verdict] = {}
@@ -390,8 +391,9 @@ class QuorumGuard:
         self._coordinator.released()
 
     async def _read_raft_groups(self) -> tuple[RaftGroup, ...]:
-        """Read the raft groups, and update the pending disruptions from them. Read again if a voter was released
-        meanwhile, because it may have been read before its operation stopped it."""
+        """Read the raft groups, and update the pending disruptions from them. Repeat the read if an operation released
+        a voter meanwhile, because the result may still show that voter as healthy from before the operation stopped
+        it."""
         from plasmatui.cluster.members import read_groups
 
         while True:

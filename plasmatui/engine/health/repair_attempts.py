@@ -73,8 +73,9 @@ class RepairAttempts:
         return diagnose(evidence_of(state, self._store.raft_group_states, time.time(), is_rented=is_rented))
 
     def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
-        """Record an ended operation as an attempt. An operation that was cancelled or refused has not shown whether it
-        would help."""
+        """When an operation ends on a node, record it as a repair attempt for the cause that was diagnosed at its
+        start. Cancelled and refused operations are not recorded, because they do not show whether the repair would
+        help."""
         state = self._store.states.get(row.node)
         key = (record.number, row.node)
         if not row.state.ended:
@@ -133,8 +134,9 @@ def _was_repair_really_tried(record: OperationRecord, row: NodeRecord, state: No
 
 
 def _may_cause_persist(then: Cause | None, now: Cause | None) -> bool:
-    """Whether the earlier cause `then` may still exist, given the current diagnosis `now`, which hides causes of lower
-    precedence. If `then` is None, it persists while the node is not doing its work."""
+    """Whether the earlier fault cause `then` may still exist. The current diagnosis `now` names only the cause with the
+    highest precedence, so it may hide `then`. If `then` is None, return whether `now` keeps the node from doing its
+    work."""
     if now is None:
         return False
     if then is None:

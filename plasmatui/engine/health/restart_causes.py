@@ -26,7 +26,8 @@ MAX_LINES_BEFORE_PANIC: Final = 2
 """Most earlier error lines that are shown with the panic line."""
 
 MAX_PRE_INIT_TIMESTAMP: Final = 0x20000000
-"""Stamps up to this count from the start of a BMC that does not know the date yet (IPMI 2.0, section 37.1)."""
+"""Event log timestamps up to this value are seconds since the BMC started, because it did not know the date yet (IPMI
+2.0, section 37.1)."""
 
 _KERNEL_LINE_RE: Final = re.compile(r"^<[0-7]>(?:\[ *(\d{1,12}\.\d{1,9})\])?(?:\[ *[TC]\d+\])? ?(.*)", re.MULTILINE)
 """Level, time, caller and text of a line (print_prefix in kernel/printk/printk.c). Programs have higher levels."""
@@ -61,9 +62,9 @@ class BootEnd(msgspec.Struct, frozen=True):
     """The evidence of how a node's previous boot ended: from pstore, its watchdog, its console and its BMC.
 
     Attributes:
-        console_panic: the cause of a panic that its console has shown. console: the last lines there.
+        console_panic: the cause of a panic that its console has shown. console: the last lines of its console.
         recorded_panic: the line of a panic in the console's recording, which monitoring may have missed.
-        logged: by its BMC, between the last login and the next boot.
+        logged: the events that its BMC logged between the last login and the next boot.
     """
 
     traces: CrashTraces

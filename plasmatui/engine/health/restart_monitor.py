@@ -42,7 +42,8 @@ REPEAT_WINDOW: Final = 3600.0
 """Seconds for which an unplanned restart is reported. Another restart within that time counts as a repeat."""
 
 MIN_REPORTED_OUTAGE_SECONDS: Final = 90.0
-"""Seconds after which an outage counts as already alerted, so that a following reset may have been its repair."""
+"""Seconds after which an outage is assumed to have raised an alert. A restart after such an outage may be a user's
+reset to repair it."""
 
 BMC_RETRY_INTERVAL: Final = 5.0
 BMC_TIMEOUT: Final = 60.0
@@ -58,12 +59,14 @@ class _RestartRecord(msgspec.Struct, frozen=True):
     """What is known of a node's restarts.
 
     Attributes:
-        boot_id: at the last login. seen_at: its Unix seconds.
-        is_explained: an operation has come since then. had_outage: a reported outage has.
-        count: unplanned restarts in a row, each within `REPEAT_WINDOW` of the one before. first, last: their Unix
-            seconds.
-        evidence: of the last one. had_own_alert: the first one was already reported as a panic.
-        is_unclear: nothing has shown whether a crash or a clean reboot has begun the present boot.
+        boot_id: the kernel's boot id at the last login. seen_at: the Unix time of that login.
+        is_explained: an operation has disrupted the node since that login. had_outage: an outage of the node was
+            reported since that login.
+        count: unplanned restarts in a row, each within `REPEAT_WINDOW` of the one before. first, last: the Unix times
+            of the first and the last of these restarts.
+        evidence: the evidence for the cause of the last restart. had_own_alert: the first restart was already reported
+            as a panic.
+        is_unclear: it is unknown whether the previous boot ended in a crash or a clean reboot.
         dump_at: the time of the last dump that was read from pstore, on the node's clock.
     """
 
@@ -258,8 +261,8 @@ class RestartMonitor:
         return PowerReport()
 
     def is_restart_undecided(self, node: str, since: float) -> bool:
-        """Whether it is still open if and why a node restarted after the Unix time `since`: there was no login since
-        then, or its BMC's event log is being read."""
+        """Whether it is still unknown if or why the node restarted after the Unix time `since`. True until the next SSH
+        login, and while its BMC's event log is being read."""
         record = self._load(node)
         return node in self._event_log_tasks or (bool(record.boot_id) and record.seen_at < since)
 

@@ -131,8 +131,8 @@ class SensorSample:
         return gone
 
     def _lost_redundancies(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
-        """Return the lost redundancies that no failed part explains. A server that was bought with one power supply has
-        lost nothing."""
+        """Return a fault for each redundancy sensor that reports a loss which no failed part explains. A server that
+        has only ever had one power supply gets no fault for lacking a second."""
         explained = {fault.part.kind for fault in faults.values()}
         if PartKind.DISK in explained:
             explained.add(PartKind.ARRAY)
@@ -151,8 +151,8 @@ class SensorSample:
         return lost
 
     def _failed_controllers(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
-        """Return the faults of critical RAID controllers that no failed drive or volume explains. A controller's health
-        includes that of its drives and volumes."""
+        """Return the faults of critical RAID controllers that no failed drive or volume explains. A controller also
+        turns critical when one of those fails, which must not be reported twice."""
         is_explained = any(fault.part.kind in (PartKind.DISK, PartKind.ARRAY) for fault in faults.values())
         failed = {}
         for name, each in self._sensors.items():
@@ -190,8 +190,8 @@ class SensorSample:
         return kind in self.expected_parts or bool(self._present_parts(kind))
 
     def _reading_problem(self, hidden: set[str]) -> str:
-        """Return why the reading is incomplete, or "". Many BMCs have a resource that never works, so this counts only
-        if known parts are `hidden` or no sensor is readable."""
+        """Return why the reading is incomplete, or "". It is incomplete only if known parts have no reading (`hidden`),
+        or no sensor is readable. Other unreadable sensors are ignored, because many BMCs have one that never works."""
         if hidden:
             return f"the BMC has no reading of {', '.join(sorted(hidden))}"
         if self._unreadable_sensors and not self._sensors:

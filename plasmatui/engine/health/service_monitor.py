@@ -42,8 +42,9 @@ if TYPE_CHECKING:  # httpx takes a fifth of a second
 FAST_INTERVAL: Final = 3.0
 NORMAL_INTERVAL: Final = 10.0
 SLOW_INTERVAL: Final = 20.0
-"""Seconds between the starts of two checks: after a change or during operations, normally, and when all is healthy and
-no client is connected. With the time limits of two requests, a dead service is seen within 30 s."""
+"""Seconds between the starts of two checks: `FAST_INTERVAL` after a change or during operations, `SLOW_INTERVAL` when
+all is healthy and no client is connected, and otherwise `NORMAL_INTERVAL`. With the time limits of two requests, a dead
+service is seen within 30 s."""
 
 RECENT_CHANGE_SECONDS: Final = 30.0
 """Seconds after a change during which checks run at the fast interval."""
@@ -329,8 +330,8 @@ class ServiceMonitor:
             await asyncio.gather(self._check_services_of_nodes(self._health_checks, nodes, trend=False), groups)
 
     async def _check_services_of_nodes(self, checks: HealthChecks, nodes: list[str], *, trend: bool = True) -> None:
-        """Check the services of `nodes` concurrently. Each unresponsive node gets its own task, which only waits. The
-        others share a pool of tasks, because a thousand tasks would take 3 MB."""
+        """Check the services of `nodes` concurrently. Each unresponsive node gets its own task, so that waiting for its
+        timeout delays no other node. The others share a pool of tasks, because a thousand tasks would take 3 MB."""
         unresponsive = [node for node in nodes if node in self._unresponsive_nodes]
         others = iter([node for node in nodes if node not in self._unresponsive_nodes])
 

@@ -1,6 +1,7 @@
 """Finds a route to a service that this host cannot connect to directly.
 
-A detour must never hide a fault that the service's clients would meet. So each one needs its own evidence:
+An indirect route must never hide a fault that the service's clients would meet. So each is used only under its own
+condition:
 
 - the node's SSH address: the inventory has no other, and nothing answers at the node's name;
 - its jump host: not even the node's SSH port can be reached directly;

@@ -63,10 +63,10 @@ class StorageReport:
     `boot_id`, see the fields of `NodeParts` in which they are stored.
 
     Attributes:
-        disk_usage: the usage of the system's own file systems. skipped_file_systems: how many file systems were not
-            asked for theirs.
+        disk_usage: the usage of the system's own file systems. skipped_file_systems: how many file systems were over
+            the limit, so that their usage was not read.
         disk_names: see `DiskNames.stable_names`.
-        optional_units: those that may fail because an absent file system is not expected, or was on a failed disk.
+        optional_units: the units that may fail, because their absent file system is optional or was on a failed disk.
         probe_paths: the mount points whose free space can be polled.
     """
 
@@ -169,16 +169,16 @@ async def read_storage(host: Host, first: Sequence[Completed | None], context: S
 
 
 def _with_unlisted_as_unknown(reading: Reading, known: NodeParts) -> Reading:
-    """Return a reading that ends no fault by omission. During a boot or a shutdown, a part that is not listed may be
-    neither missing nor repaired."""
+    """Return `reading` with the faulty parts that it does not list marked as unknown, so that their faults stay open.
+    During a boot or a shutdown, an unlisted part may be neither missing nor repaired."""
     standing = {fault.part.name for fault in known.faults if fault.part.source == reading.source}
     unlisted = standing - reading.well - {fault.part.name for fault in reading.faults} - {reading.source}
     return replace(reading, unknown=reading.unknown | unlisted)
 
 
 def _md_reading(done: Completed | None, names: raid_status.DiskNames, mounts: filesystems.MountTable) -> Reading:
-    """Return the reading of the md arrays from /proc/mdstat. An array that is not mounted directly may hold the system,
-    below LVM or LUKS."""
+    """Return the reading of the md arrays from /proc/mdstat. Only a directly mounted array can count as a data array,
+    because any other may hold the system below LVM or LUKS."""
     if done is None or done.status != 0:
         return Reading(raid_status.MD, problem=why_failed("cat /proc/mdstat", done))
     return raid_status.parse_md_faults(output_of(done), names, data_arrays=mounts.other_sources)

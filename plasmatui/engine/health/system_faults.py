@@ -116,9 +116,10 @@ class SystemInspector:
 
     def update_faults(self, node: str, inspection: SystemInspection) -> float | None:
         """Raise and clear the node's faults from `inspection`. Return the seconds until the node should be read again
-        to settle an open case, or None.
+        to confirm a fault or a recovery, or None.
 
-        Call it before the login is recorded, since that shows whether an earlier version has read the node.
+        Call it before `MachineMonitor.note_login`, because an existing login record is taken to mean that an earlier
+        plasmatui version has read the node.
         """
         storage = inspection.storage
         known = replace(
@@ -188,7 +189,8 @@ class SystemInspector:
     def _units_covered_by_other_faults(
         self, node: str, units: UnitsSnapshot, storage: StorageReport
     ) -> Collection[str]:
-        """Return the units whose failure another finding or a drain explains. One cause raises one alert."""
+        """Return the units whose failure another finding or a drain explains. They raise no alert of their own, so that
+        one cause is reported once."""
         inventory = self._inventory()
         state = self._store.states[node]
         subjects = (part for finding in state.findings for part in finding.subjects)

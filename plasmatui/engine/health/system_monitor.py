@@ -174,8 +174,9 @@ class SystemMonitor:
         return self._expects_login(node) or self._may_be_installed(node) or self._may_have_left_installer(node)
 
     def _may_have_left_installer(self, node: str) -> bool:
-        """Whether a node in rescue may have booted its installed system again. Without a console, only a login shows
-        that, by the system's known host key."""
+        """Whether a node that was booted into the rescue installer may be running its installed system again. Such a
+        node is still checked over SSH: without a console, a login that finds the installed system's host key is the
+        only way to notice this."""
         return self._store.states[node].in_rescue and self._machine_monitor.has_ever_logged_in(node)
 
     def _on_tick(self, node: str) -> bool:
@@ -219,15 +220,15 @@ class SystemMonitor:
             self._disconnect_if_unused(host)
 
     def _disconnect_if_unused(self, host: Host) -> None:
-        """Close the connection to `host` unless an operation or a SMART reading shares it. An operation may need it to
-        roll back."""
+        """Close the connection to `host` unless an operation or a SMART reading shares it. An operation may need the
+        open connection to roll back."""
         state = self._store.states.get(host.node)
         if (state is None or not state.operation) and not self.disk_monitor.is_reading(host.node):
             host.disconnect_when_idle()
 
     def _may_be_installed(self, name: str) -> bool:
-        """Whether a powered-on, idle node might have a system that plasmatui does not know of. Only a login can show
-        that."""
+        """Whether a powered-on, idle node might have an installed system that plasmatui does not know of, so that an
+        SSH login is worth trying."""
         state = self._store.states[name]
         node = self._store.nodes[name]
         is_unknown = state.lifecycle is Lifecycle.ENROLLED and not self._machine_monitor.has_services(name)
@@ -292,8 +293,9 @@ class SystemMonitor:
         return state.lifecycle is Lifecycle.ENROLLED and self._is_imported_system(name)
 
     def _is_imported_system(self, name: str) -> bool:
-        """Whether a node's inventory entry looks like one that `import` writes for a running system: an SSH address, or
-        only a name. False for a node with services, whose answers show that it runs."""
+        """Whether a node's inventory entry looks like one that `import` writes for a running system: it has an SSH
+        address, or only a name. False for a node with services, because their responses already show whether it
+        runs."""
         inventory, node = self._inventory(), self._store.nodes[name]
         ssh = inventory.ssh_entries.get(name)
         if self._machine_monitor.has_services(name):
@@ -316,8 +318,8 @@ class SystemMonitor:
         return self._machine_monitor.activity.for_nodes(self._store.nodes)
 
     def _needs_reading(self, node: str) -> bool:
-        """Whether no login to a node was attempted yet, or the node awaits a new reading. A failed login is retried at
-        its own interval, however often a client asks."""
+        """Whether no login to a node was attempted yet, or the node awaits a new reading. A failed login alone does not
+        count, so that it is retried at its own interval, however often a client asks."""
         return not self._was_login_attempted(node) or self._store.states[node].signs.awaits_reading
 
     def _was_login_attempted(self, node: str) -> bool:
@@ -377,8 +379,8 @@ class SystemMonitor:
             await self._add_declared_system(node)
 
     async def _run_shielded(self, node: str, reading: Coroutine[None, None, object]) -> None:
-        """Run `reading` in a task that survives the caller's cancellation, and wait for it. A reading stops the node's
-        change probe, and restarts it only when it finishes."""
+        """Run `reading` in a task that survives the caller's cancellation, and wait for it. A cancelled reading would
+        leave the node's change probe stopped, because the probe is restarted only at its end."""
         task = asyncio.create_task(reading, name=f"requested check of {node}")
         self._requested_check_tasks.add(task)
         task.add_done_callback(self._requested_check_tasks.discard)

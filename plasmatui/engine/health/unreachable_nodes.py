@@ -19,8 +19,8 @@ VISIBLE_BOOT_GRACE_PERIOD: Final = 900.0
 
 NODE_DOWN_DELAY: Final = 120.0
 """Seconds of failing logins after which a machine counts as down, if its BMC or all its services are unreachable too,
-or if its SSH connection died without being closed. A reboot seldom makes a BMC unreachable, and closes its connections
-first."""
+or if its SSH connection died without being closed. These signs make a reboot unlikely: a rebooting system closes its
+connections first, and its BMC usually stays reachable."""
 
 SAME_OUTAGE_WINDOW: Final = 90.0
 """Seconds within which the nodes of one outage are found unreachable."""
@@ -63,7 +63,7 @@ class UnreachableNodes:
         return node in self._login_failures
 
     def unresponsive_nodes(self) -> list[str]:
-        """Return the nodes that give no answer, as opposed to those that refuse us."""
+        """Return the nodes whose SSH login gets no answer, as opposed to those that deny it."""
         return [node for node, silence in self._login_failures.items() if not silence.is_refused]
 
     def forget(self, node: str) -> None:
@@ -76,8 +76,8 @@ class UnreachableNodes:
         self._vanished_at.setdefault(node, time.monotonic())
 
     def note_successful_login(self, node: str, at: float) -> None:
-        """Clear the node's login failures after a login at the monotonic time `at`. That time is kept, because the
-        machine may have died during the commands that followed."""
+        """Clear the node's login failures after a login at the monotonic time `at`. The time of the login is used
+        instead of the current time, because the machine may have died during the commands that followed."""
         self._vanished_at.pop(node, None)
         self._login_failures.pop(node, None)
         if node in self._suspected_since:

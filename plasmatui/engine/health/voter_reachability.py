@@ -1,5 +1,5 @@
-"""Checks that the remaining voters can reach each other to elect a new leader. Each may be healthy through its link to
-the current leader, and still not reach the others."""
+"""Checks that the remaining voters can reach each other to elect a new leader. Their health does not show this, because
+a voter is healthy as long as it reaches the current leader."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Decide for each renamed machine whether its folder has yet to move. Pure functions.
 
 A rename may arrive together with its folders, by `git pull` or `mv`. It may also arrive with some of them, because git
-has the flake and usually lacks the secrets. A second move would give nodes each other's keys.
+has the flake and usually lacks the secrets. Moving folders that were already moved would give nodes each other's keys.
 """
 
 from __future__ import annotations
@@ -25,8 +25,10 @@ class NodeDirectory:
 
     Attributes:
         folders: the names of the folders that exist.
-        belongs_to: whether the folder with the first name is proven to be that of the machine with the second name.
-        has_file_of: whether it has one of that machine's files unchanged. None: its files were never recorded.
+        belongs_to: takes a folder's name and a machine's name, and returns whether the folder is proven to be that
+            machine's.
+        has_file_of: takes the same arguments, and returns whether the folder has an unchanged file of that machine, or
+            None if the machine's files were never recorded.
     """
 
     folders: frozenset[str]
@@ -94,7 +96,8 @@ def _is_under_new_name(directory: NodeDirectory, old: str, new: str) -> bool:
 
 
 def _may_have_left_old_name(directory: NodeDirectory, old: str, new: str) -> bool:
-    """Whether a machine's files are no longer under its old name, or no longer only there."""
+    """Whether a user may have moved a machine's files already: the `old` folder has none of them, or the `new` folder
+    has some."""
     return directory.has_file_of(old, new) is False or bool(directory.has_file_of(new, new))
 
 

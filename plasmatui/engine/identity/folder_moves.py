@@ -88,8 +88,9 @@ def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> d
 
 
 def folder_fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, frozenset[str]]:
-    """Return the fingerprints of each node's folders, by which they are recognised after a rename. Each secret file
-    also gets its own fingerprint, because nothing else identifies an edited folder."""
+    """Return, by node, the fingerprints of its flake and secrets folders. After a rename, they show which machine a
+    folder belongs to. Editing any file changes a folder's fingerprint, so each secret file gets one too: the unchanged
+    files still identify an edited folder."""
     secrets = node_secrets(inventory)
     tops = list(secrets)
     if inventory.flake_directory is not None:
@@ -149,7 +150,7 @@ def move_folders(inventory: Inventory, moves: Mapping[str, str], owners: Machine
     the inventory goes to a directory for retired folders.
 
     Raises:
-        OSError: all files are back in their old places, so that the next try exchanges nothing twice.
+        OSError: a move failed. All moves were undone, so that a retry cannot swap folders twice.
     """
     places = _plan_directories(inventory, moves, owners)
     doubts: dict[str, list[Path]] = {}

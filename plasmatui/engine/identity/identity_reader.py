@@ -143,9 +143,9 @@ class IdentityReader:
                 return
 
     def _confirm_voters(self, depth: IdentityCheckDepth) -> list[asyncio.Task[None]]:
-        """Start reading the identities of the unconfirmed voters, and return the task to wait for, if any. A large
-        operation checks only these, to make sure that none of its BMCs belongs to a voter. All its nodes share the
-        task."""
+        """Start reading the identities of the voters whose BMC is unconfirmed, and return the task to wait for, if any.
+        A large operation logs in only to these voters, to make sure that none of the BMCs it will use belongs to a
+        voter's machine. All nodes of the operation share one task."""
 
         async def ask() -> None:
             voters = [
@@ -449,8 +449,8 @@ class IdentityReader:
 
     def _start_reading_bmc(self, node: str, *, full: bool = False) -> asyncio.Task[None] | None:
         """Start reading a BMC's identity, and return the task, or None if no reading is needed or possible. A BMC is
-        read once per session, and again while it has a contradiction. With `full`, also read serial number and model,
-        which takes more IPMI requests."""
+        read once per session, and again while its identity contradicts other evidence. With `full`, also read serial
+        number and model, which takes more IPMI requests."""
         if (running := self._reading_tasks.get((node, f"bmc {full}"))) is not None:
             return running
         session = self._bmc_session_key(node)

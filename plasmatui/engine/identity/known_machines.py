@@ -90,8 +90,8 @@ class KnownMachines:
         return identity.contradictions(node, self.rack_evidence, system)
 
     def publish_contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
-        """Return the node's `contradictions` for an answer to a client, and update its finding at once instead of in
-        the next batch. A script that was refused then sees the finding with its next command."""
+        """Return the contradictions in the node's identity evidence, and update its finding at once instead of in the
+        next batch. So if they make plasmatui refuse a command, the very next command already shows the finding."""
         found = self.contradictions(node, system)
         if (found or node in self._nodes_with_finding) and node in self._store.nodes:
             self._update_finding(node)
@@ -191,8 +191,8 @@ class KnownMachines:
         self.update(node)
 
     def accept(self, node: str, before: Accepted) -> None:
-        """Accept the machine that is seen now as the node's identity. If it is proven to belong to another node,
-        restore the identity `before` instead."""
+        """Accept the machine that is seen now as the node's identity. If that machine is proven to be another node,
+        restore the previously accepted identity, `before`, instead."""
         if any(each.proven for each in self.contradictions(node)):
             self._save_accepted(node, before)
             return

@@ -35,8 +35,8 @@ from plasmatui.units import first_few
 
 
 class NodeFiles:
-    """Moves the folders of renamed and retired nodes, and saves the site's host keys. `reload_lock` is held while an
-    inventory is applied, which may add moves."""
+    """Moves the folders of renamed and retired nodes, and saves the site's host keys. `reload_lock` keeps folders from
+    moving while an inventory is applied, because that may add further moves."""
 
     def __init__(
         self,

@@ -13,8 +13,8 @@ from plasmatui.operations.runner.interfaces import Guard, NodeLocks
 
 
 class IncompatibleOperations:
-    """Keeps the nodes of operations that this version cannot resume locked, until a user cancels the operation. The
-    records stay unchanged, so that the version that wrote them can continue.
+    """Handles the unfinished operations that this plasmatui version cannot resume. Their nodes stay locked until a user
+    cancels the operation. The journal records stay unchanged, so that the version that wrote them can still continue.
 
     Args:
         on_released: called when nodes were released that other operations may wait for.

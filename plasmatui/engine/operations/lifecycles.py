@@ -79,8 +79,8 @@ class LifecycleTracker:
         self._store.apply_event(node, EVENT_SOURCE, lifecycle_after_operation(state))
 
     def _has_active_operation(self, node: str) -> bool:
-        """Whether an operation has begun on a node and has not ended. A resumed operation waits at first, but already
-        has steps."""
+        """Whether an operation has begun on a node and has not ended. A waiting node counts if it already has steps, as
+        in an operation that was resumed after an engine restart."""
         operations = self._store.operations
         rows = (operations.row(number, node) for number in operations)
         unended = (row for row in rows if row is not None and not row.state.ended)

@@ -67,8 +67,8 @@ class PlanChecks:
     and why.
 
     Args:
-        objections: see `Runner.find_refusals`. cluster: returns its name. has_listeners: whether anybody reads the
-            steps.
+        objections: see `Runner.find_refusals`. cluster: returns the cluster's name. has_listeners: whether a client or
+            an alert channel would show the suggested commands.
         effects: see `Runner.possible_effects`. blockers: see `Runner.read_blockers`.
     """
 
@@ -167,8 +167,9 @@ class PlanChecks:
                 )
 
     async def _blockers_of_refused_nodes(self, step: Run) -> dict[str, tuple[Blocker, ...]]:
-        """Read the reboot blockers of the nodes that the retried operation had refused or skipped. Only a retry can
-        suggest rebooting a running node. Its other nodes may be thousands, and are checked at their turn."""
+        """Read the reboot blockers of the nodes that the retried operation had refused or skipped. Other suggested
+        commands need none, because they never reboot a running node. The operation's other nodes may be thousands, so
+        they are checked only when the retry reaches them."""
         if self._find_blockers is None:
             return {}
         failures = (each for each in self._store.failed_operations if each.number == step.retry_of)

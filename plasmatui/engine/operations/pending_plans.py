@@ -73,7 +73,7 @@ class PendingPlans:
         self, session: Session, request: wire.PlanOrder, planner: Planner, show_progress: TextCallback
     ) -> Plan:
         """Run `planner` and return its plan. Cancelling the request cancels the planning, unless it was kept as a
-        pending plan. A plan that is meant to be started first drops the user's pending plans that it supersedes."""
+        pending plan. If the user intends to start the plan, first drop that user's pending plans that it supersedes."""
         if _is_made_to_start(session, request):
             self.drop_superseded(request.order, request.nodes, by=session.id.user)
         planning = self._newest_by_client[session.id.number] = _PlanningJob(request, planner, show_progress)

@@ -16,7 +16,8 @@ from plasmatui.model.event import OperationTouched, Payload
 from plasmatui.model.operation import NodeRecord, OperationRecord, Origin
 
 FLUSH_TIMEOUT = 3.0
-"""Longest time in seconds that a step waits for the journal. A slow disk must not stop a machine."""
+"""Longest time in seconds that a step waits for the journal, so that a slow disk on this host cannot stall an
+operation."""
 
 MIN_RUNS_FOR_TYPICAL_DURATION = 3
 

@@ -62,9 +62,9 @@ class StepLogs:
     """Writes the step output of operations to one log file per operation and node, below `directory`. `start` begins
     writing.
 
-    Lines are `SECONDS TEXT`, Unix seconds with milliseconds. A full or slow disk costs log lines, but never stops an
-    operation. Files only grow, so that readers can follow them by offset: the end of a full log is held in memory until
-    its node has ended or waits for an answer.
+    Lines are `SECONDS TEXT`, Unix seconds with milliseconds. If the disk is full or slow, log lines are lost, but the
+    operation continues. Files only grow, so that readers can follow them by offset: the end of a full log is held in
+    memory until its node has ended or waits for an answer.
     """
 
     def __init__(self, directory: Path) -> None:

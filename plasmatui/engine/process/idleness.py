@@ -18,8 +18,8 @@ class IdleTimer:
     """Stops the engine once it has had no client and no operation for the idle timeout.
 
     Args:
-        requested_timeout: requested limit in seconds, 0 for never. None is the default, which does not apply while
-            consoles are recorded.
+        requested_timeout: requested limit in seconds, 0 for never. With None, `DEFAULT_IDLE_TIMEOUT` is used, except
+            while there is background work.
         has_background_work: whether consoles are recorded, or the site is monitored.
         is_busy: whether a client is connected or an operation runs.
         stop: ends the engine, with the reason.

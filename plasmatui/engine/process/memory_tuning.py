@@ -16,8 +16,8 @@ _M_ARENA_MAX: Final = -8
 
 def tune_heap_and_gc() -> None:
     """Make all threads share one heap, and make the garbage collector run less often. By default, glibc gives each
-    thread its own, and other threads cannot use the free memory in it. Python runs one thread at a time, so threads
-    rarely wait for the shared heap.
+    thread its own heap, and other threads cannot use the free memory in it. Python runs one thread at a time, so
+    threads rarely wait for the shared heap.
 
     Search for reference cycles less often and in fewer objects: imported modules stay, and reference counting frees
     most other objects. With Python's defaults, these searches took a tenth to a sixth of the time in a flood of log

@@ -149,8 +149,8 @@ class EngineMetrics:
         self._last_bmc_findings[state.name] = state.bmc.finding
 
     def _count_boot(self, timeline: BootTimeline) -> None:
-        """Count each stage and each outcome of a boot once, when first seen. A system that was already up did not
-        boot, even if the end of its boot is seen."""
+        """Count each stage and each outcome of a boot once, when first seen. A timeline that has only
+        `RUNNING_SYSTEM_STAGES` is not counted, because that system was already up."""
         number, seen = self._counted_boot_events.get(timeline.node, (0, set()))
         if timeline.number < number:
             return

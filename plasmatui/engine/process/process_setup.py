@@ -127,8 +127,8 @@ def _open_lock_file(path: Path) -> int:
 
 
 def _is_touched_by_other_host(path: Path, former: Holder) -> bool:
-    """Return whether an engine on another host still touches the file although we got the lock. Some file systems
-    keep locks per host (NFS with nolock, some of FUSE) and would let two engines run."""
+    """Return whether an engine on another host keeps updating the lock file's timestamp, although this process got the
+    lock. Some file systems keep locks per host (NFS with nolock, some of FUSE) and would let two engines run."""
     if former.here or former.host == socket.gethostname():  # this host was rebooted
         return False
     first = _touched_at(path)

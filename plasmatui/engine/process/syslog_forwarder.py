@@ -1,7 +1,7 @@
 """Send the audit and the findings to the site's log server (`policy.syslog`).
 
-The journal is the queue. Nothing waits for the server. Lines that it has missed are sent when it is back, even by the
-next engine.
+The journal serves as the queue, so an unreachable server delays nothing. Lines that the server has missed are sent when
+it is back, even after a restart of the engine.
 """
 
 from __future__ import annotations

@@ -75,8 +75,8 @@ _MUTATING_REQUESTS = (
 """Requests that are refused to clients started with --read-only."""
 
 _MAY_SHOW_SECRETS = (wire.ConsolePen, wire.AskShell, wire.RunCommand, wire.StartOrder, wire.PutNote)
-"""Requests that may expose a password which was created after the inventory was read, so that new secrets are masked
-first."""
+"""Requests that may expose a password which was created after the inventory was read. Before such a request is handled,
+new secrets are registered for masking."""
 
 MAX_AUDITED_REFUSALS = 20
 """Most nodes of one refused request that are written to the audit log."""

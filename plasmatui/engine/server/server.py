@@ -42,12 +42,13 @@ class _AdmittedClient:
 
 
 class Server:
-    """Listens on the engine's own sockets, and on one for other users while the engine is shared.
+    """Accepts clients on the engine's private Unix sockets. If the inventory has `policy.access`, it also listens on a
+    shared socket for other Unix users.
 
     Args:
-        paths: the engine's own sockets, of which one is enough.
+        paths: the paths of the private sockets. The server starts if at least one of them can be created.
         gatekeeper: decides who may connect.
-        welcome: creates the answer to an accepted client from its number, whether it only reads, and its role.
+        welcome: creates the answer to an accepted client from its number, whether it is read-only, and its role.
         on_clients_changed: called after a client connected or left.
         stall_timeout: seconds after which a client that reads nothing is disconnected.
     """

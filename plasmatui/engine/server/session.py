@@ -52,10 +52,11 @@ class Session:
 
     Attributes:
         id: its number, user and terminal, as others see it.
-        peer: identity from the kernel. role: its role.
+        peer: its process, user and group ids, as the kernel reports them. role: the role that decides which requests it
+            may make.
         nix_path: its NIX_PATH. None for another user, who may not choose the code that the engine evaluates.
         current_view: the view it has open, as reported by the client.
-        unsubscribe: ends its change sets, if it receives them.
+        unsubscribe: ends its subscription to state changes. None if it has not subscribed.
     """
 
     def __init__(

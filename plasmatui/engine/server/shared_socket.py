@@ -16,7 +16,8 @@ SOCKET_CHECK_INTERVAL = 2.0
 
 
 class SharedSocket:
-    """Opens and closes the shared socket. Only one engine of the machine can have it."""
+    """Opens and closes the socket for other Unix users. A lock file ensures that only one engine on this host owns
+    it."""
 
     def __init__(self, paths: EnginePaths, server: Server) -> None:
         self._paths = paths

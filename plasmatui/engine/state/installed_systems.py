@@ -1,7 +1,7 @@
 """Tracks whether each machine has an installed system (`NodeState.holds_system`).
 
-A login to the system, an answer of its services or an installation sets the fact. Only a wipe clears it. A login also
-shows which of its generations boots.
+A login to the system, an answer of its services or an installation sets this flag. Only a wipe clears it. Each login
+also records which NixOS generation has booted.
 """
 
 from __future__ import annotations
@@ -57,7 +57,8 @@ class InstalledSystems:
 
     def _was_found_running(self, state: NodeState) -> bool:
         """Whether the records of versions up to 0.7.0 show a login or a service answer for a node that plasmatui never
-        installed. Those records outlast a wipe, which only the lifecycle shows."""
+        installed. A wipe does not remove those records, so the lifecycle must also show that the node was never
+        wiped."""
         has_answered = any(self._memory.get(prefix + state.name) for prefix in (LOGGED_IN_KEY_PREFIX, ANSWERED))
         return has_answered and state.lifecycle in NEVER_INSTALLED_STATES
 

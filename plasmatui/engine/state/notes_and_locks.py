@@ -48,7 +48,7 @@ class NotesAndLocks:
 
     Attributes:
         coordinator: shares notes and locks with other engines.
-        fence_node: makes a node refuse commands with a lower token.
+        fence_node: makes a node refuse commands whose fencing token is lower than the given one.
         operations_on_nodes: see `Runner.operations_on`.
     """
 

@@ -70,8 +70,8 @@ def reduce(state: NodeState, event: Event) -> NodeState:
 
 def persistent_node_state(state: NodeState) -> tuple[object, ...]:
     """Return the values of a node's state whose change is written to the journal. Counts, percentages, retry times and
-    connection attempts are omitted, because they change all the time. States with equal values still have equal values
-    after the same event."""
+    connection attempts are omitted, because they change all the time. Replaying the journal relies on this rule: two
+    states that agree in these values still agree after the same event."""
     bmc, console, stage = state.bmc, state.console, state.stage
     return (
         state.power,
@@ -172,8 +172,8 @@ def _replace_if_changed(state: NodeState, **fields: object) -> NodeState:
 
 
 def _apply_lifecycle(state: NodeState, payload: LifecycleChanged) -> NodeState:
-    """Update the lifecycle and its flags. A machine that holds a system becomes `deploying` only when its wipe
-    begins."""
+    """Update the lifecycle and its flags. The lifecycle `deploying` clears `holds_system`, because an installed machine
+    enters it only when its wipe begins."""
     flags = (*payload.flags, *((LOCKED_FLAG,) if state.lock is not None else ()))
     keeps_system = state.holds_system and payload.lifecycle is not Lifecycle.DEPLOYING
     holds_system = keeps_system or payload.lifecycle in WITH_SYSTEM
@@ -247,8 +247,8 @@ def _without_finding(findings: tuple[Finding, ...], id_: str) -> tuple[Finding, 
 
 
 def _apply_boot_override(state: NodeState, payload: BootDeviceSeen) -> NodeState:
-    """Update the boot override. A plain reading (not verified) of a known override does not change whether it was
-    verified."""
+    """Update the boot override. If it was only polled and has not changed, keep the state, including whether the
+    override was verified."""
     if payload.verified is None and payload.boot == state.boot:
         return state
     return _replace_if_changed(state, boot=payload.boot, boot_verified=payload.verified)

@@ -359,7 +359,7 @@ class Store:
         self._set_check_state(replace(look, unread=self.health_check_state.unread))
 
     def set_unread_systems(self, nodes: tuple[str, ...]) -> None:
-        """Publish the nodes that this engine has not read over SSH yet."""
+        """Publish the list of nodes whose systems this engine has not inspected over SSH yet."""
         self._set_check_state(replace(self.health_check_state, unread=nodes))
 
     def _set_check_state(self, look: HealthLook) -> None:

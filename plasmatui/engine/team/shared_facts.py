@@ -30,7 +30,7 @@ class SharedFacts(Listener):
     """Applies the facts that other engines share, and shares this engine's.
 
     Attributes:
-        is_applying_remote_fact: a fact from another engine is being applied and must not be sent back.
+        is_applying_remote_fact: True while a fact from another engine is applied, so that it is not sent back.
     """
 
     def __init__(self, store: Store, memory: Memory, rename_tracker: RenameTracker) -> None:

@@ -44,7 +44,8 @@ class RecentExchanges:
         log_line: adds a line to a node's log in an operation.
 
     Attributes:
-        user_commands_known_since: Unix seconds. Of older records, it is unknown which commands were the user's.
+        user_commands_known_since: the Unix time since which the user's own commands can be recognized in records, and
+            so be withheld.
     """
 
     def __init__(self, paths: EnginePaths, log_line: Callable[[int, str, str], None]) -> None:
@@ -73,8 +74,8 @@ class RecentExchanges:
         self._save_quotations()
 
     async def close(self) -> None:
-        """Stop recording, and save the buffered exchanges except routine polls to disk. An idle engine often stops
-        before anybody makes a bundle."""
+        """Stop recording, and save the buffered exchanges except routine polls to disk. They are saved because an idle
+        engine often stops before anybody makes a bundle."""
         recording.unsubscribe(self._on_record)
         private.unsubscribe(self._on_quotations_changed)
         await asyncio.sleep(0)  # lets a save begin that `_on_quotations_changed` has asked for
