@@ -46,8 +46,8 @@ class ConsoleSource(Protocol):
         """Open the console, as `Controller.open_console` does.
 
         Raises:
-            BmcError: "sol-in-use": another client has it; "unsupported": there is none; "console-silent": another
-                problem that the user should see; other ids if a retry may help.
+            BmcError: "sol-in-use": another client has the console; "unsupported": the node has no console;
+                "console-silent": another problem that the user should see; other ids if a retry may help.
         """
 
 

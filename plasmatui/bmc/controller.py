@@ -68,7 +68,7 @@ class BmcError(Exception):
             "bmc-reset", "certificate-untrusted", "sol-in-use"), or "unsupported", "timeout", "rejected" (the BMC
             understood the request and refuses it).
         message: one line: what happened, to which node, at which address, why. Never contains a secret.
-        temporary: the BMC answered "not now" and did nothing. retry_after: seconds that it asks to wait, or 0.
+        temporary: the BMC was busy and did nothing. retry_after: the delay in seconds that it asks for, or 0.
     """
 
     def __init__(
@@ -92,12 +92,12 @@ class BmcError(Exception):
 
 
 class InPostError(BmcError):
-    """The BMC refuses this change during the machine's power-on self-test (POST). It accepts it afterwards, or while
-    the machine is off."""
+    """The BMC refuses a change because the machine is in its power-on self-test (POST). The change can be made after
+    POST, or while the machine is off."""
 
 
 class NoDriveError(BmcError):
-    """The BMC lists no virtual CD drive. Its web console may have one."""
+    """The BMC's API lists no virtual CD drive. The BMC's web console may still offer one."""
 
 
 class PasswordChangeError(BmcError):
@@ -170,8 +170,8 @@ class Controller(Protocol):
     async def sel(self) -> tuple[SelEntry, ...]: ...
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
-        """Return the BMC's chassis flags and logged power events. With `gives_way`, the fleet cancels the calling task
-        as soon as another call needs this BMC, so that the other call does not wait."""
+        """Return the BMC's chassis flags and logged power events. With `gives_way`, the call has low priority: the
+        fleet cancels the calling task as soon as another call needs this BMC."""
 
     async def restore_policy(self) -> RestorePolicy | None:
         """Return the power restore policy, or None if the BMC does not report it."""

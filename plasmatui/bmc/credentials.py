@@ -1,4 +1,5 @@
-"""Passwords of BMCs. A password from a command or file is read once for all BMCs that need it at the same time."""
+"""Reads BMC passwords. If several BMCs need the same password command or file at the same time, it is read only
+once."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ async def switch_off_and_on(
 ) -> str:
     """Switch a machine off, wait until it is off, and switch it on. Return a text that says what was done.
 
-    The text begins with `why` and the name of `action`.
+    The text begins with `why` and the name of `action`. `while_off` is called while the machine is off.
 
     Raises:
         BmcError: the message says in which state the machine was left. "timeout": it did not go off.

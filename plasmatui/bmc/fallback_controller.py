@@ -17,8 +17,8 @@ from plasmatui.model.words import Power, PowerAction
 T = TypeVar("T")
 
 NO_FALLBACK_ERRORS: Final = frozenset({"bmc-auth", "bmc-login", "certificate-untrusted"})
-"""Errors after which the other driver is not tried. It would cause one more failed login, or reveal the password's
-hash to a server with a wrong certificate."""
+"""Login errors after which the fallback driver is not tried. Trying it would cause one more failed login, or reveal the
+password's hash to a server with a wrong certificate."""
 
 
 class TwoDriverController:

@@ -69,9 +69,9 @@ class Fleet:
         """Switch to the BMC `targets` of a changed inventory. Sessions with unchanged targets stay open; others are
         closed or opened.
 
-        BMCs that were given up are tried again, because a file that the inventory names may have been corrected. BMCs
-        that refused their password are not retried: an operation changes the inventory once per node, which would lock
-        accounts.
+        BMCs with a permanent login error are tried again, because a file that the inventory names may have been
+        corrected. BMCs that refused their password are not retried: an operation changes the inventory once per node,
+        and so many failed logins would lock accounts.
         """
         gone = [name for name, member in self._members.items() if targets.get(name) != member.target]
         leaving = [self._members.pop(name) for name in gone]
@@ -148,9 +148,9 @@ class Fleet:
             member.start_fast_polling(0.0)
 
     async def query(self, node: str, what: str) -> QueryResult:
-        """Query the node's BMC now. `what` is "power", "bootdev", "sensors", "sel", "inventory", "bios", "firmware"
-        (BIOS settings with all firmware versions), "restore-policy", or "refresh", which returns the power and also
-        retries a BMC that refused the login.
+        """Query the node's BMC now. `what` is "power", "bootdev", "sensors", "background-sensors", "sel", "inventory",
+        "bios", "firmware" (BIOS settings with all firmware versions), "restore-policy", or "refresh", which returns the
+        power and also retries a BMC that refused the login.
 
         Raises:
             BmcError: the query failed. Raised at once while the BMC is known not to work.

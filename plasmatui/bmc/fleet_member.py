@@ -29,8 +29,8 @@ before is retried, at long intervals."""
 _UNUSABLE_BMC_ERRORS = frozenset({"rejected", "unsupported"})
 """Errors of a BMC that answers but does not support what a login needs."""
 BROKEN_BMC_ERRORS = LOGIN_REFUSED_ERRORS | {"bmc-unreachable", "bmc-session-limit", "bmc-reset"}
-"""Error ids that mark the whole BMC as not working, whatever the request was. A reading that merely times out is not
-among them."""
+"""Error ids that mark the whole BMC as not working, whatever the request was. "timeout" is not among them, because one
+slow query does not make a BMC unusable."""
 
 _EXPECTED_POWER_STATES = {
     PowerAction.ON: (Power.ON,),
@@ -56,17 +56,17 @@ class FleetOptions:
         costly_poll_interval: between two polls if each starts a program or needs a login, which many BMCs write to
             their logs.
         fast_poll_interval: between two polls while a caller waits for a power change.
-        max_parallel_logins: number of BMCs to log in to at once. slow_login_seconds: a login that takes longer does not
-            count any more: it waits for its BMC, and must not hold back others.
-        login_spacing: between two first logins.
+        max_parallel_logins: number of BMCs to log in to at once. slow_login_seconds: after this time, a login no longer
+            counts towards that limit, so that slow BMCs do not delay the others.
+        login_spacing: between the initial logins to two BMCs.
         attribution_window: how long after a power command a power change counts as its effect.
         close_timeout: for closing all sessions.
         min_stable_seconds: how long a BMC must have answered before its failures are forgotten. So an unstable BMC is
             retried less and less often, and does not fill the journal.
         max_retry_delay_in_boot: longest pause between two logins within `attribution_window` of a power command. A BMC
-            that shares the machine's network port is away while the machine starts, and its console is needed most
-            then.
-        busy_retry_seconds: how long a poll is repeated while the BMC answers "not now".
+            that shares the machine's network port is unreachable while the machine starts, and its console is needed
+            most then.
+        busy_retry_seconds: how long a poll is repeated while the BMC reports that it is busy.
     """
 
     poll_interval: float = 5.0

@@ -1,6 +1,6 @@
 """Finds out by trial logins whether a BMC has the old or the new password after a change. The BMC's reply to the change
-proves nothing: an iDRAC accepts it and refuses the new password for a while, and a command that was sent twice is
-refused although it worked."""
+proves nothing: an iDRAC reports success but refuses the new password for a while, and a retransmitted command is
+refused although its first copy worked."""
 
 from __future__ import annotations
 

@@ -116,7 +116,8 @@ async def probe_redfish(host: str, port: int) -> RedfishService | None:
 
 
 async def _read_service_root(client: httpx.AsyncClient, host: str, origin: str) -> bytes:
-    """Read the service root. PiKVM has it only without the last slash. Redirects are not followed."""
+    """Return the body of the Redfish service root. The path is also tried without its trailing slash, which PiKVM
+    needs. Redirects are not followed."""
     body = b""
     for path in ("/redfish/v1/", "/redfish/v1"):
         with traced.redfish(host, "GET", path, None) as record:

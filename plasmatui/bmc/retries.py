@@ -1,7 +1,7 @@
 """The timeouts and retry rules that all BMC drivers share.
 
-A driver makes one attempt and says by its error what is known. After a `temporary` error nothing was done, so anything
-may be repeated. After an `is_answer_lost` error, only idempotent requests are repeated.
+A driver makes one attempt, and its error says whether the request may have taken effect. After a `temporary` error
+nothing was done, so anything may be repeated. After an `is_answer_lost` error, only idempotent requests are repeated.
 """
 
 from __future__ import annotations

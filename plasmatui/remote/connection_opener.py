@@ -49,7 +49,7 @@ AT_ONCE: Final = 16
 """Maximum number of handshakes at the same time. More would block the event loop and not be faster."""
 MAX_PARALLEL_VIA_JUMP: Final = 32
 """Maximum number of connections that are opened through a jump host at the same time. It is higher than `AT_ONCE`,
-because hosts that do not answer count as well, until they time out."""
+because an unreachable host occupies a slot until it times out."""
 MAX_SSH_CROSS_CHECKS_PER_MINUTE: Final = 4
 """Maximum number of failed logins per minute that are retried with the OpenSSH client for diagnosis. The server may
 count each as another failed login."""
@@ -164,7 +164,8 @@ class ConnectionOpener:
             return self._shared_connections[target]
 
     async def read_host_fingerprint(self, target: SshTarget) -> Fingerprint:
-        """Return the fingerprint of the host key at an address. It is not trusted yet: a person must compare it.
+        """Connect to `target`, and return the fingerprint of the host key that it presents. The key is not verified, so
+        the user must compare the fingerprint before it is trusted.
 
         Raises:
             CommandError: "ssh-refused": nothing answers.
@@ -173,7 +174,8 @@ class ConnectionOpener:
         return Fingerprint(key.get_fingerprint("sha256"), key.get_algorithm())
 
     def knows_host_key(self, target: SshTarget) -> bool:
-        """Whether a host key or an authority is known for a target. Raises CommandError if a file cannot be read."""
+        """Whether a host key or a certificate authority is known for `target`, or it has a `KnownHostsCommand`. Raises
+        `CommandError` if a host-key file cannot be read."""
         return bool(target.settings.host_key_rules.known_hosts_command) or any(
             self._make_host_key_checker(target, KnownKeysOnly(), "", "").known_hosts[:2]
         )

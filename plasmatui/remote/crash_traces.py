@@ -35,7 +35,8 @@ MAX_DUMP_SECONDS: Final = 30.0
 
 CLOCK_TOLERANCE_SECONDS: Final = 2.0
 UNSYNCED_JOURNAL_SECONDS: Final = 300.0
-"""Seconds of its journal that a crash may lose (SyncIntervalSec in journald.conf(5))."""
+"""Up to this many seconds of the newest journal entries may be lost in a crash, because they were not synced to disk
+yet (SyncIntervalSec in journald.conf(5))."""
 
 WDIOF_CARDRESET: Final = 0x20
 """WDIOF_CARDRESET: the watchdog has caused the last reset (Documentation/watchdog/watchdog-api.rst)."""

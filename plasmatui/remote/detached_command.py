@@ -1,7 +1,7 @@
 """Runs a user's command on a node in a systemd unit, where no lost connection can end it.
 
-A directory in /run holds the command, its output and its exit status. Only the caller that creates it starts the
-command, so that happens at most once per boot. `detached_command_scripts.py` has what runs on the node.
+A directory in /run holds the command, its output and its exit status. Only the caller that creates the directory starts
+the command, so it runs at most once per boot. `detached_command_scripts.py` has what runs on the node.
 Sources: systemd-run(1), systemd.unit(5), systemd.kill(5).
 """
 
@@ -55,12 +55,12 @@ class ChildProcess(NamedTuple):
 
 @dataclass(frozen=True)
 class CommandOutput:
-    """What a command has printed since the last reading.
+    """The output that a detached command has printed since it was last read.
 
     Attributes:
-        unfinished_line: a line that has no end yet, such as a progress bar. The next reading has it again.
+        unfinished_line: a line that has no end yet, such as a progress bar. The next read returns it again.
         missed_bytes: bytes before `lines` that the node no longer has.
-        next_position: where the next reading continues.
+        next_position: the position at which the next read continues.
     """
 
     lines: tuple[str, ...] = ()

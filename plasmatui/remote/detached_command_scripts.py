@@ -91,8 +91,8 @@ directory and started with `supervise` as the unit's main process, so the unit s
 its children have ended.
 
 The command has a scope of its own, from which no child can escape by forking. It writes into a pipe as under sshd, so
-it can open /dev/stderr. Its own session keeps a `kill 0` away from this script. The collector has a scope too, because
-systemd cannot start the unit again while a process remains in it."""
+it can open /dev/stderr. It runs in its own session, so that a `kill 0` in it cannot kill this script. The collector has
+a scope too, because systemd cannot start the unit again while a process remains in it."""
 
 LIST_CHILDREN_SCRIPT: Final = """
 cd "$1" 2>/dev/null && grep -qs '[0-9]' status && [ ! -e released ] || exit 0

@@ -56,7 +56,8 @@ FACTS_ARGV: Final = multi_query_argv(*_QUERIES)
 _MAC_RE: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
 _HOSTS_REFUSING_SUDO: Final[weakref.WeakSet[Host]] = weakref.WeakSet()
-"""Hosts whose sudo has refused. They are not asked again: each refusal is logged there, or mailed to an admin."""
+"""Hosts on which sudo was refused. sudo is not tried there again, because each refusal is logged on the node or mailed
+to an admin."""
 
 Symlinks = dict[str, tuple[float, str]]
 """Time and target of symbolic links, by path."""

@@ -96,8 +96,8 @@ async def _read_entries(reader: JournalReader, count: int, selection: Sequence[s
 
 
 def _entries_of_run(entries: Iterable[_JournalEntry], run: str) -> Iterator[_JournalEntry]:
-    """Yield the entries with the invocation id `run`. An entry without an id belongs to the same run as the one before
-    it: journald often looks the id up too late for a program that exits at once."""
+    """Yield the entries with the systemd invocation id `run`. An entry without an id counts as part of the previous
+    entry's invocation, because journald often cannot look up the id of a program that exits at once."""
     current = run
     for entry in entries:
         current = entry.about_run or entry.from_run or current

@@ -1,8 +1,9 @@
 """Fencing: a node refuses commands of an engine that was suspended and lost its claim to another engine.
 
 The node stores the highest token that it has seen (`coordination.Coordinator.token`) in `/var/lib`, which survives a
-reboot. A command that changes a voter is run by a script that compares tokens first. The script holds the file's lock
-until the command ends, so an engine that raises the token knows that no older command is still running.
+reboot. A command that changes a voter runs inside a script, which refuses it if the engine's token is lower than the
+stored one. The script holds the file's lock until the command ends, so an engine that raises the token knows that no
+older command is still running.
 
 A node without flock, or on which the file cannot be written, refuses nothing.
 """

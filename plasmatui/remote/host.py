@@ -45,8 +45,8 @@ _UUID_RE: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _PERMISSION_DENIED_RE: Final = re.compile(rb"denied|authentication required|not permitted")
 
 MAX_CHANNELS: Final = 8
-"""Maximum number of programs over one connection. OpenSSH allows ten sessions (MaxSessions), and ending a program
-needs one."""
+"""Maximum number of programs that run over one connection at a time. OpenSSH allows ten sessions (MaxSessions), and
+killing a program needs a spare session."""
 
 QUICK_COMMAND_TIMEOUT: Final = 15.0
 """Timeout in seconds for a command that should answer at once."""
@@ -226,7 +226,7 @@ class Host:
         the audit nor the trace records it. If it cannot be started, this returns at once.
 
         Raises:
-            CommandError: it was cut off.
+            CommandError: the connection was lost, or another program needed the session.
         """
         if self._shared_connection is not None and self.is_connected:
             command = for_login_shell(("exec", *argv))  # otherwise dash stays behind, and keeps the home directory busy

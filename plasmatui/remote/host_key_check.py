@@ -42,8 +42,8 @@ def is_host_key_error(error: Exception) -> bool:
 
 
 def algorithms_to_offer(known: Collection[str]) -> list[str]:
-    """Return the signature algorithms to offer: those of the given key types first, then all others. Otherwise a
-    server that has only keys of other types would close the connection without saying why."""
+    """Return the host key algorithms to offer, with those for the `known` key types first. The others are offered too,
+    because a server that has only keys of other types would otherwise disconnect without saying why."""
     return [name for name, _ in sorted(_SIGNATURE_ALGORITHMS, key=lambda pair: pair[1] not in known)]
 
 
@@ -54,10 +54,10 @@ class HostKeyChecker(asyncssh.SSHClient):
         known_hosts: for asyncssh's `known_hosts`: trusted keys, then authorities, revoked keys and certificates.
         algorithms: signature algorithms to offer.
         known_hosts_name: the host's name in known_hosts, which its certificate must have.
-        keys_known_for_ip: those that are known for its address, if ssh would compare them (`CheckHostIP`).
+        keys_known_for_ip: the host keys known for its IP address, if ssh would compare them (`CheckHostIP`).
         runs_installer: the machine is known to run an installer in place of the system that is wanted.
         on_connection_lost: called when the connection has ended.
-        keepalive_timed_out: it has ended because the host stopped answering keepalives.
+        keepalive_timed_out: the connection has ended because the host stopped answering keepalives.
     """
 
     def __init__(

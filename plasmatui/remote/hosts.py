@@ -29,7 +29,7 @@ class Hosts:
         keys_file: the engine's own host-key file.
         known_hosts: the system's host-key files; None for the default ones.
         agent_offers_dir: the directory in which clients offer their SSH agents.
-        runs_installer: whether a node is known to run an installer, which explains another host key.
+        runs_installer: tells whether a node is running an installer, to explain an unexpected host key.
     """
 
     def __init__(

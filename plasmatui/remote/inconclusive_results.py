@@ -44,8 +44,8 @@ def failed_without_reason(ran: Completed) -> bool:
 
 
 def has_unexplained_failure(ran: Completed) -> bool:
-    """Whether a program, or one query of a `multi_query_argv`, failed without any output. Some programs mean "no" by
-    that, so callers retry once and accept the second result."""
+    """Whether a program, or one query of a `multi_query_argv`, failed without any output. Such a failure may be a real
+    answer, as from `grep` without a match, so callers retry once and accept the second result."""
     return failed_without_reason(ran) or f"{_BEGIN_MARKER}\n{_FAILED_MARKER}\n".encode() in ran.err
 
 

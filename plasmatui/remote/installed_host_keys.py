@@ -2,8 +2,8 @@
 inventory.
 
 The engine also keeps them in its state directory, because the site's folder may be read-only, or may be replaced by
-an older copy. Each system's keys have a date, and the newer ones win. A person or version 0.6.0 changes keys without a
-new date, so the engine also notes what the site's file held when it last saw it.
+an older copy. Each system's keys have a date, and the newer ones win. Edits by hand or by version 0.6.0 do not update
+the date. To detect them, the engine keeps a copy of the site's file as it last saw it.
 
 Dates and former keys are comments, which OpenSSH and earlier versions ignore:
 
@@ -144,9 +144,9 @@ class HostKeyFile:
                 await asyncio.to_thread(self._write, entries, to_site=to_site)
 
     async def apply_renames(self, moves: Mapping[str, str], machines: Mapping[str, Machine]) -> None:
-        """Move the keys in the engine's file from old to new node names, as given by `moves`. After the first call,
-        that file's renames are no longer detected from its hardware ids, because the engine knows the machines better.
-        Raises the same errors as `replace`."""
+        """Move the keys in the engine's file from old to new node names, as given by `moves`. From the first call on,
+        renames in that file come only from this method and are no longer guessed from hardware ids, because the engine
+        knows the machines better. Raises the same errors as `replace`."""
         async with self._write_lock:
             self._tracked_machines = None
             self._cached = None

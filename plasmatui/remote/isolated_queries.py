@@ -28,7 +28,8 @@ async def run_isolated_queries(host: Host, programs: Sequence[Sequence[str]]) ->
     """Run `programs` as one batch; if that times out, run each again separately. Return the result of each, or None for
     one that hangs. They run without sudo if the node refuses it.
 
-    `timeout` on the node would not do: it waits for its child, and no signal ends a program that waits for a dead disk.
+    timeout(1) on the node would hang too: it waits for its child, and a program that is blocked on a dead disk cannot
+    be killed.
 
     Raises:
         CommandError: the connection fails.

@@ -120,7 +120,7 @@ class JumpMasters:
     """The master connections to jump hosts.
 
     Args:
-        ssh: returns the call for a host, given the command that reaches it. timeout: seconds for a login.
+        ssh: builds the ssh command line from a host and its `ProxyCommand`. timeout: seconds for a login.
     """
 
     def __init__(self, ssh: Callable[[SshTarget, str], SshCall], timeout: float) -> None:

@@ -27,7 +27,7 @@ class KnownHosts:
     """The system's host-key files, parsed on first use and again only after one has changed.
 
     Attributes:
-        invalid_lines: places of invalid lines, which are ignored as in ssh(1): `FILE line N`.
+        invalid_lines: the location of each invalid line, as `FILE line N`. As in ssh(1), these lines are ignored.
     """
 
     def __init__(self, files: Sequence[Path]) -> None:

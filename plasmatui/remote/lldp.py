@@ -30,7 +30,8 @@ _MAX_NEIGHBOURS_PER_NIC: Final = 2
 switches."""
 
 _STATION_CAPABILITY: Final = 1 << 7
-"""The capability of a neighbour that forwards nothing, such as a server (IEEE 802.1AB, table 8-4)."""
+"""The LLDP capability bit "station only", which marks a neighbour that is not a switch, such as a server (IEEE 802.1AB,
+table 8-4)."""
 
 _NETWORKCTL_COLUMNS: Final = ("LINK", "CHASSIS-ID", "SYSTEM-NAME", "CAPS", "PORT-ID", "PORT-DESCRIPTION")
 
@@ -75,8 +76,8 @@ def _parse_networkctl_json(text: str) -> Iterator[SwitchPort]:
 
 
 def _parse_networkctl_table(text: str) -> Iterator[SwitchPort]:
-    """Parse the table of `networkctl lldp`. networkctl escapes all but printable ASCII, so each cell begins below its
-    heading."""
+    """Parse the table of `networkctl lldp` into switch ports. Cells are cut at the positions of the headings, which
+    works because networkctl escapes everything except printable ASCII."""
     header, *rows = text.partition("\n\n")[0].splitlines()
     starts = [header.index(column) for column in _NETWORKCTL_COLUMNS]
     for row in rows:

@@ -91,8 +91,8 @@ async def open_login_keys(target: SshTarget) -> AsyncIterator[list[asyncssh.SSHK
 
 
 def _keys_in_offer_order(target: SshTarget, agent_keys: dict[bytes, asyncssh.SSHKeyPair]) -> list[asyncssh.SSHKeyPair]:
-    """Return the keys in this order: certificates, the inventory's key, named keys that the agent has, the agent's
-    others, and the other files."""
+    """Return the login keys in the order in which they are offered: certificates, the inventory's key, identity files
+    that the agent also holds, the agent's other keys, and the remaining identity files."""
     identities = _identity_files_of(target)
     if target.key and identities[0].private_key is None and identities[0].public_blob not in agent_keys:
         raise _unusable_key_error(target, identities[0])

@@ -71,7 +71,7 @@ async def read_allow_list(host: Host, port: int) -> frozenset[IPv4Network]:
 
 def parse_allow_list(ruleset: str, port: int) -> frozenset[IPv4Network]:
     """Return the source networks that plasmatui's generated accept rules allow on TCP `port`. Return an empty set if
-    any rule drops or rejects that port by number, because it may block them too."""
+    any drop or reject rule names that port, because such a rule may also block the allowed networks."""
     sources: set[IPv4Network] = set()
     table = ""
     try:

@@ -35,8 +35,8 @@ UPGRADE_LOCK_FILES: Final = frozenset(
 omitted, because interrupting those is harmless."""
 
 PACKAGE_MANAGER_PID_FILES: Final = ("/run/zypp.pid", "/var/lib/dnf/rpmdb_lock.pid", "/run/yum.pid")
-"""The PID files that zypper, dnf 4 and yum use as locks. zypper holds rpm's lock only while it installs each single
-package."""
+"""The PID files that zypper, dnf 4 and yum use as locks. rpm's lock is not enough to detect zypper, which releases it
+between packages."""
 
 _PID_FILE_OWNER_RE: Final = re.compile(r"zypp|dnf|yum", re.IGNORECASE)
 """Matches the process names of the package managers that write PID files. The PID in a stale file may belong to any
@@ -84,7 +84,7 @@ async def read_blockers(host: Host, timeout: float) -> tuple[Blocker, ...]:
     because only root sees other users' locks.
 
     Raises:
-        CommandError: the node cannot be asked, or nothing is found, and a program that would know gives no answer.
+        CommandError: the node is unreachable, or no blocker was found but one of the queries failed.
     """
     of_owners = (("sh", "-c", _PID_OWNER_NAME_SCRIPT, "sh", path) for path in PACKAGE_MANAGER_PID_FILES)
     programs = (

@@ -17,8 +17,8 @@ unmounted. shutdown.target is searched for as well, because systemd reaches it e
 
 _JOURNALCTL_ARGV: Final = ("journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1")
 _SYSTEMD_INFO_MATCHES: Final = ("_PID=1", "PRIORITY=6")
-"""The journalctl matches for systemd's informational messages. If a journal has none, it does not record shutdowns
-either."""
+"""The journalctl filter for systemd's messages of priority info. A journal without such messages does not record
+shutdowns either."""
 
 _PERSISTENT_JOURNAL_DIR: Final = "/var/log/journal"
 JOURNAL_FILE_SYSTEM_ARGV: Final = (

@@ -72,7 +72,8 @@ class HostKeyRules:
 
 @dataclass(frozen=True)
 class HostSettings:
-    """The settings of ssh_config(5) that decide which machine is reached, and with which login. Empty: not set.
+    """The settings of ssh_config(5) that decide which machine is reached, and with which login. An empty value means
+    not set.
 
     Attributes:
         identity_files, certificate_files, identity_agent, proxy_command: as ssh prints them, with tokens; see

@@ -28,7 +28,8 @@ def write_wrapper(directory: Path, route: Route, path: str, later_port: int | No
 
     Args:
         path: PATH in which the real ssh is searched.
-        later_port: the node will move to this port, and keep its host key. The program then names the port itself.
+        later_port: a port to which the node's sshd will move, with the same host key. The wrapper then leaves the port
+            to its caller.
 
     Raises:
         CommandError: id "program-missing": there is no ssh.

@@ -26,13 +26,13 @@ class SshTarget:
     completed from ssh_config by `resolver.TargetResolver`.
 
     Attributes:
-        key: the inventory's. sudo: used if the user is not root; a text names the program.
-        sudo_optional: nobody has asked for sudo, so commands run without it if it refuses.
-        defaulted_fields: which of address, port, user and jump are only defaults, and left to the settings of ssh.
+        key: the inventory's private key file. sudo: used unless the user is root; a string names the program.
+        sudo_optional: sudo is only a default, so commands run without it if the node refuses it.
+        defaulted_fields: which of address, port, user and jump are only defaults, which ssh_config may override.
         jump_user: the login on a jump host of the inventory, if nothing else names one.
-        exclusive_key: a key to try alone, without the agent's. Jump hosts get the usual ones.
-        config_host: the host whose settings apply. settings: these, with tokens expanded. last_jump: the last jump
-            host.
+        exclusive_key: the only key to log in with; the agent is not used. Jump hosts still get the usual keys.
+        config_host: the name that is looked up in ssh_config. settings: the result, with tokens expanded. last_jump:
+            the last jump host.
     """
 
     node: str
@@ -53,7 +53,8 @@ class SshTarget:
 
     @property
     def host_key_name(self) -> str:
-        """The name in the engine's host-key file. A key belongs to a system, whatever its current address."""
+        """The name under which the engine's host-key file lists this system. It is not the address, because a system
+        keeps its key when its address changes."""
         return host_key_name(self.node, self.role)
 
     @property

@@ -20,8 +20,8 @@ class ProxyError(Exception):
 
 @dataclass
 class Transport:
-    """A connected socket on which the SSH server has already sent data. Waiting for that first keeps a dead host from
-    occupying a handshake slot.
+    """A connected socket on which the SSH server has already sent data. The handshake starts only after that data, so
+    that a dead host does not occupy a handshake slot.
 
     Attributes:
         peer_ip: the server's IP address; "" behind a program.

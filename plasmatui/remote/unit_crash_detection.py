@@ -41,8 +41,8 @@ class RunOutcomes:
     """Whether a unit's most recent runs crashed or succeeded. If neither attribute is set, the outcome is unknown.
 
     Attributes:
-        crashes: how many have failed since the last good one.
-        has_good_run: one has succeeded, so any crashes before it are over.
+        crashes: the number of runs that have failed since the last successful run.
+        has_good_run: a run has succeeded, so the crashes before it no longer count.
     """
 
     crashes: int = 0
@@ -70,8 +70,9 @@ def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> Ru
     that from the unit's state and `Restart=`.
 
     Args:
-        journal: its last messages about the end of a run, as JSON lines, the oldest first.
-        since: when the first of these runs began. A journal that keeps only warnings also gives older failures.
+        journal: systemd's last messages about the unit's exits, as JSON lines, the oldest first.
+        since: the uptime at which the first of these runs began. Earlier messages are not counted; they appear if the
+            journal keeps only warnings.
     """
     endings = RunOutcomes()
     records_failures = False
@@ -104,7 +105,8 @@ def _parse_entry(line: str) -> tuple[object, object, float]:
 
 
 def run_end_matches(unit: str) -> tuple[str, ...]:
-    """Return the matches with which journalctl selects systemd's messages about the end of a unit's runs."""
+    """Return the journalctl filter arguments that select systemd's "Deactivated successfully" and "Failed with result"
+    messages for `unit`."""
     of_unit = ("_PID=1", f"UNIT={unit}")
     return (*of_unit, f"MESSAGE_ID={UNIT_SUCCESS_MESSAGE_ID}", "+", *of_unit, f"MESSAGE_ID={UNIT_FAILURE_MESSAGE_ID}")
 
@@ -149,7 +151,8 @@ async def without_portless_gettys(host: Host, units: UnitsSnapshot) -> UnitsSnap
     """Return `units` without the serial gettys that fail only because the machine lacks their serial port, which is
     tested with stty on the node. Raises `CommandError`.
 
-    `console=ttyS0` starts a getty on any machine. NixOS's unit counts its end as a failure, unlike systemd's own.
+    `console=ttyS0` starts a getty even if the port is missing. It then exits, which NixOS's unit counts as a failure,
+    unlike systemd's own.
     """
     restarted = (name for name, unit in units.loaded.items() if unit.restarts or unit.is_restarting_after_crash)
     gettys = [found for name in sorted({*restarted, *units.failed}) if (found := _SERIAL_GETTY_RE.fullmatch(name))]

@@ -1,7 +1,7 @@
 """Detects that a previously steady systemd unit has begun to restart every few seconds. Monitoring and the health gate
 both use this. It does no I/O.
 
-How its runs end does not matter: a pipe in a start script hides the status, and the journal may not keep it.
+The unit's exit status is ignored, because a pipe in a start script hides it, and the journal may not keep it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from plasmatui.remote.unit_crash_detection import MIN_RESTARTS_FOR_LOOP, STABLE_
 from plasmatui.remote.units import Unit, UnitsSnapshot, is_ignored
 
 STEADY_RUN_SECONDS: Final = 60
-"""Run time in seconds at which a unit counts as fully steady. Longer runs are capped at this value."""
+"""Seconds that a unit must run without a restart to count as fully steady. Longer run times are capped at this
+value."""
 
 QUICK_RESTART_FRACTION: Final = 2 / 3
 """A restart counts as quick if it follows the previous one within this fraction of the unit's steady run time. That is
@@ -46,13 +47,13 @@ def _steady_seconds_of(unit: Unit, age: float | None) -> int:
 
 
 class RestartRateTracker:
-    """Follows the restarts of one node's steady units from reading to reading.
+    """Tracks how quickly a node's previously steady systemd units restart, from one snapshot of its units to the next.
 
     Attributes:
-        last_reading: the last reading, or None before the first.
+        last_reading: the last snapshot, or None before the first.
         recently_restarted: the steady units that were restarted, and whose present run is still short.
-        restarted_quickly: those of them whose last restart was a quick one.
-        in_restart_loop: those that have restarted quickly `MIN_RESTARTS_FOR_LOOP` times in a row, or more.
+        restarted_quickly: the recently restarted units whose last restart was quick (`QUICK_RESTART_FRACTION`).
+        in_restart_loop: the units that have restarted quickly `MIN_RESTARTS_FOR_LOOP` times in a row, or more.
     """
 
     def __init__(self) -> None:

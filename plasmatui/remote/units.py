@@ -80,8 +80,8 @@ class Unit:
     has_timer: bool = False
 
     def is_runtime_limit_end(self, result: object) -> bool:
-        """Whether a run that ended with `result` merely reached its `RuntimeMaxSec=`, which systemd reports as
-        "timeout". A start timeout is told apart by the unit never becoming active."""
+        """Whether a run that ended with `result` merely reached its `RuntimeMaxSec=`. systemd reports both that and a
+        start timeout as "timeout", but after a start timeout the unit has never become active."""
         return result == "timeout" and self.has_runtime_limit and (self.active_state == "active" or self.has_started)
 
     @property
@@ -111,10 +111,10 @@ class Unit:
 
 @dataclass(frozen=True)
 class UnitsSnapshot:
-    """One reading of a node's units.
+    """The state of a node's systemd units at one moment.
 
     Attributes:
-        is_booting: the jobs of the boot have not all ended; sshd answers long before that.
+        is_booting: systemd has not finished the boot yet. sshd answers long before it has.
         loaded: all services, and the units that were asked for, under each of their names.
         is_shutting_down: the system is shutting down.
         uptime: seconds after the kernel's start, or 0 if they are unknown.
@@ -218,8 +218,9 @@ def _has_started(values: Mapping[str, str]) -> bool:
 
 
 def _was_stopped_by_systemd(values: Mapping[str, str]) -> bool:
-    """Whether systemd has ended the unit's last run. In a crash, the main process exits while the unit is active. In a
-    stop, the unit leaves that state first. The process of a oneshot unit has exited before the unit becomes active."""
+    """Whether systemd stopped the unit's last run, as opposed to a crash. This is decided by timestamps: in a crash,
+    the main process exits while the unit is active. In a stop, it exits after the unit has left that state or, for a
+    oneshot unit, before the unit became active."""
     became_active, left_active = _monotonic_timestamp(values, "ActiveEnter"), _monotonic_timestamp(values, "ActiveExit")
     if not 0 < _monotonic_timestamp(values, "InactiveExit") <= became_active <= left_active:
         return False  # its last start has failed, so these times belong to an earlier run

@@ -31,7 +31,7 @@ class FailedAttempt:
     Attributes:
         number: from 1. elapsed_seconds: seconds since the wait began. reason: one clean line, without a remedy.
         retry_delay: seconds until the next attempt. connect_failure: set if there was no connection.
-        is_same_boot: the boot that should have ended has answered.
+        is_same_boot: the node answered, but has not rebooted yet.
     """
 
     number: int
@@ -59,9 +59,9 @@ class PollableHost(Protocol):
 async def wait_until_up(host: PollableHost, timeout: float, other_than: str, on_try: AttemptCallback | None) -> str:
     """Poll the host over SSH until it runs a command in a boot whose id is not `other_than`. Return that boot id.
 
-    Every failure is retried, because it may pass: an old system that still answers with its key, or a login that does
-    not exist yet. The exceptions are a private key that cannot be used and a missing address. If sshd penalises failed
-    attempts, they are made less often.
+    Failures are retried, because they may be temporary: the old system may still answer with its host key, or the user
+    may not exist yet. The exceptions are a private key that cannot be used and a missing address. If sshd penalises
+    failed attempts, they are made less often.
 
     Args:
         timeout: seconds for the whole wait. other_than: a boot id to ignore, from before a reboot.

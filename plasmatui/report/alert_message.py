@@ -129,8 +129,8 @@ def _is_advised_by_diagnosis(subjects: list[AlertSubject], situation: NextStepAd
 def _cross_reference_lines(
     subjects: list[AlertSubject], faults: Collection[AlertSubject], situation: NextStepAdvisor
 ) -> list[str]:
-    """Return a line that refers a failed operation to its causes, if the same alert reports the faults that stopped all
-    its nodes. Otherwise return no lines, since each alert must be complete by itself."""
+    """Return a line that points from a failed operation to the faults that caused it. Return no lines unless this alert
+    reports the cause for every failed node, because each alert must be complete by itself."""
     failure = _failed_operation_of(subjects, situation)
     if failure is None:
         return []

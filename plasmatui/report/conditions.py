@@ -1,4 +1,5 @@
-"""A node's condition in one word, with a sign and a colour. The grid, its counts and the key line are built on it."""
+"""Reduces a node's state to one condition, with a word, a sign and a colour. The node grid, its counts and its legend
+use these conditions."""
 
 from __future__ import annotations
 
@@ -136,8 +137,8 @@ class NodeActivity(msgspec.Struct, frozen=True):
 
     Attributes:
         number, held, begin: fields of the operation.
-        order: the operation in a few words. installs, boots: its kind.
-        times: while the node runs, what its phases have taken on the operation's nodes.
+        order: the operation in a few words. installs, boots: whether it installs or boots nodes.
+        times: the duration of each phase on the operation's nodes. Set only while it runs on this node.
     """
 
     number: int
@@ -247,8 +248,8 @@ def _idle_condition(state: NodeState) -> Condition:
 
 
 def is_unchecked_over_ssh(state: NodeState) -> bool:
-    """Whether the node was found already running, and has not been read over SSH yet. Healthy services say nothing
-    about its disks."""
+    """Whether the node was found already running, and has not been inspected over SSH yet. Until then it is not shown
+    as healthy, because healthy services say nothing about its disks."""
     return state.lifecycle is Lifecycle.ENROLLED and state.facts.system is None
 
 

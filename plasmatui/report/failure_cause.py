@@ -24,7 +24,8 @@ _UNREACHABLE_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
 def finding_behind_node_failure(
     state: NodeState, row: NodeRecord, end: float, *, has_rolled_back: bool = False
 ) -> Finding | None:
-    """Return the node's finding that explains why its part of an operation had failed by `end` (Unix seconds).
+    """Return the node's finding that explains why an operation failed on it. `row` is the node's record in that
+    operation, and `end` is the time of the failure in Unix seconds.
 
     None if the operation has a cause of its own, if the fault is over, or if the node's faults began later.
     """
@@ -46,8 +47,9 @@ def finding_behind_failed_operation(state: NodeState, failure: FailedOperation) 
 
 
 def is_advised_by_diagnosis(state: NodeState, row: NodeRecord, end: float) -> bool:
-    """Whether to show the next step from the node's diagnosis instead of the operation's remedy, because the machine
-    has been down since the failure. This holds even before monitoring has raised a finding."""
+    """Whether an installed node went down when an operation failed on it, and is still down. Views then show the next
+    step from the node's diagnosis instead of the operation's remedy, even if monitoring has not raised a finding
+    yet."""
     is_silent = state.signs.is_silent and not state.signs.answers
     is_down = is_silent or state.power.value is Power.OFF
     return state.holds_system and is_down and _is_machine_still_lost(state, row, end)

@@ -1,8 +1,8 @@
 """Splits a fault's text into fact, evidence and next step, so that nothing is said twice. The node pane, dialogs,
 commands and alerts all use this.
 
-A step is complete by itself, because JSON shows it alone. Its `Basis` says which finding or operation it quotes, so
-that `without_shown_facts` can leave out what a view has already shown.
+A next step repeats the facts that it rests on, because JSON output shows the step without the fault. Its `Basis` says
+which finding or operation it quotes, so that `without_shown_facts` can leave out what a view has already shown.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class FaultText:
 
     Attributes:
         fact: a few words, as on the node's tile.
-        cause: what we have concluded from log lines, as for a failed boot. Empty for a fault that monitoring reads.
+        cause: the conclusion from log lines, as for a failed boot. Empty if monitoring observes the fault directly.
         evidence: what the machine has reported.
         remedy: the finding's remedy, unless the next step replaces it.
     """
@@ -49,7 +49,8 @@ class FaultText:
 
 
 def build_fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> FaultText:
-    """Return the text for the `faults` of one finding. With `now`, an old reading begins with its age."""
+    """Return the text for the `faults` of one finding. If `now` is given, evidence that is out of date begins with its
+    age."""
     finding = faults[0].finding
     fact = fault_label(state, faults)
     if serials := serials_of(faults):
@@ -70,7 +71,8 @@ def build_fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0
 
 
 def _is_read_by_monitoring(state: NodeState, finding: Finding) -> bool:
-    """Whether monitoring reads this fault directly. Other faults are concluded from log lines, and need their cause."""
+    """Whether monitoring observes this fault directly, so that its evidence speaks for itself. Other faults are
+    inferred from log lines, and are shown with their cause."""
     if finding.is_polled or finding.id in (state.bmc.finding, state.console.finding):
         return True
     return bool(finding.id in ACTIONS or finding.subjects or machine_word(finding.id))
@@ -93,7 +95,8 @@ def remedy_unless_replaced(finding: Finding) -> str:
 
 
 def _evidence_lines(state: NodeState, fault: Fault, now: float, *, is_alone: bool) -> tuple[str, ...]:
-    """Return the evidence of one fault. `is_alone` means that the fact names this fault's part, and no other."""
+    """Return the evidence lines of one fault. `is_alone` means that it is the only fault shown, so the headline already
+    names its part."""
     part = fault.part
     if fault.finding.id == POWER_LOST:
         return _why_off_lines(state.why_off)

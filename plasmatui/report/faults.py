@@ -111,8 +111,8 @@ def _explained_finding_ids(state: NodeState, *, is_down: bool, has_stopped: bool
 
 
 def _without_units_of_services(state: NodeState, faults: list[Fault]) -> list[Fault]:
-    """Return the faults without the failed units of services that are down. A service that is down and its failed unit
-    are one fault, even if the unit was noticed first."""
+    """Return `faults` without the failed systemd units that belong to a service which is reported as down. The two are
+    the same fault, even if the unit was noticed first."""
     if not any(each.finding.id in _WORD_BY_SERVICE_FINDING and each.verdict is Verdict.FAILED for each in faults):
         return faults
     names = state.units_down.of_services
@@ -134,7 +134,8 @@ def group_by_finding(faults: Sequence[Fault]) -> list[list[Fault]]:
 
 
 def _named_part(fault: Fault) -> Part | None:
-    """Return the part that needs repair or is silenced. Version 0.7.0 has stored some faults without one."""
+    """Return the part that `fault` is about if it needs repair or is silenced, else None. Version 0.7.0 stored some of
+    these faults without a part."""
     is_about_part = fault.verdict is Verdict.NEEDS_PART or fault.finding.id == PART_SILENCED
     return fault.part if is_about_part and fault.part is not None and fault.part.short_name else None
 

@@ -53,7 +53,8 @@ def _map_texts(step: ByHand, reword: Callable[[str], str]) -> ByHand:
 
 
 def _merge_evidence(steps: Sequence[ByHand]) -> tuple[str, ...]:
-    """Return the evidence of all these steps. A line that only some of the nodes have begins with their names."""
+    """Return the combined evidence of `steps`. A line that applies to only some of the nodes is prefixed with their
+    names."""
     lines = dict.fromkeys((step.nodes[0], line) for step in steps for line in step.basis.evidence)
     groups = group_messages(lines)
     return tuple(each.text if len(each.nodes) == len(steps) else f"{fold(each.nodes)}: {each.text}" for each in groups)

@@ -1,7 +1,7 @@
 """Derives the next step to recommend for a node: the treatment for its diagnosis, unless that was already tried or
 something blocks it.
 
-No step wipes a system, and none disrupts a node that serves in order to help another.
+No recommended step wipes a system, or disrupts a working node in order to help another node.
 """
 
 from __future__ import annotations
@@ -95,8 +95,8 @@ class NextStepAdvisor:
     Attributes:
         running_operations: the operations that have not ended, by number.
         inventory_nodes: the entries of the inventory.
-        cluster_name: its name.
-        skips_planner_check: commands are returned before the planner has been asked, so that it can be.
+        cluster_name: the name of the cluster.
+        skips_planner_check: return commands unchecked. Used to collect the commands that the planner must check.
     """
 
     state_by_node: Mapping[str, NodeState]
@@ -218,8 +218,8 @@ class NextStepAdvisor:
         return step_for_cause(state, cause, behind, is_rented=self._is_rented(state.name))
 
     def _failure_blocking_undrain(self, state: NodeState) -> FailedOperation | None:
-        """Return the failed operation that blocks an undrain, or None. A later failure does not hide the one that has
-        left the node out of service."""
+        """Return the newest failed operation that blocks undraining the node, or None. All its failed operations are
+        searched, because the one that left it out of service may not be the last."""
         own = (each for each in reversed(self.failed_operations) if each.row_of(state.name) is not None)
         return next((each for each in own if not allows_undrain(state, each)), None)
 
@@ -415,9 +415,8 @@ class NextStepAdvisor:
         return min(merge_steps(steps), key=_effort_rank, default=None)
 
     def _step_for_other_voters(self, node: str) -> NextStep | None:
-        """Return the easiest step that brings back a missing voter other than `node`: a command that the planner
-        accepts, or a wait. If `node` itself still votes, a manual step also qualifies. None if there is no such
-        step."""
+        """Return the easiest step that brings back a missing voter other than `node`, or None. Waits and commands that
+        the planner accepts always qualify. Manual steps qualify only if `node` itself still votes."""
         steps = (self._step_for_missing_voter(other) for other in self._missing_voters if other != node)
         kinds = Wait if node in self._missing_voters else Wait | ByHand
         helpful = (step for step in steps if isinstance(step, kinds) or self._is_accepted(_power_on_or_same(step)))
@@ -451,7 +450,8 @@ class NextStepAdvisor:
         return step_for_faults(state, own, was_rolled_back=failure is not None and state.name in failure.went_back)
 
     def _step_for_blank_machine(self, state: NodeState) -> NextStep | None:
-        """Return the step for a machine without a system, where a retry can lose nothing."""
+        """Return the next step for a machine that is down or failed to boot, and has no installed system. A retry
+        cannot lose data there."""
         stopped = boot_fault(state)
         faults = [each for each in judge(state).faults if each == stopped or each.verdict is Verdict.DOWN]
         if not faults:
@@ -549,8 +549,8 @@ def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
 
 def _effort_rank(step: NextStep) -> int:
     """Return the sort key of a step for a missing voter, lowest effort first: a command, then a wait for a voter that
-    is already coming back, then manual work. In manual work, a voter that is only off comes before a hung one, and that
-    before a dead one."""
+    is already coming back, then manual work. Manual steps are ordered by the voter's state: off, then hung, then
+    dead."""
     if isinstance(step, Run):
         return 0 if step.order == POWER_ON else 1
     if isinstance(step, Wait):

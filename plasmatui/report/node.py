@@ -75,7 +75,8 @@ def describe_stage(stage: StageState | None, now: float | None = None) -> str:
 
 
 def describe_boot_override(state: NodeState) -> str:
-    """Describe the boot override: "pxe once uefi", with "unverified" or "reverted" according to the read-back."""
+    """Describe the node's boot override, such as "pxe once uefi". "reverted" is added if reading it back showed that
+    the BMC did not keep it."""
     boot = state.boot
     if boot is None:
         return ""

@@ -114,8 +114,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """The status that a node's tile and row show.
 
     Attributes:
-        word: the condition more exactly. style: of the word.
-        time: its age or duration, with the time left. spent: the duration alone.
+        word: a more specific label than the condition's. style: the colour style of `word`.
+        time: how long the status has lasted, with any time left. spent: only the elapsed time of a busy node.
         progress: from 0 to 1, None if not known.
     """
 

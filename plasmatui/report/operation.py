@@ -96,8 +96,8 @@ def is_visible_on_console(step: StepRecord) -> bool:
 
 
 def representative_node(record: OperationRecord) -> NodeRecord | None:
-    """Return the node whose step is shown for the operation: one that works, else one that waits for its turn, else one
-    that has not started."""
+    """Return the node whose step is shown for the whole operation. A node that is being worked on is preferred, then a
+    queued node, then any other unfinished node."""
     running = [node for node in record.nodes if node.state is OperationState.RUNNING]
     working = [node for node in running if not is_queued(node)]
     return next(iter(working or running or [node for node in record.nodes if not node.state.ended]), None)

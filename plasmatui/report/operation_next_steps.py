@@ -141,8 +141,8 @@ def _manual_step_then_retry(
 
 
 def _step_before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
-    """Return the manual step for a failed operation that did not stop halfway. It says what a retry would do a second
-    time."""
+    """Return the manual step for an operation that failed without leaving its work half done. A retry would repeat work
+    instead of resuming it, so the step tells the user what to consider first."""
     node = state.name
     if_needed = "Retry only if you still need the operation."
     if failure.changes_system and failure.has_turned_back(node):
@@ -176,8 +176,8 @@ def _not_reached_notes(failure: FailedOperation) -> tuple[str, ...]:
 
 
 def _step_after_failed_checks(node: str, failure: FailedOperation) -> ByHand:
-    """Return the next step for a node that failed only in the checks after its reboot or command. Nothing is half done
-    on it, and the checks may well fail again after each boot."""
+    """Return the next step for a node whose reboot or command finished, but whose health checks then failed. The step
+    is manual, because nothing is left to resume and the checks may fail again after each boot."""
     done, again = ("command", "run the command") if failure.runs_command else ("reboot", "reboot it")
     notes = (f"{node} failed only after its {done} had finished.", *_not_reached_notes(failure))
     step = _manual_step(node, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)

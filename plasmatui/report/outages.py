@@ -1,4 +1,4 @@
-"""What the nodes of a shared outage have in common."""
+"""Describes what the nodes that became unreachable together have in common, such as a rack or a switch."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ def _shared_rack(entries: Sequence[Node]) -> list[str]:
 
 
 def _shared_network(entries: Sequence[Node]) -> list[str]:
-    """Return a phrase for the /24 or /64 network that all these nodes' addresses are in, if there is one. Clients do
-    not know the inventory's real networks."""
+    """Return a phrase for the /24 or /64 network that contains all these nodes' addresses, if there is one. The prefix
+    length is a guess, because clients do not know the inventory's real networks."""
     try:
         addresses = [ipaddress.ip_address(node.production_ip or node.provisioning_ip) for node in entries]
     except ValueError:

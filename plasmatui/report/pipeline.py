@@ -114,7 +114,8 @@ def _calmness_rank(node: NodeRecord) -> int:
 
 
 def canary_of(nodes: Sequence[NodeRecord]) -> NodeRecord | None:
-    """Return the node that tries a system or a reboot first and alone, if others follow it."""
+    """Return the canary node, which switches or reboots alone in the first wave before the others follow. Return None
+    if there is no canary."""
     tries = (Phase.SWITCH, Phase.REBOOT)
     first = [node for node in nodes if node.wave == 1 and any(each.phase in tries for each in node.phases)]
     return first[0] if len(first) == 1 and any(node.wave > 1 for node in nodes) else None

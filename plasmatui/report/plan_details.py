@@ -186,8 +186,8 @@ def _power_describer(taking: list[NodePlan]) -> NodeDescriber:
 
 
 def interrupted_node_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
-    """Return a warning that names the powered-on nodes which the plan interrupts, if it does not interrupt all its
-    nodes. Among nodes that are off, these are easily overlooked."""
+    """Return a warning that names the powered-on nodes which the plan interrupts, because they are easily overlooked
+    among nodes that are off. Return no rows if the plan interrupts all of its nodes, or none."""
     on = (node for node in taking if node.summary is not None and node.summary.power is Power.ON)
     hit = [node.node for node in on if any(step.disruptive for step in node.steps)]
     if not 0 < len(hit) < len(taking):

@@ -160,8 +160,8 @@ def _reboot_and_move_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, 
 
 
 def _with_reboot_uncertain(node: NodePlan) -> NodePlan:
-    """Return a node's plan with its reboot as uncertain. The plan of `recover` lists all its repairs, but the operation
-    stops at the first that helps."""
+    """Return the node's plan with "will reboot" changed to "only if needed". The plan of `recover` lists all repairs,
+    but the operation stops at the first one that helps, and so may never reach the reboot."""
     if node.consequences.reboots is not Reboot.YES:
         return node
     return replace(node, consequences=replace(node.consequences, reboots=Reboot.UNKNOWN))

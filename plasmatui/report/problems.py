@@ -83,8 +83,8 @@ class ListedProblem(msgspec.Struct, frozen=True):
         operation: the number of the operation that it is about, 0 for none.
         scope: for a failed operation, how far it got: "at node07; 8 not started".
         verdict: what it means for its nodes; None if it is no fault of nodes.
-        serials: of the parts that it is about.
-        detail: what was seen, beyond its `fact`. It is never the definition of its kind, which `explain` has.
+        serials: the serial numbers of the faulty parts.
+        detail: an observation that adds to `fact`. It is never the general description, which `explain` shows.
     """
 
     key: str
@@ -152,8 +152,8 @@ def list_problems(
 
 
 def urgency_sort_key(finding: Finding, verdict: Verdict) -> tuple[bool, int, int]:
-    """Return the sort key of a problem. A cluster without quorum comes before the machines that are down, and these
-    before all other errors."""
+    """Return the sort key of a problem, the most urgent first: a lost quorum, then machines that are down, then all
+    other errors, then lower severities."""
     return finding.id != "quorum-lost", -glyphs.severity_rank(finding.severity), tuple(Verdict).index(verdict)
 
 
@@ -384,8 +384,8 @@ def _problems_of_running_operation(
 
 
 def _is_health_check_overdue(row: NodeRecord, state: NodeState, now: float) -> bool:
-    """Whether an operation's health check of an unhealthy node is taking long. Monitoring keeps quiet about a node that
-    an operation has disrupted, however long it stays unhealthy."""
+    """Whether an operation's health check of an unhealthy node is taking long. This is listed as a problem, because
+    monitoring reports nothing about a node that an operation has disrupted, however long it stays unhealthy."""
     step = running_step(row) if state.health is not Health.OK else None
     return step is not None and step.phase is Phase.CHECK and bool(timeout_warning(step, now))
 

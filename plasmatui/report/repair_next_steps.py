@@ -58,7 +58,8 @@ _POSSIBLE_CABLE_CAUSES: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, C
 
 
 def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
-    """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the failed operation behind it."""
+    """Return the next step for a diagnosed `cause`, based on its entry in `TREATMENTS`. `failure` is the failed
+    operation that led to it, if any."""
     treatment = _treatment_for(state, cause)
     by_hand = _manual_step_for_cause(state, cause, treatment)
     if cause is Cause.CORDON and failure is not None and not allows_undrain(state, failure):

@@ -22,7 +22,8 @@ _VALID_BIT, _PERSISTENT_BIT, _EFI_BIT = 0x80, 0x40, 0x20
 _DEVICE_SELECTOR_MASK: Final = 0x3C
 _SET_COMPLETE, _SET_BEGIN, _COMMIT_WRITE = 0, 1, 2
 _NO_CLEARING_ON_TIMEOUT: Final = 0x08
-"""Parameter 3, bit 3: do not drop the override when no chassis control follows within 60 seconds."""
+"""Boot option parameter 3, bit 3: the BMC keeps the boot override even if no power command follows within 60
+seconds."""
 _NO_SUCH_PARAMETER_CODES: Final = (0x80, 0xC9, INVALID_FIELD)
 """Completion codes: "parameter not supported" from section 28.13, and the general ones that some BMCs return
 instead."""

@@ -33,10 +33,10 @@ COMMAND_TIMEOUT: Final = 6.0
 """Seconds for one command with its retransmissions, unless the inventory sets `timeout`. A timeout is not final: the
 session is kept, and `retries.py` decides what is sent again."""
 SESSION_TIMEOUT: Final = 63.0
-"""Seconds without a packet after which a BMC has ended a session (IPMI 2.0, section 6.12.15: 60 s, give or take 3).
-Until then it may only be away: a BMC that shares the machine's network port loses its link at each reset."""
+"""Seconds without a packet after which a BMC has ended a session (IPMI 2.0, section 6.12.15: 60 s, give or take 3). A
+shorter silence may be temporary, because a BMC that shares the machine's network port loses its link at each reset."""
 SESSION_PROBE_TIMEOUT: Final = 2.5
-"""Seconds that an unresponsive session gets to answer once a new login has shown that the BMC is there."""
+"""Seconds to wait for an answer on an unresponsive session, after a new login has shown that the BMC is reachable."""
 DNS_LOOKUP_TIMEOUT: Final = 5.0
 CLOSE_TIMEOUT: Final = 3.0
 MAX_ADDRESSES_TRIED: Final = 2
@@ -89,8 +89,8 @@ class IpmiController(IpmiControllerBase):
         none. Without an answer, the command is sent again for at most `retransmit_for` seconds.
 
         Raises:
-            BmcError: the BMC cannot be reached, refuses the login, or lost the session ("bmc-reset": it is open again,
-                and it is unknown whether the command took effect).
+            BmcError: the BMC cannot be reached, refuses the login, or lost the session ("bmc-reset": the BMC answers
+                again, but it is unknown whether the command took effect).
         """
         timeout = timeout or self.target.timeout or COMMAND_TIMEOUT
         async with self._exclusive_access():

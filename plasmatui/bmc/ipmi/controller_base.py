@@ -101,10 +101,10 @@ class IpmiControllerBase(ABC):
         return self._requested_privilege
 
     def check_reply(self, reply: Reply, netfn: int, command: int, what: str) -> bytes:
-        """Return the data of a successful answer.
+        """Return the data of `reply` if its completion code means success. `what` names the request in error messages.
 
         Raises:
-            BmcError: "unsupported" or "rejected", with the completion code in words.
+            BmcError: "unsupported", "timeout" or "rejected" (temporary if the BMC is busy), with the reason.
         """
         if reply.code == 0:
             return reply.data

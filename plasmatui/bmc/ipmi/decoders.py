@@ -37,11 +37,11 @@ from plasmatui.text import clean_line
 from plasmatui.trace import surprises
 
 MAX_THREADS: Final = 32
-"""Number of readings that may run at the same time. They mostly wait for their BMCs; with few threads, some slow BMCs
-delay all others."""
+"""Number of sensor, event log and FRU queries that may run at the same time. It is high because the threads mostly
+wait, and a few slow BMCs would otherwise delay all others."""
 READING_TIMEOUT: Final = 90.0
-"""Seconds for one complete reading, counted from when it gets a thread. A large SDR takes half a minute on a slow
-BMC."""
+"""Seconds for one complete sensor, event log or FRU query, counted from when it gets a thread. A large SDR takes half a
+minute on a slow BMC."""
 MAX_COMMANDS_PER_READING: Final = 8192
 """Maximum number of IPMI commands for one reading. It is twice as many as a long event log, or the largest real SDR or
 FRU, needs when read in small pieces."""
@@ -337,9 +337,9 @@ def _read_sensors(command: Any) -> tuple[SensorReading, ...]:
 
 
 def _read_sensor(command: Any, record: Any) -> SensorReading | None:
-    """Read the sensor that the SDR `record` describes. Return None if its part is absent. A sensor of another
-    controller is reported as unreadable: numbers are unique only per owner (IPMI 2.0, section 43.1), so the BMC would
-    answer with its own sensor of that number."""
+    """Read the sensor that the SDR `record` describes. If its part is absent, return None, or a placeholder for a power
+    supply. A sensor that belongs to another controller is reported as unreadable: sensor numbers are unique only per
+    controller (IPMI 2.0, section 43.1), so the BMC would answer with its own sensor of that number."""
     name = _clean_text(record.name)
     if record.sensor_owner != _BMC_SLAVE_ADDRESS:
         return unreadable_sensor(name, f"belongs to controller 0x{record.sensor_owner:02x}", single=True)

@@ -55,8 +55,8 @@ class LoginHandshake:
         privilege: level that the session may have: the requested one, or the next lower one that the user has.
         bmc_session_id: the BMC's number for the session.
         cipher: protects the session's packets; None until the session is open.
-        open_with_privilege: Open Session names the privilege level instead of asking for the highest. Most BMCs take
-            both, and some only one (`model.quirks.OPEN_SESSION_LEVEL`). It is switched on when the BMC needs it.
+        open_with_privilege: Open Session names the privilege level instead of asking for the highest. Most BMCs accept
+            both forms, and some only one (`model.quirks.OPEN_SESSION_LEVEL`). It is switched on when the BMC needs it.
         trace_lines: a description of each message, for the trace. Raw bytes are omitted, as they allow password
             guessing.
     """

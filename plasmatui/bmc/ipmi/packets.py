@@ -71,8 +71,8 @@ def unpack_sessionless(data: bytes) -> tuple[int, bytes] | None:
 class SessionCipher:
     """Encrypts and signs the packets of one session, and checks those of the BMC (section 13.28, 13.29).
 
-    One AES context for each direction serves the whole session. The initialization vector goes through it as the first
-    block, so that what follows depends on nothing before it.
+    One AES context for each direction serves the whole session. Each packet's initialization vector is processed as an
+    extra first block, which makes the packet independent of earlier ones.
     """
 
     def __init__(self, suite: CipherSuite, key: bytes, client_id: int, bmc_id: int) -> None:

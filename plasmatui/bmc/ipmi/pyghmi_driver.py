@@ -56,8 +56,8 @@ class PyghmiController(IpmiControllerBase):
         bridge: dict[str, int] | None = None,
         retransmit_for: float = math.inf,
     ) -> Reply:
-        """Send one command, as `IpmiControllerBase.command` does. With `retransmit_for` it is sent only once: pyghmi
-        would repeat it for many seconds."""
+        """Send one command, as `IpmiControllerBase.command` does. If `retransmit_for` is set, the command is never
+        retransmitted, because pyghmi would repeat it for many seconds."""
         request = {"netfn": netfn, "command": command, "data": data.hex(), "lun": lun, "bridge": bridge}
         with traced.ipmi(self.target.node, netfn, command, data) as record:
             answer = await self._run_request({"do": "command", **request, "retry": retransmit_for == math.inf})

@@ -1,6 +1,6 @@
 """Replaces faulty parts of pyghmi's decoders of sensor, event and FRU records.
 
-This uses private parts, so `install` checks that each one is unchanged. Any version that passes is accepted.
+The patches use pyghmi's private API, so `install` first checks its signatures. Any version that passes is accepted.
 """
 
 from __future__ import annotations

@@ -23,7 +23,8 @@ from pyghmi.ipmi.console import Console
 from pyghmi.ipmi.private import session
 
 CONSOLE_POLL_INTERVAL, IDLE_POLL_INTERVAL = 0.03, 1.0
-"""Seconds that a request waits at most while a console is read, and that pyghmi's timers wait without one."""
+"""Seconds between two checks for requests while a console is open, and between two runs of pyghmi's timers while no
+console is open."""
 _NO_RETRANSMIT_TIMEOUT = 3600.0
 
 

@@ -52,8 +52,8 @@ BMC a second, and the factor by which each further delay grows."""
 _LOSS_PROBE_INTERVAL: Final = 0.35
 """Seconds between the harmless probe commands that test whether an unanswered power command was lost."""
 _RESPONSE_TIME_FACTOR: Final = 1.5
-"""Factor for the wait during the login, relative to the BMC's last response time. A BMC that needs seconds per
-answer would otherwise get a new request before it can reply, and each request invalidates the one before."""
+"""During the login, the retransmission delay is at least this multiple of the BMC's last response time. A slow BMC
+would otherwise get a new request before it can reply, and each request invalidates the one before."""
 
 
 @dataclass(slots=True)
@@ -144,8 +144,8 @@ class Session:
         retransmit_for: float = math.inf,
     ) -> Reply:
         """Send a command and wait for its answer, raising the session's privilege level first if needed. With
-        `retransmit_for`, retransmit only within that many seconds, and only after a later probe command was answered: a
-        BMC that is merely slow would execute every copy.
+        `retransmit_for`, retransmit only within that many seconds, and only after the BMC has answered a probe sent
+        later. The probe shows that the command was lost; a BMC that is merely slow would execute every copy.
 
         Raises:
             TimeoutError: no answer within `timeout` seconds.

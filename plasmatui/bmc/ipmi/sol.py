@@ -396,7 +396,8 @@ def _chunk_size(data: bytes) -> int:
     """Return the maximum data bytes per SOL packet. This is the inbound payload size in `data`, the reply to Activate
     Payload, minus the header and clamped to a valid value.
 
-    Some BMCs return nonsense (0, or swapped bytes). The count in an acknowledgement has eight bits.
+    Some BMCs return nonsense (0, or swapped bytes). The upper limit is needed because an acknowledgement counts the
+    accepted bytes in eight bits.
     """
     size = int.from_bytes(data[4:6], "little") if len(data) >= 6 else 0
     if size == 0 or size > 1024:

@@ -20,7 +20,8 @@ PROMPT_TIMEOUT: Final = 8.0
 """Seconds to wait for a prompt after the SSH login. If none appears, the SSH session itself is taken to be the
 console."""
 FAILURE_PROMPT_TIMEOUT: Final = 2.0
-"""Seconds after a command during which a prompt means that the command failed. Some BMCs print nothing on success."""
+"""Seconds to wait after the command that opens the console. If the BMC's prompt returns within this time, the command
+has failed. Some BMCs print nothing on success."""
 CONSOLE_EXIT_DELAY: Final = 1.0
 """Seconds of silence after the BMC's prompt reappears before the console counts as ended."""
 _KEYSTROKE_INTERVAL: Final = 0.005
@@ -56,8 +57,8 @@ class _VendorCli:
 
     Attributes:
         start_commands: sequences of commands that open the console; if one fails, the next is tried.
-        escape_sequences: keys that leave the console. Input after them would be commands to the BMC, so the last key is
-            dropped.
+        escape_sequences: keys that leave the console. Their last key is never sent, because further input would go to
+            the BMC's command line.
         takeover_command: command that ends another client's session.
     """
 

@@ -13,8 +13,8 @@ from plasmatui.text import clean_line
 from plasmatui.trace import private
 
 MIN_OPEN_SECONDS: Final = 1.0
-"""Seconds that a new stream must last to count as open. A server that refuses one usually prints why and closes it
-at once."""
+"""Seconds that a new stream must last to count as open. A console server that refuses a client usually prints the
+reason and disconnects at once."""
 MAX_QUEUED_BYTES: Final = 1024 * 1024
 _TAIL_BYTES: Final = 400
 _IN_USE_RE: Final = re.compile(rb"\bin use\b", re.IGNORECASE)

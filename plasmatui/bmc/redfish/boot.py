@@ -2,7 +2,7 @@
 bodies that set the override.
 
 BMCs accept different changes. Some reset the firmware mode to BIOS if a change does not contain it, others refuse a
-change that does. So every change contains the mode, except if the BMC already has it.
+change that does. So a change is first sent with the mode, and then without it if the mode does not need to change.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class BootOverride:
 
     Attributes:
         device: None if the BMC does not report it. uefi: the firmware mode, None if the BMC does not report it.
-        can_set_mode: the mode can be set. can_set_url: so can the URL of UEFI HTTP boot.
+        can_set_mode: the mode can be set. can_set_url: the URL for UEFI HTTP boot can be set.
         allowed_targets, allowed_enabled_values, allowed_modes: the supported values, () if the BMC does not list them.
         prefers_usb_cd: it boots a virtual CD by `UsbCd`, even if it also lists `Cd`.
     """

@@ -33,7 +33,8 @@ async def patch(
     """Send a conditional PATCH and wait for its task. If the BMC rejects the ETag, retry with a fresh one and with its
     variants.
 
-    A weak tag never matches (RFC 9110, section 13.1.1), but some BMCs return one and accept it only without its prefix.
+    If-Match never matches a weak ETag (RFC 9110, section 13.1.1), so some BMCs accept theirs only without the `W/`
+    prefix.
 
     Args:
         match: the ETag for If-Match; with None it is read first. task_timeout: see `wait_for_task`.

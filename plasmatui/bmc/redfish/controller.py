@@ -376,7 +376,7 @@ class RedfishController:
         """Open SOL over IPMI, on the port that Redfish reports and with the same user.
 
         IPMI errors do not mean that the BMC is broken, because it answers over Redfish. If IPMI refuses the login, it
-        is retried only with `takeover`, or rarely if it has worked, so that no account is locked.
+        is retried only with `takeover`, or at long intervals if it has worked before, so that no account is locked.
 
         Raises:
             BmcError: "console-silent": IPMI is disabled, does not answer or refuses; "unsupported": the BMC does not

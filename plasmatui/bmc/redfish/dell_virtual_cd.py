@@ -19,8 +19,8 @@ _IMPORT_ACTION_SUFFIX: Final = "OemManager.ImportSystemConfiguration"
 """The end of the action's name, which begins with a version on older iDRACs."""
 
 _FIRMWARE_WITH_CD_OVERRIDE: Final = ("6", "7")
-"""Major versions of iDRAC 9 whose override reaches the virtual CD (ironic, drivers/modules/redfish/boot.py). iDRAC 10
-counts from 1 again."""
+"""Major firmware versions of iDRAC 9 in which the standard boot override `Cd` boots the virtual CD (ironic,
+drivers/modules/redfish/boot.py). The versions of iDRAC 10 start at 1 again."""
 
 _FIRST_IDRAC_10_GENERATION: Final = 17
 """The first server generation with iDRAC 10. The manager's model begins with it: "17G Monolithic" (ironic,

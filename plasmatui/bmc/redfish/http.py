@@ -72,7 +72,8 @@ logging.getLogger("httpcore").setLevel(logging.INFO)
 
 @dataclass(frozen=True)
 class RedfishResponse:
-    """A response. `body` is {} if there was none; `etag_header` is "" if there is none that can be sent back."""
+    """An HTTP response of a Redfish service. `body` is {} if there was none. `etag_header` is "" if the ETag is missing
+    or is not safe to send back."""
 
     status: int
     body: parse.Json

@@ -101,8 +101,8 @@ def _rank_log(path: str, body: Json) -> int:
 
 
 def _with_sort_times(items: list[Json]) -> list[LogRecord]:
-    """Return the entries of one log, oldest first, each with a time to sort by. An entry without a time gets that of
-    the one before it, so that it keeps its position."""
+    """Return the entries of one log, oldest first, each with a time to sort by. An entry without a timestamp gets the
+    previous entry's time, so that it keeps its position."""
     entries = [(parse.sel_entry(item, place), item) for place, item in enumerate(items, 1) if item]
     times = [entry.time for entry, _ in entries if entry.time is not None]
     if all(parse.text_at(item, "Id").isdigit() for item in items):

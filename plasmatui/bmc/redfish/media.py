@@ -37,7 +37,7 @@ async def insert(
     replaced only if the BMC accepts URLs. Otherwise it stays, and is used instead if it has the same file name.
 
     Args:
-        foreign: gets the paths of the drives that hold a medium which was not inserted here, for `eject`.
+        foreign: is filled with the paths of the drives that keep another medium, so that `eject` can skip them.
         only: the id of the drive to use, if the BMC has that one.
 
     Raises:
@@ -88,8 +88,8 @@ async def insert(
 
 
 async def _require_url_support(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
-    """Test whether an occupied drive accepts URLs, by trying to insert `url` before its medium is ejected. Raise the
-    BMC's refusal, unless the present medium also came from a URL and the drive may merely be occupied."""
+    """Test whether an occupied drive accepts URLs, by trying to insert `url` before its medium is ejected. A refusal is
+    raised, unless it may only mean that the drive is occupied, because the present medium also came from a URL."""
     try:
         await _insert_into_drive(http, path, drive, url)
     except RefusedError as error:
@@ -126,7 +126,8 @@ def _image_of(drive: Json) -> str:
 
 
 def _file_name_of(image: str) -> str:
-    """Return the image's file name. Some BMCs report only the file's name, or a copy of their own."""
+    """Return the file name in an image's URL or path. Images are compared by name, because some BMCs report only the
+    name, or the path of their own copy."""
     return image.replace("\\", "/").rpartition("/")[2]
 
 

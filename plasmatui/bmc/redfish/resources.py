@@ -1,7 +1,7 @@
 """Reads Redfish resources and collections, all with size limits.
 
-Resources that a BMC lists but does not have (404 or 501) are skipped. Those that it fails to return are skipped too,
-and named in `RedfishHttp.read_errors`. If the BMC is busy or stops answering, that is an error.
+Resources that a BMC lists but does not have (404 or 501) are skipped. Resources that fail with another error are
+skipped too, and named in `RedfishHttp.read_errors`. If the BMC is busy or stops answering, that is an error.
 """
 
 from __future__ import annotations

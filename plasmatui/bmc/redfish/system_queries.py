@@ -69,9 +69,9 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
 
 
 async def _read_answering_systems(http: RedfishHttp, paths: list[str]) -> dict[str, Json]:
-    """Read the systems at `paths`, and return them by path. Refusals are ignored only if some system is off, because a
-    GPU board refuses while its host is off. Otherwise the refusing system may be the wanted machine, so the error is
-    raised."""
+    """Read the systems at `paths`, and return them by path. A system that the BMC refuses to return is skipped if
+    another system is off, because a GPU board cannot be read while its host is off. Otherwise the error is raised,
+    because the unreadable system may be the wanted machine."""
     bodies: dict[str, Json] = {}
     refusal = None
     for path in paths:
@@ -216,9 +216,9 @@ async def _read_member_sensors(
 
 
 async def _read_extra_chassis(http: RedfishHttp, system: parse.ComputerSystem) -> dict[str, Json]:
-    """Return the chassis that link to this system, by path. If the service has only one system, include chassis that
-    link to none. OpenBMC keeps the sensors of boards and power supplies in such chassis, but links the system to only
-    one."""
+    """Return the chassis that link to this system, by path. If the service has only one system, also include the
+    chassis that link to no system. OpenBMC keeps the sensors of boards and power supplies in such chassis, but its
+    system links only to one chassis."""
     if not system.chassis_paths:
         return {}
     systems = await list_members(http, parse.link_at(http.service_root, "Systems") or SYSTEMS_PATH, 2)

@@ -27,7 +27,8 @@ async def wait_for_task(http: RedfishHttp, answer: RedfishResponse, what: str, t
     that many seconds and leave the task running; otherwise wait without a limit.
 
     Raises:
-        BmcError: "rejected": the task failed, with the BMC's message. Never a temporary one: the request was accepted.
+        BmcError: "rejected": the task failed, with the BMC's message. It is never temporary, as the request was
+            accepted.
     """
     place = parse.local_path(answer.header("location")) or parse.link_at(answer.body)
     if answer.status != 202 or not place:
