@@ -62,7 +62,7 @@ class OperationKind:
         needs_unused_node: it is refused for a node that is in use.
         allows_new_hardware: the node may be new hardware.
         is_prerequisite: later operations may depend on it, so it lends no node that waits for its turn.
-        depends_on_running_system: the plan names the system that the node runs, and holds only for that.
+        depends_on_running_system: the plan is valid only while the node runs the system that it ran when planned.
         final_state: returns how the operation leaves a node.
         uses_canary: the first node of each profile that it changes goes alone; see `rollout.WaveScheduler`.
         is_powered_by_hand: returns whether a person switches a node on, so that it needs no BMC.

@@ -98,7 +98,7 @@ class BootingNics:
         """Write a node's MAC address and provisioning address to the inventory, batched into one edit with those of
         other nodes.
 
-        Return False if the edit failed. Any of its nodes may be the cause.
+        Return False if the edit failed. The cause may be another node in the same batch.
         """
         nic = self._unwritten_by_node[node] = _LearnedNic(mac, address)
         self._writing_nodes.add(node)

@@ -1,7 +1,7 @@
 """Which storage a node should have. Pure functions.
 
-These are two questions. `expected_storage` says what a boot must bring up, and both monitoring and the health gate ask
-it. `manual_mounts_to_keep` says what else must not vanish while the node runs.
+The module answers two questions. `expected_storage` says what a boot must bring up, and both monitoring and the health
+gate ask it. `manual_mounts_to_keep` says what else must not vanish while the node runs.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
     """The mounts, md arrays and ZFS pools that a node is expected to have. For `mounted`, `arrays` and `pools`, see
     `StoragePresence`.
 
-    `came_up`: the mount points that any boot was seen to bring up by itself.
+    `came_up`: the mount points that at least one boot has mounted automatically.
     """
 
     mounted: tuple[str, ...] = ()
@@ -81,7 +81,7 @@ def expected_storage(now: StoragePresence, earlier: Holdings, data_disks: Collec
 def manual_mounts_to_keep(
     now: StoragePresence, earlier: Mapping[str, tuple[str, ...]], devices: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
-    """Return the file systems that a person has mounted and that must not vanish, each with its disks.
+    """Return the manually mounted file systems that are expected to stay, as a map from mount point to disks.
 
     The person may unmount one again, or unplug a USB disk. So one that is gone stays in the result only if a built-in
     disk has gone with it.

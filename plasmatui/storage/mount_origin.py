@@ -49,8 +49,8 @@ class Mount:
 
     @property
     def is_mounted_by_systemd(self) -> bool:
-        """Whether systemd has mounted it. The unit of a mount that another program has made skips the state
-        "activating"."""
+        """Whether systemd mounted this file system. If another program did, its mount unit skips the state
+        "activating", so it has no start time before its active time."""
         return self.started_at < self.active_at
 
 
@@ -80,7 +80,7 @@ class ManualMount:
     """Details of a file system that was mounted by a person or a job, and not by the boot.
 
     Attributes:
-        needs_person: crypttab says that no boot can unlock it.
+        needs_person: according to crypttab, its device is not unlocked automatically at boot.
         built_in_disks: the kernel's names of the disks below it, without those on USB.
     """
 
@@ -111,15 +111,16 @@ def is_mounted_by_hand(mount: Mount, boot: CurrentBoot) -> bool:
 
 
 def _was_opened_by_boot(device: str, opened: int, boot: CurrentBoot) -> bool:
-    """Whether the boot has unlocked a device by itself. The devices that NixOS opens in its initrd are not in
-    crypttab."""
+    """Whether the boot unlocked an encrypted `device` automatically. A device that is not in crypttab, like those that
+    NixOS opens in its initrd, is judged by the time `opened`."""
     if device in boot.auto_unlock_by_device:
         return boot.auto_unlock_by_device[device]
     return opened > 0 and boot.is_before_services(opened)
 
 
 def parse_crypttab(crypttab: str) -> dict[str, bool]:
-    """Return for each device whether every boot opens it without a person, with a key file or a TPM."""
+    """Parse crypttab, and return for each device whether it is unlocked automatically at boot, by a key file or a
+    TPM."""
     devices = {}
     for line in crypttab.splitlines():
         fields = line.split()

@@ -51,7 +51,7 @@ class StoragePresence:
         mounted: the device of each mount point, also under the names that fstab has for them.
         arrays: the members of each md array, by the array's stable name.
         configured_pools: the pools that its configuration imports, or None if a boot imports all known pools.
-        is_container: systemd mounts no device of fstab there (systemd-fstab-generator(8)).
+        is_container: the node is a container, where systemd ignores devices in fstab (systemd-fstab-generator(8)).
         mounted_by_hand: the mount points of `optional_paths` that the boot has not brought up.
     """
 

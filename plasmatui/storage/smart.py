@@ -27,17 +27,19 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 PROBE_ARGV: Final = ("sh", "-c", "command -v smartctl && id -u")
-"""Shows whether smartctl can be used. It touches no disk."""
+"""The command that checks whether smartctl is installed and would run as root. It accesses no disk."""
 
 SCAN_ARGV: Final = ("smartctl", "--json", "--scan")
-"""Unlike `--scan-open`, it opens no disk, so it neither wakes one nor waits for one."""
+"""The command that lists the disks. Unlike `--scan-open`, it does not open them, so it neither wakes a sleeping disk
+nor blocks on a hanging one."""
 
 NIXOS_INSTALL_LINE: Final = "environment.systemPackages = [ pkgs.smartmontools ];"
 
 MAX_DISKS: Final = 256
 MAX_OUTPUT_BYTES: Final = 1 << 20
 MAX_PARALLEL_DISKS: Final = 3
-"""Disks of one node that are read at once. A connection has eight channels, and the node's other readings need some."""
+"""Number of one node's disks that are read at once. An SSH connection has eight channels, and the node's other checks
+need some of them."""
 
 WEAR_WARNING_PERCENT: Final = 90
 """Percent of wear from which a disk gets a warning."""
@@ -47,7 +49,7 @@ UNCORRECTABLE_SECTORS: Final = "uncorrectable sectors"
 UNCORRECTABLE_ERRORS: Final = "uncorrectable errors"
 REALLOCATED_SECTORS: Final = "reallocated sectors"
 PENDING_WARNING_COUNT: Final = 100
-"""This many sectors that cannot be read are a warning even if their number does not grow."""
+"""Number of pending (unreadable) sectors from which a disk gets a warning, even if the number does not grow."""
 
 _NVME_TEMPERATURE_BIT: Final = 0x02
 _NVME_RELIABILITY_BIT: Final = 0x04
@@ -117,7 +119,7 @@ class SmartReport:
 
     Attributes:
         damage_counts: its counters of damaged sectors, by their names in words.
-        is_only_worn_out: it calls itself failed for no other reason than that its rated endurance is used up.
+        is_only_worn_out: the disk reports a failure only because its rated endurance is used up.
         hides_disks: it is the volume of a controller whose disks smartctl does not find by itself.
     """
 
@@ -217,7 +219,8 @@ def parse_report(device: SmartDevice, done: Completed | None) -> SmartReport:
 def why_unreadable(reports: Sequence[SmartReport]) -> str | None:
     """Return why a node's real disks report no status, or None.
 
-    Beside a disk that does, one without a status is usually a controller's volume, a card reader or a BMC's drive.
+    If any disk has a status or is asleep, devices without one are ignored unless they hide other disks. They are
+    usually a controller's volume, a card reader or a BMC's drive.
     """
     silent = [
         each

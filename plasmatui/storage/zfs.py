@@ -24,8 +24,8 @@ from plasmatui.units import first_few
 POOL_STATUS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
 LIST_POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name,readonly")
 POOL_SPACE_ARGV: Final = ("env", "LC_ALL=C", "zfs", "list", "-Hp", "-d", "0", "-o", "name,used,avail")
-"""Print each pool's space. It opens only each pool's root dataset. `zpool list` would count parity and the reserve as
-free, and `df` leaves out snapshots, volumes and other datasets."""
+"""The command that prints each pool's used and free space. It opens only each pool's root dataset. The alternatives are
+wrong: `zpool list` counts parity and the reserve as free, and `df` leaves out snapshots, volumes and other datasets."""
 
 NO_MODULE_RE: Final = re.compile(
     rb"ZFS modules (?:are not|cannot be auto-) ?loaded|/dev/zfs and /proc/self/mounts are req"
@@ -288,7 +288,7 @@ def parse_pool_spaces(
     """Read the results of `POOL_SPACE_ARGV` and `LIST_POOLS_ARGV`.
 
     Args:
-        in_use: the pools of the mount table. stopped: those that take no commands, which is a fault of its own.
+        in_use: the pools in the mount table. stopped: pools that accept no commands; they are reported separately.
     """
     if is_zfs_absent(space) or (space is not None and b"Permission denied" in space.err):
         return PoolSpaces()  # its datasets are then judged like any other file system

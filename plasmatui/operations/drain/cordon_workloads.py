@@ -34,7 +34,8 @@ MAX_POLL_INTERVAL: Final = 15.0
 for days."""
 
 CLUSTER_OUTAGE_TIMEOUT: Final = 300.0
-"""Seconds to keep retrying a cluster that does not answer. Its only API server may be on the node that reboots."""
+"""Seconds to keep retrying a cluster that does not answer. The cluster may be down for a while, because its only API
+server may run on the node that is rebooting."""
 
 
 class ReadyWhenDrained(msgspec.Struct):
@@ -63,7 +64,7 @@ async def cordon_and_empty(
     off: bool = False,
     on_start: Callable[[], None] = lambda: None,
 ) -> None:
-    """Cordon the node in each of its workloads, and wait until it is empty there.
+    """Cordon the node in each of its workloads, and wait until its VMs, pods and jobs are gone.
 
     Args:
         together: nodes that are drained at the same time.
@@ -154,8 +155,9 @@ class _WorkloadStepRunner:
             work.update_record(message=f"it stays out of {workload.name}: {facts.state}")
 
     async def _wait_until_registered(self, workload: Workload, before: str, end: float) -> None:
-        """Wait until the cluster reports the node as ready in another boot than `before`. Until then, "ready" refers to
-        the old boot, and Slurm would set the node DOWN if it were resumed before it has registered."""
+        """Wait until the cluster reports the node as ready with a boot id other than `before`. An earlier "ready" is
+        left over from the old boot. The uncordon must wait, because Slurm sets a node DOWN if it is resumed before it
+        has registered."""
         while (facts := await self._read_facts_with_retries(workload)) is not None:
             if facts.ready and not (before and facts.boot == before):
                 return
@@ -168,8 +170,9 @@ class _WorkloadStepRunner:
     async def _apply_and_read_facts(
         self, workload: Workload | None, change: Callable[[str], Awaitable[tuple[str, ...]]]
     ) -> WorkloadFacts | None:
-        """Call `change` for the node, and return its facts in `workload` afterwards. Most polls of a drain change
-        nothing, and then the cluster is read only once."""
+        """Call `change` (a cordon or uncordon) for the node, and return the node's state in `workload` afterwards, or
+        None if `workload` is None. If `change` had nothing to do, as in most polls of a drain, its reading of the
+        cluster is reused."""
 
         async def attempt() -> tuple[tuple[str, ...], WorkloadFacts | None]:
             with snapshot():

@@ -262,8 +262,8 @@ async def take_out_of_service(work: NodeWork) -> None:
 
 
 async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
-    """Stop all services of the node's profile. Set `restores` if this restores an earlier state: the node was drained
-    until this operation started its services."""
+    """Stop all services of the node's profile. Set `restores` if the node was drained before this operation started its
+    services, so that stopping them only restores its earlier state."""
     from plasmatui.cluster.services import stop_steps
 
     for step in stop_steps(services_of(work.node, work.site), work.site.inventory()):
@@ -360,8 +360,8 @@ async def _start_service(work: NodeWork, step: ServiceStep) -> None:
 
 
 async def _run_systemctl(work: NodeWork, verb: str, step: ServiceStep) -> bool:
-    """Stop or start a service's unit, and return True. If the node has no such unit and the cluster does not depend on
-    the service, record a warning and return False: the unit may be named differently from the service."""
+    """Stop or start a service's unit, and return True. If the node has no such unit, record a warning and return False,
+    since the unit may just have another name. A missing unit of a raft service or of the VM service is an error."""
     try:
         await run_with_retries(system_host(work), ("systemctl", verb, step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)
     except CommandFailedError as error:

@@ -74,10 +74,10 @@ class MaintenanceOptions(Protocol):
 def plan_rolling_waves(
     order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str, ...], site: SiteAccess
 ) -> Waves:
-    """Group nodes into waves; see `rollout.group_into_waves`. In a rollback, unhealthy nodes go first: all unhealthy
-    voters and one non-voter, since a raft group may need several members back before any is healthy, and then the other
-    unhealthy nodes at once. Idle nodes go before busy ones. The engine's own host goes last, because changing it may
-    restart the engine."""
+    """Group nodes into waves; see `rollout.group_into_waves`. Idle nodes go before busy ones. The engine's own host
+    goes last, because changing it may restart the engine. In a rollback, unhealthy nodes go first. The first wave then
+    has one unhealthy non-voter and all unhealthy voters, since a raft group may need several members back before any is
+    healthy. The second wave has the other unhealthy nodes."""
     known = site.inventory().nodes
     last = tuple(filter(site.identities.is_own_host, nodes))
     nodes = tuple(node for node in nodes if node not in last)
@@ -101,14 +101,14 @@ def may_keep_services_stopped(order: UpdateOrder | RebootOrder | RollbackOrder, 
 
 def is_canary(work: NodeWork, untried: Collection[str] = ()) -> bool:
     """Whether the node is the first of its profile that this operation changes. Each profile needs its own canary,
-    because it runs other units. Call this at the node's turn. Earlier nodes in `untried` do not count."""
+    because profiles run different units. Call this at the node's turn. Earlier nodes in `untried` do not count."""
     known = work.site.inventory().nodes
     before = (node for node in work.turns.nodes_before(work.node) if node not in untried)
     return all(node not in known or known[node].profile != known[work.node].profile for node in before)
 
 
 def was_drained_by_user(node: str, site: SiteAccess) -> bool:
-    """Whether a person has drained the node. Only `undrain` ends that."""
+    """Whether a person has drained the node. Such a node stays drained until `undrain` is run."""
     return site.state(node).is_drained
 
 
@@ -280,14 +280,14 @@ async def in_maintenance(
     requires_drain: bool = True,
     asks_if_drain_fails: bool = False,
 ) -> AsyncIterator[None]:
-    """Run `leave_service_steps` before the enclosed steps and `return_to_service_steps` after them, unless they raise
-    `LeftOutOfServiceError`.
+    """Context manager that keeps the node out of service during the block. It runs `leave_service_steps` first, and
+    `return_to_service_steps` afterwards unless the block raises `LeftOutOfServiceError`.
 
     A cancel takes effect until the enclosed steps call `work.commit`, which they do right at the first disruption.
 
     Args:
         requires_drain: False for an unhealthy node, whose repair must not depend on a drain that it cannot do.
-        asks_if_drain_fails: a person then decides whether its work may be cut off.
+        asks_if_drain_fails: if an optional drain fails, ask the operator whether the node's work may be cut off.
     """
     found, drained = work.site.state(work.node), was_drained_by_user(work.node, work.site)
     resumed = bool(work.history.unreached_steps())

@@ -51,8 +51,8 @@ from plasmatui.trace.recording import withheld
 
 MIN_SAMPLE_INTERVAL: Final = 0.5
 MAX_SAMPLE_INTERVAL: Final = 3.0
-"""Maximum seconds between two health samples. The interval grows during a long wait; a restart between samples still
-shows in the unit's restart counter."""
+"""Maximum seconds between two health samples. The interval grows during a long wait. No restart is missed by that,
+because the next sample shows it in the unit's restart counter."""
 
 UNITS_READ_INTERVAL: Final = 30.0
 """Seconds between two readings of the systemd units while all are healthy. Each reading is an SSH command, and a
@@ -196,8 +196,8 @@ async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[
 
 
 class _RestartTracker:
-    """Detects units that restart between two health samples, so that no sample shows them down. It reports units that
-    crash, and units that ran steadily before the change and now restart for any reason.
+    """Detects units that restart between two health samples, and so are never seen down. It reports units that crash,
+    and units that ran steadily before the change and now restart for any reason.
 
     Attributes:
         has_seen_restart: such a unit has been restarted since the change.
@@ -254,7 +254,7 @@ async def wait_for_healthy_node(
         settle: seconds that it may take to become healthy, from the end of its boot.
         soak: seconds that it must stay healthy. A node is watched like a canary if a unit has crashed, or a steady
             one was restarted.
-        offers_ignore: an error says how to accept a failed unit.
+        offers_ignore: whether the error suggests `--ignore-unit` for a failed unit.
 
     Raises:
         NodeFailedError: "service-unhealthy", "quorum-at-risk", "activation-failed" ... with what is wrong; or as
@@ -348,8 +348,8 @@ async def find_lost_storage(work: NodeWork, before: HealthBaseline, units: Units
 async def _find_confirmed_lost_storage(
     work: NodeWork, before: HealthBaseline, units: UnitsSnapshot
 ) -> list[HealthProblem]:
-    """Return the problems of storage that is certainly missing, without SSH errors. A pool's import unit fails if its
-    disks or key are missing, and is then only a symptom."""
+    """Return the problems of `find_lost_storage`, without SSH errors. They explain a failed import unit of a ZFS pool,
+    which is only a symptom if the pool's disks or key are missing."""
     return [each for each in await find_lost_storage(work, before, units) if each.id == STORAGE_MISSING]
 
 

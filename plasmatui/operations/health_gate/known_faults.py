@@ -29,8 +29,8 @@ def monitored_storage(node: str, site: SiteAccess) -> Holdings:
 
 
 def faulty_units(node: str, site: SiteAccess, units: UnitsSnapshot) -> set[str]:
-    """Return the units that monitoring reports as faulty and that are still restarting. A single reading may miss their
-    fault, because they run between two failures."""
+    """Return the units that monitoring reports as faulty and that are still restarting. The snapshot `units` alone
+    could miss them, because a crashing unit looks active between two crashes."""
     parts = (part for finding in site.state(node).findings for part in finding.subjects)
     known = {part.name for part in parts if part.kind is PartKind.UNIT}
     # A person may have repaired a unit since the last reading. Its restart has then reset the counter.

@@ -66,8 +66,8 @@ async def unexpected_reset_error(work: NodeWork) -> NodeFailedError:
 
 
 async def was_reset_by_watchdog(work: NodeWork) -> bool:
-    """Whether the node says that its watchdog reset it. This only explains a failure, so a node that does not answer is
-    not asked again."""
+    """Ask the node whether its watchdog reset it. Return False without retrying if it does not answer, since the result
+    only adds detail to an error message."""
     try:
         return await read_watchdog_reset(system_host(work))
     except CommandError:
@@ -89,8 +89,9 @@ async def console_lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] =
 
 
 def cut_off_firmware_output(output: bytes) -> bytes:
-    """Return console output without the firmware's output at its end, which begins by clearing the screen. A new boot
-    may be detected only after pages of that output."""
+    """Return console `output` without the firmware's output at its end, which begins by clearing the screen. A new boot
+    may be detected only after the firmware has printed several pages, which would hide the previous boot's last
+    lines."""
     end_of_linux = max((found.end() for found in _LINUX_OUTPUT_RE.finditer(output)), default=0)
     firmware = _CLEAR_SCREEN_RE.search(output, end_of_linux)
     return output if firmware is None else output[: firmware.start()]

@@ -44,8 +44,8 @@ class HealthBaseline(msgspec.Struct, frozen=True):
     """A node's health before a change.
 
     Attributes:
-        services: those that were healthy. groups: those that had it as a healthy member. votes: those where it voted.
-        failed: units that had failed or were crashing, and those of storage that no boot is expected to bring up.
+        services: its healthy services. groups, votes: raft groups in which it was a healthy member, or a voter.
+        failed: units that had failed or were crashing, and units of optional storage, which may fail at boot.
         checks: "passed" if the inventory's own check passed.
         unwell: services that ran but were not healthy. unseen: unhealthy services that had no unit on the node.
         boot: "unfinished" if a job of its last boot had never ended.
@@ -84,7 +84,7 @@ class HealthProblem(NamedTuple):
     `subject`.
 
     `part` names any other affected thing, such as a mount point. If both are empty, the node could not be queried.
-    `is_hardware`: the device of that part is gone.
+    `is_hardware`: the device behind `part` is missing.
     """
 
     id: str
@@ -97,7 +97,7 @@ class HealthProblem(NamedTuple):
 class GateFaults(msgspec.Struct, frozen=True, omit_defaults=True):
     """The services, units and parts that made a health gate fail, in a form that can be compared between two systems.
 
-    `of_hardware`: those of the `parts` whose device is gone.
+    `of_hardware`: the entries of `parts` whose device is missing.
     """
 
     subjects: frozenset[str] = frozenset()
@@ -127,7 +127,7 @@ def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = (
     healthy, so one slow answer does not excuse a later failure.
 
     Args:
-        excused: units whose failure would be nothing new, although no sample may show it.
+        excused: further units that are allowed to fail later, even if no sample shows them failing.
     """
     last = samples[-1]
     members = [(group.name, group.member(each.node)) for each in samples for group in each.raft_groups]
@@ -149,8 +149,8 @@ def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = (
 
 
 def restarted_invocation_ids(units: UnitsSnapshot) -> dict[str, str]:
-    """Return an identifier of the current invocation of each unit that systemd has restarted, by unit name. The restart
-    counter alone may be weeks old."""
+    """Return an identifier of the current invocation of each unit that systemd has restarted, by unit name. It tells a
+    new restart from an old one, whereas a non-zero restart counter may date from weeks ago."""
     return {
         name: f"{name} {unit.restarts} {unit.invocation_id}" for name, unit in units.loaded.items() if unit.restarts
     }

@@ -31,8 +31,8 @@ from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.pxe.installers.arrivals import Arrival
 
 CONSOLE_MAC_TIMEOUT: Final = 8.0
-"""Seconds that a console gets to show a NIC's MAC. iPXE prints the MAC before its boot request, but BMCs buffer their
-consoles."""
+"""Seconds to wait for a NIC's MAC to appear on a node's console. iPXE prints the MAC before it sends its boot request,
+but BMCs buffer console output, so the MAC may arrive later."""
 
 ANSWER_YES, ANSWER_NO, ANSWER_CONTINUE = "yes", "no", "continue"
 

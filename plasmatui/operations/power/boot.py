@@ -361,8 +361,9 @@ async def _wait_for_trusted_ssh(work: NodeWork, learner: AddressLearner) -> bool
 
 
 async def _should_reboot_for_host_key(work: NodeWork) -> bool:
-    """Whether to boot the node again because its console has missed the host key, which is printed only once. A BMC
-    that shares the host's port loses its console while Linux loads the NIC's driver.
+    """Whether to boot the node again because the console capture has missed the installer's host key, which is printed
+    only once. This happens if the BMC shares the host's network port: its console drops out while Linux loads the NIC's
+    driver.
 
     Raises:
         CommandError: sshd has not started, so the key is still to come.

@@ -32,7 +32,7 @@ def boot_started_by(work: NodeWork, *boot_steps: str) -> BootTimeline | None:
     """Return the timeline of the boot that the most recent of `boot_steps` has started, or None if that boot has not
     begun yet.
 
-    The boot override is no evidence: it belongs to the boot that it is set for, but may have been set long before.
+    Setting the boot override does not count as the start of a boot, since it may have been set long before.
     """
     boot = work.site.boots.current_boot(work.node)
     if boot is None or boot.number == work.previous_boot:

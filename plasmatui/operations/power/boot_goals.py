@@ -41,8 +41,8 @@ failed."""
 
 
 class _DiskBootGoal(BootGoal):
-    """Base class of the goals for a boot from disk. Only a dead end fails such a boot, because firmware may try the
-    network first, and a system recovers from many errors.
+    """Base class of the goals for a boot from disk. Such a boot counts as stopped only when it cannot continue, not at
+    its first error, because firmware may try the network first, and a system recovers from many errors.
 
     Args:
         toplevel: the store path of the system; "" for the one that the node was last known to boot next.
@@ -150,7 +150,7 @@ class NetworkBootGoal(BootGoal):
 
 
 class InstallerGoal(NetworkBootGoal):
-    """Boot goal: a system is up that may be our installer. Later steps check whether it really is."""
+    """Boot goal: a system has come up that could be our installer. Later steps verify that it is the installer."""
 
     def __init__(self, learner: AddressLearner) -> None:
         self._learner = learner

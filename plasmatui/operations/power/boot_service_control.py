@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
 
 def skip_answer_file_nodes(plans: Iterable[NodePlan], site: SiteAccess, why: str) -> tuple[NodePlan, ...]:
-    """Skip the nodes whose profile has an installer with an answer file. `why` says why the operation does not suit
-    them."""
+    """Return `plans` with those nodes skipped whose profile installs from an answer file. `why` is added to the
+    message, and explains why the operation does not suit such nodes."""
     text = "{0}: its profile installs from an answer file, and {1}. To install it, run `plasmatui provision {0}`"
     return tuple(
         NodePlan(plan.node, skipped=text.format(plan.node, why), error="refused")
@@ -48,8 +48,8 @@ def read_arrivals(inventory: Inventory) -> tuple[Arrival, ...]:
 
 
 async def offer_installer(work: NodeWork, seconds: float) -> None:
-    """Tell the boot service to serve the node its netboot image for the next `seconds`, whatever the node's state. The
-    runner withdraws the offer when the node's part ends, at the latest."""
+    """Tell the boot service to serve the node its netboot image for the next `seconds`, whatever the node's state. At
+    the latest, the runner withdraws this offer when the operation has finished with the node."""
     await _change_offer(
         work, lambda _: Offer(work.operation_mark, time.time() + seconds, learns=True, image=work.netboot_image)
     )

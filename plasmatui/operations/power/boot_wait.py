@@ -35,7 +35,8 @@ BOOT_WAIT_TIMEOUT: Final = 1710.0
 can report how far the boot got."""
 
 MAX_OFF_SECONDS_IN_BOOT: Final = 60.0
-"""Seconds for which a booting machine may be off. Firmware cuts the power for some seconds to apply a setting."""
+"""Seconds for which a booting machine may be off before its boot counts as failed. A short time off is normal, because
+firmware cuts the power for some seconds to apply a setting."""
 
 SLOW_SHUTDOWN_SECONDS: Final = 100.0
 """Seconds after which a shutdown is logged as hanging. systemd gives a unit 90 s (DefaultTimeoutStopSec)."""

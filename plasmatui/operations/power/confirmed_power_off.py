@@ -1,5 +1,5 @@
-"""Switches a machine off permanently. The BMC or a person must confirm it, so that the machine cannot come back
-unnoticed."""
+"""Powers off a machine that must stay off. Its BMC or the operator must confirm that it is off, so that it cannot
+return to the cluster unnoticed."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ OWN_NIC_TIMEOUT: Final = 120.0
 node."""
 UNKNOWN_NIC_TIMEOUT: Final = 900.0
 """Seconds without a request after a DHCP offer until the operation fails, if the offer went to an unknown NIC. That NIC
-may belong to another machine, while the node is still testing its memory."""
+may belong to another machine, so the wait leaves the node time to finish its memory test."""
 
 _PROBE_MAC_PREFIX: Final = "02:"
 """Prefix of the made-up MACs with which plasmatui probes for DHCP servers. No request ever follows an offer to

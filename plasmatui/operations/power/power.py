@@ -91,8 +91,8 @@ def plan_steps(order: PowerOrder, node: str, site: SiteAccess) -> tuple[Step, ..
 
 
 def wait_power_on_step(command: str, text: str = "Wait until the BMC reports on") -> Step:
-    """Return the step of `wait_for_power_on`. A BMC that shares the host's port does not respond while that port starts
-    and its switch blocks it, so the attempts together last for more than two minutes."""
+    """Return the step of `wait_for_power_on`. With its retries it lasts more than two minutes, because a BMC that
+    shares the host's network port is unreachable while that port comes up and the switch still blocks it."""
     return Step("wait-on", text, command, POWER_ON_TIMEOUT, retries=2)
 
 

@@ -67,7 +67,7 @@ def _why_not_settable(bios: Bios, wanted: dict[str, str]) -> str:
 
 def _settings_to_send(bios: Bios, wanted: dict[str, str]) -> dict[str, str]:
     """Return the `wanted` settings that differ from the current or the pending ones. A value that is already pending is
-    sent again, because an iDRAC may have no job for it."""
+    sent again, because an iDRAC may hold it without having scheduled the job that applies it."""
     undone = bios.differing(wanted)
     return {
         name: value for name, value in wanted.items() if name in undone or not same_value(bios.settings[name], value)

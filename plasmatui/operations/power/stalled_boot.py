@@ -16,9 +16,9 @@ DHCP_STALL_GRACE = 35.0
 2.1), and then tries its next NIC."""
 
 INSTALLER_HALT_GRACE = 3.0
-"""Seconds to wait after an installer's kernel panic before the boot fails. Nothing retries there, but another log may
-still show the cause. An installed system gets `STALL_GRACE`, since it may reset by itself and start another
-generation."""
+"""Seconds to wait after an installer's kernel panic before the boot counts as failed. The installer will not recover,
+so this only gives other logs time to show the cause. An installed system gets `STALL_GRACE`, since it may reset by
+itself and start another generation."""
 
 BOOT_LOOP_TIMEOUT = 180.0
 """Seconds after which a boot that shows activity but never gets past its error counts as a boot loop."""

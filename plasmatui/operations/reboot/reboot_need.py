@@ -96,8 +96,8 @@ def parse_reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> Reboo
 
 
 def _need_from_kernel(kernel: pending_kernel.PendingKernel) -> RebootNeed:
-    """Return whether a node with a newer kernel installed needs a reboot. On a minimal Debian, the kernel package
-    writes no `REBOOT_REQUIRED_FILE`."""
+    """Return whether a node needs a reboot for the newer `kernel` that is installed. This check is needed because the
+    kernel package of a minimal Debian writes no `REBOOT_REQUIRED_FILE`."""
     if not kernel.has_initrd:
         answer, reason = Reboot.UNKNOWN, f"Linux {kernel.release} is installed, but /boot has no initrd for it"
     elif kernel.was_installed_after_boot:
@@ -112,8 +112,8 @@ def _need_from_kernel(kernel: pending_kernel.PendingKernel) -> RebootNeed:
 
 def _parse_needs_restarting(program: str, ran: Completed) -> RebootNeed:
     """Return whether a reboot is needed according to `needs-restarting`. Exit status 1 means yes
-    (dnf-needs-restarting(8)). But the dnf and zypper variants also exit with 1 on an error, so the output must say so,
-    too."""
+    (dnf-needs-restarting(8)). But the dnf and zypper variants also exit with 1 on an error, so the output must also say
+    that a reboot is required or suggested."""
     if ran.status == 0:
         return RebootNeed(Reboot.NO, f"{program} says so")
     if ran.status == 1 and re.search(rb"Reboot is (required|suggested)", ran.out):

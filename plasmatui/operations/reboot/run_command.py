@@ -1,5 +1,5 @@
-"""Runs the command of `reboot --run` on a node. It may be writing firmware, so it runs at most once, and is never
-killed."""
+"""Runs the command of `reboot --run` on a node. The command may be flashing firmware, so it is started at most once,
+and is never killed."""
 
 from __future__ import annotations
 
@@ -176,7 +176,7 @@ class _CommandFollower:
 
     async def _poll_command(self) -> CommandReading:
         """Read the command's state, and log its new output. If the node does not answer, assume that the command is
-        still running, since it may restart sshd or the network."""
+        still running, since the command itself may have restarted sshd or the network."""
         work = self._work
         try:
             if self._may_ignore_children and self._children:

@@ -1,7 +1,7 @@
 """Reads the boot menus on a node's disks from its installer, and selects an entry for one boot.
 
 Each file system is mounted at the installer's /boot for one command, so that the commands for a running system work
-there. Only GRUB's is ever mounted for writing.
+there. Only a file system that holds GRUB is ever mounted for writing.
 """
 
 from __future__ import annotations
@@ -58,10 +58,11 @@ class BootMenu:
 async def read_boot_menus(
     host: Host, disk_names: Sequence[str], known_systems: Collection[str], expected: str = ""
 ) -> list[BootMenu]:
-    """Return the menus of the node's own installation, the most recent first. Another disk may hold an old one.
+    """Return the boot menus of the node's current installation, the most recent first. Menus of an old installation on
+    another disk are left out.
 
     Args:
-        disk_names: the node's `disks` in the inventory. known_systems: those that the node is known to have had.
+        disk_names: the node's `disks` in the inventory. known_systems: the store paths of its known generations.
         expected: the system that it was last known to boot next. The menu of a former boot loader lacks it.
 
     Raises:

@@ -551,7 +551,8 @@ async def _require_netboot_allowed(work: NodeWork, *, is_allowed: bool) -> bool:
 
 async def _boot_from_disk(work: NodeWork) -> None:
     """Restart the node into its own boot loader. The boot override is set to "disk" only if the BMC would otherwise
-    start the installer again: "disk" may mean another disk, while the firmware's boot order leads to the right one."""
+    start the installer again. It is avoided because the BMC may pick the wrong disk, whereas the firmware's boot order
+    leads to the right one."""
     if _is_rented(work):
         await provider_rescue.reboot(work)
         return
@@ -600,7 +601,8 @@ async def _pass_health_gate(work: NodeWork, subject: SystemInBoot) -> None:
     """Wait until the node is healthy. Nothing is known of its health before, so every service and the site's own checks
     must pass.
 
-    Another unit that fails is no reason to keep a default that does not boot. Monitoring reports that unit.
+    Other failed units are ignored, because failing the gate would leave the unbootable default in place. Monitoring
+    reports them.
     """
     await wait_for_voters(work)
     expected = HealthBaseline(checks=("passed",), ignored=("*",))

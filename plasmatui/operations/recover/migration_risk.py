@@ -40,7 +40,8 @@ def note_working_services(state: NodeState, services: Collection[str], memory: K
 
 
 def has_worked_on_system(state: NodeState, services: Collection[str], memory: KeyValueStore) -> bool:
-    """Whether one of these services has worked on the system that runs, or that system has passed a health gate."""
+    """Whether any of `services` has been healthy on the node's running system, or that system has passed a health
+    gate."""
     system = state.facts.system
     if system is None:
         return False

@@ -66,7 +66,7 @@ class NodeCondition:
         raft_problems: raft groups in which it is not a healthy member, each with what they report.
         down_voters: other voters that are seen to be down, while a group of the node has no leader.
         lasting_faults: what monitoring has found and no restart fixes, such as a dead disk.
-        unit_faults: what monitoring last said of its units. One that crashes in a loop runs at most moments.
+        unit_faults: unit faults from monitoring. A single reading would usually miss a unit that crashes in a loop.
         why_off: why it is off according to its BMC, as a sentence; "" if it is not off.
         has_worked_on_system: a service that fails has worked on the present system, whose data an older one may not
             read.
@@ -150,7 +150,7 @@ async def read_condition(
     result.
 
     Args:
-        with_storage: if something is to be started, let monitoring check first that its storage is there.
+        with_storage: if services or units are down, first let monitoring check that their storage is present.
         stopped_boot: why a boot that was just waited for has stopped. After a panic, the next one may have begun.
     """
     (power, bmc), (ssh, units), _ = await asyncio.gather(
@@ -240,8 +240,9 @@ def _failing_service_names(node: str, site: SiteAccess, failed: Collection[str],
 
 
 def _expected_state(state: NodeState) -> Expected:
-    """Return the state that `recover` expects of a node. A person who runs `recover` wants the node back, even if they
-    have switched it off. An installer that an operation has booted does not count as a rescue session."""
+    """Return the state that `recover` expects the node to be in: serving, unless it is in a rescue session. This holds
+    even for a node that was switched off, since whoever runs `recover` wants it back. An installer that an operation
+    has booted does not count as a rescue session."""
     is_rescue = state.in_rescue and state.finding(IN_INSTALLER) is None and not state.expected.is_changing
     return Expected.RESCUE if is_rescue else Expected.SERVING
 

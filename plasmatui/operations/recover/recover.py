@@ -271,8 +271,8 @@ def _suggestion_lines(node: str, now: NodeCondition, repairs: list[Repair]) -> t
 
 
 def _seems_blank(node: str, site: SiteAccess, now: NodeCondition) -> bool:
-    """Whether the machine is off, and no installed system was ever seen on it. If it were powered on, it might boot an
-    installer."""
+    """Whether the machine is off, and no installed system was ever seen on it. `recover` must not power on such a
+    machine, because it might boot an installer."""
     record_systems_with_host_keys((node,), site)
     return now.power is Power.OFF and not site.state(node).holds_system
 
@@ -300,8 +300,8 @@ async def _last_good_note(node: str, site: SiteAccess) -> str:
 
 
 def _new_nic_advice(node: str, site: SiteAccess, now: NodeCondition) -> str:
-    """Return how to bring back an unreachable node that may have new hardware, or "". From outside, a new NIC looks
-    like any other dead network."""
+    """Return advice on how to bring back an unreachable node whose NIC may have been replaced, or "". The advice is
+    given for any dead network, because a replaced NIC cannot be told from other causes remotely."""
     has_dead_network = now.cause in (Cause.SILENT, Cause.NEVER_SEEN, Cause.OUT_OF_REACH, Cause.BOOTING)
     has_dead_network |= now.evidence.is_off
     has_dead_network |= now.cause is Cause.LOGIN and not now.evidence.signs.answers
@@ -386,8 +386,8 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
 
 
 async def _read_condition_after_panic(work: NodeWork, *, needs_stopped_boot: bool = False) -> NodeCondition:
-    """Read the node's condition. If it is restarting after a kernel panic, wait for that boot and read again: during
-    the self-test, no repair would seem to apply."""
+    """Read the node's condition. If it is restarting after a kernel panic, wait for that boot to end and read again,
+    because a reading taken during the self-test would suggest no repair."""
     now = await read_condition(work.node, work.site)
     may_be_restarting = now.cause is Cause.BUSY or (needs_stopped_boot and now.cause is Cause.BOOTING)
     if may_be_restarting and await wait_for_boot_after_panic(work):

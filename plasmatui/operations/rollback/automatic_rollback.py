@@ -127,7 +127,7 @@ class RollbackReason(msgspec.Struct, frozen=True):
     """Why a node is rolled back: the id and the message of an error. `untried` means that the new system did not cause
     it.
 
-    `faults`: those that have failed the health gate. `earlier_mark`: that of the new system before this change.
+    `faults` made the health gate fail. `earlier_mark` is the mark that the new system had before this change.
     """
 
     id: str
@@ -302,8 +302,8 @@ async def _preexisting_faults(work: NodeWork, change: SystemChange, reason: Roll
 async def _withdraw_rejection(
     work: NodeWork, change: SystemChange, reason: RollbackReason, innocent: GateFaults
 ) -> bool:
-    """Restore the new system's earlier mark in place of "rejected", if all faults of its health gate are in `innocent`.
-    Return whether they are.
+    """Undo the new system's "rejected" mark if it caused none of the faults that failed its health gate, which means
+    that all of them are in `innocent`. Return whether that is the case.
 
     Args:
         innocent: faults from before the change, or of hardware. It is not enough that the old system has a fault
@@ -325,8 +325,8 @@ async def _read_facts_if_connected(work: NodeWork) -> SystemFacts | None:
 
 
 async def _refine_reason(work: NodeWork, change: SystemChange, reason: RollbackReason) -> RollbackReason:
-    """Return the rollback's reason, corrected now that the node answers again, and add evidence to its record. A crash
-    at first looks like a mere loss of SSH."""
+    """Correct the rollback's `reason` now that the node answers again, return it, and add evidence to the node's
+    record. For example, what looked like a lost SSH connection may turn out to have been a crash."""
     if reason.untried:
         return reason
     if work.history.started_at("power-cycle"):
@@ -401,8 +401,8 @@ async def _blame_power_cut(work: NodeWork, reason: RollbackReason, *, was_off: b
 
 
 def _blame_lock_up(work: NodeWork, reason: RollbackReason, lock_up: MachineFault | None) -> RollbackReason:
-    """Return `reason` with the message of a kernel `lock_up`, if that explains why contact was lost. The health gate
-    fails before monitoring detects a lock-up."""
+    """Return `reason` with the message of a kernel `lock_up`, if that explains why contact was lost. The reason needs
+    this correction because the health gate fails before monitoring has detected the lock-up."""
     if lock_up is None or not may_have_lost_machine(reason.id):
         return reason
     reason = msgspec.structs.replace(reason, message=lock_up.message)
@@ -509,8 +509,8 @@ async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str 
 
 
 async def _delete_added_generation(work: NodeWork, change: SystemChange, old: TargetSystem) -> bool:
-    """Delete the generation that the change has added; return whether there was one. Each write of the boot loader
-    copies the kernels of all generations, so one that does not fit would let all later writes fail."""
+    """Delete the generation that the change has added, and return whether there was one. Each boot loader update copies
+    the kernels of all generations to /boot, so a kernel that does not fit would make all later updates fail."""
     host = system_host(work)
     own = [each for each in await read_marked_generations(host) if not each.profile and not change.new.generation]
     if added := [each.number for each in own if each.system == change.new.system and each.number > old.generation]:

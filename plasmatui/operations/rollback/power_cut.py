@@ -14,8 +14,8 @@ from plasmatui.model.words import Power, Stage
 from plasmatui.operations.runner.node_work import NodeWork
 
 MAX_NODES_ASKED: Final = 16
-"""Maximum number of other nodes to ask for their uptime. Without a console, the engine would notice their restart only
-minutes later."""
+"""Maximum number of other nodes to ask for their uptime. They are asked directly, because the engine takes minutes to
+notice the restart of a node without a console."""
 
 UPTIME_TIMEOUT: Final = 10.0
 

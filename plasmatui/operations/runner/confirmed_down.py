@@ -10,7 +10,8 @@ from plasmatui.model.words import Power
 from plasmatui.operations.runner.site_access import SiteAccess
 
 RESET_LOOP_WINDOW: Final = 900.0
-"""Seconds for which a boot that follows a crash is assumed to crash again. A self-test may take that long."""
+"""Seconds for which a node that is booting after a crash still counts as down, on the assumption that it will crash
+again. This is as long as a self-test may take."""
 
 
 async def is_confirmed_down(node: str, site: SiteAccess) -> bool:

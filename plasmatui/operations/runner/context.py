@@ -16,7 +16,7 @@ class OperationContext:
     """The operation's context, as passed to the work on each node.
 
     Attributes:
-        mark: same as `OperationRecord.mark`.
+        mark: the operation's unique identifier; see `OperationRecord.mark`.
         command_name: the kind of operation ("install").
         is_guard_overridden: a person overrode the guard by typing the cluster's name. overridden_workloads: only that
             of these workloads.

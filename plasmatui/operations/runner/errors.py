@@ -27,7 +27,7 @@ class NodeFailedError(Exception):
     """The operation has failed on this node. `id` is for programs, `message` is for people, and the `evidence` lines
     show the cause.
 
-    `remedy` says what to do, where more is known than the catalogue says about `id`.
+    `remedy` is specific advice, for cases where more is known than the standard advice for `id`.
     """
 
     def __init__(

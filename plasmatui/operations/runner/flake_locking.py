@@ -26,8 +26,9 @@ from plasmatui.operations.runner.flake_regeneration import nodes_with_pending_mo
 from plasmatui.operations.runner.site_access import SiteAccess
 
 ISSUED_LOCK_KEY_PREFIX: Final = "flake:"
-"""Prefix of the journal keys that record which flake locks this engine has made. The lock's digest follows it. Locks
-come back in client requests, which must not name another source than the inventory does."""
+"""Prefix of the journal keys that record which flake locks this engine has made. The lock's digest follows it. Clients
+send locks back in their requests, and these keys keep them from substituting a flake that the inventory does not
+name."""
 
 _FIELDS_IN_LOCK_KEY: Final = ("reference", "revision", "dirty", "path", "directory")
 

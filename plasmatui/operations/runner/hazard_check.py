@@ -66,7 +66,7 @@ _POWER_SWITCHING_EFFECTS: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 
 async def read_node_blockers(node: str, site: SiteAccess) -> tuple[Blocker, ...] | None:
     """Ask a node over SSH what keeps it busy, such as a package upgrade, and return these blockers. Return None if it
-    cannot be asked: such a node may need its restart most."""
+    cannot be asked. That is no error, because an unreachable node may be the one that most needs a restart."""
     from plasmatui.remote.reboot_blockers import read_blockers
 
     state = site.state(node)
@@ -96,8 +96,8 @@ def _has_just_logged_in(state: NodeState) -> bool:
 
 
 def _needs_idle_node(step: Step) -> bool:
-    """Whether a step must wait for a busy node. A user's command may run the package manager, so it waits like a
-    reboot, even if none follows."""
+    """Whether `step` must wait until the node is no longer busy. That applies to a reboot or power-off, and also to a
+    user's command, which may run the package manager."""
     is_command = step.phase is Phase.RUN and step.effect is Effect.INTERRUPTS
     return is_command or (step.effect is Effect.STOPS_MACHINE and step.case is None)
 
@@ -200,9 +200,9 @@ class HazardCheck:
             was_held = True
 
     def _skip_if_storage_is_lost(self, hazards: Iterable[Hazard]) -> None:
-        """In an unattended rollout, skip a node that has lost storage by raising `NodeFailedError`, unless the command
-        named only this node. Nobody reads the plan of a nightly rollout, so nobody has accepted the risk. A retry does
-        not count as naming the node."""
+        """In an unattended rollout, skip a node that has lost storage by raising `NodeFailedError`, because nobody has
+        read the plan and accepted the risk. The node is not skipped if the command named it alone. A retry with only
+        this node does not count as that."""
         node, context = self._work.node, self._context
         traits, state = traits_of(context.contract.order), self._work.site.state(node)
         is_named_alone = len(context.all_nodes) == 1 and not context.is_retry
@@ -311,8 +311,8 @@ class HazardCheck:
         return tuple(each for each in open_ if self._blocks_automatic_step(each, is_untouched=is_untouched))
 
     def _was_interrupted(self, step: Step) -> bool:
-        """Whether an earlier run started `step` and left its result uncertain. That engine may have stopped between the
-        "off" and the "on" of a power cycle."""
+        """Whether an earlier run started `step` and left its result uncertain. The node may then be off only because
+        the earlier engine stopped in the middle of a power cycle."""
         earlier = self._work.history.from_earlier_run(step.id)
         return earlier is not None and earlier.result in (None, StepResult.UNCERTAIN)
 

@@ -61,10 +61,11 @@ class OperationRecorder(Protocol):
         """Return why the journal cannot be written now, or "" if it can."""
 
     def save_operation(self, record: OperationRecord) -> None:
-        """Save an operation's header and send it to the clients. If `record` has nodes, they are all of its rows."""
+        """Save an operation's header and send it to the clients. `record.nodes` is either empty, or has the records of
+        all its nodes."""
 
     def save_row(self, number: int, index: int, row: NodeRecord) -> None:
-        """Save one node's row and send it to the clients. `index` is its position in the operation."""
+        """Save one node's record and send it to the clients. `index` is the node's position in the operation."""
 
     def publish_progress(self, number: int, row: NodeRecord) -> None:
         """Send a step's progress to the clients. It need not be saved."""
@@ -217,8 +218,8 @@ class BootObserver(Protocol):
         store path, and `hostname` is the node's host name so far. Each is "" if there is none."""
 
     def record_power_cycle(self, node: str, text: str) -> None:
-        """Record that a power cycle ended the node's boot, because "off" may be too short to be polled. `text` is the
-        evidence."""
+        """Record that a power cycle ended the node's boot. Polling the BMC could miss it, because the machine is off
+        only briefly. `text` is the evidence."""
 
     def netboot_bytes(self, node: str) -> int:
         """Return the bytes that a network boot of the node's profile transferred in past boots, 0 if unknown."""

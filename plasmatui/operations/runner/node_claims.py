@@ -16,12 +16,12 @@ from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.errors import ANSWER_STOP
 
 MIN_BOOT_WAIT_TIMEOUT: Final = 120.0
-"""A step whose timeout is at least this many seconds waits for a machine to boot or shut down, not for a BMC's
-answer."""
+"""A step with a timeout of at least this many seconds is assumed to wait for a machine to boot or shut down. Shorter
+steps only wait for a BMC's answer."""
 
 STUCK_DRAIN_SECONDS: Final = 10.0
-"""Seconds after which a running drain counts as stuck, so that a new power command is refused instead of queued. The
-next command of a script arrives sooner, and is queued."""
+"""Seconds after which a running drain counts as stuck, so that a new power command is refused instead of queued. A
+script that sends a power command right after a drain stays below this limit, so its command is queued."""
 
 _BOOT_EFFECTS: Final = (Effect.STOPS_MACHINE, Effect.POWERS_ON)
 
@@ -121,8 +121,8 @@ def has_touched_node(row: NodeRecord) -> bool:
 
 
 def last_boot_ended_at(row: NodeRecord, end: float) -> float:
-    """Return when the operation's last boot of a node ended, in Unix seconds, or 0 if it never booted the node. That is
-    the start of the next changing step, or else the operation's `end`."""
+    """Return when the operation's last boot of a node ended, in Unix seconds, or 0 if it never booted the node. A boot
+    counts as ended when the next step that changes the node starts, or else at the operation's `end`."""
     changes = [step for step in _started_steps(row) if step.effect.changes]
     last = max((index for index, step in enumerate(changes) if step.effect in _BOOT_EFFECTS), default=None)
     if last is None:

@@ -46,13 +46,13 @@ MAX_NAMED_SERVICES: Final = 4
 
 @dataclass(frozen=True)
 class NodeUse:
-    """The services, raft memberships and workloads of a node.
+    """What a node is being used for: its running services, its raft memberships and its workloads.
 
     Attributes:
-        services: those that answer.
-        member_of: raft groups that list it. voter_of: those of them in which it is a healthy voter.
-        work: its VMs, pods and jobs. is_work_counted: something counts its work, so none means none.
-        any_group_answers: a raft group could be read just now.
+        services: the services that answer.
+        member_of: raft groups that list it as a member. voter_of: raft groups in which it is a healthy voter.
+        work: its VMs, pods and jobs. is_work_counted: a workload reports a count, so an empty `work` means idle.
+        any_group_answers: at least one raft group of the cluster has just answered.
         is_known_host: ssh has a host key for it, although this engine has not seen a system on it.
     """
 
@@ -135,8 +135,9 @@ async def read_node_use(nodes: Collection[str], site: SiteAccess) -> dict[str, N
 
 
 def record_systems_with_host_keys(nodes: Collection[str], site: SiteAccess) -> None:
-    """Record that a node holds a system if it has a stored host key. If a colleague installs a node, only its host key
-    appears in the site's folder, possibly while the engine is running."""
+    """Record each of `nodes` that has a stored host key as having an installed system. When a colleague installs a
+    node, its host key in the site's folder is this engine's only sign of that, and may appear while the engine is
+    running."""
     for node in nodes:
         if (
             _is_system_unknown(site.state(node))
@@ -160,8 +161,8 @@ def _can_read_host_keys(node: str, site: SiteAccess) -> bool:
 
 
 def known_use(node: str, site: SiteAccess, observed: NodeUse | None) -> NodeUse:
-    """Return a node's use without querying anything. Use the reading `observed` if it is given, since it is newer than
-    monitoring's last checks."""
+    """Return what a node is used for, without querying anything. If `observed` is given, it is preferred to
+    monitoring's last checks, which are older."""
     if observed is None:
         return _build_use(
             node, () if _is_off(node, site) else _last_answering_services(node, site), _last_seen_members(site), site
@@ -243,8 +244,8 @@ def _is_system_running(state: NodeState) -> bool:
 
 def _runs_installer(state: NodeState) -> bool:
     """Whether the node has booted its installer, and the installer answered more recently than the installed system.
-    Services are no evidence here: an installer may run one itself, and a cluster takes a while to notice that a node is
-    gone."""
+    Answering services do not disprove that: an installer may run a service itself, and a cluster takes a while to
+    notice that a node is gone."""
     system, installer = state.facts.system, state.facts.identity("installer")
     return state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
 

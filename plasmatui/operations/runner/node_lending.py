@@ -52,7 +52,7 @@ class NodeLending:
     """Tracks which operation holds each node, and lends nodes between operations.
 
     Args:
-        running: the operations by number. A holder that is not among them is one of another version.
+        running: the running operations by number. A holder that is missing here was started by another version.
     """
 
     def __init__(self, locks: NodeLocks, running: Mapping[int, RunningOperation]) -> None:

@@ -327,8 +327,8 @@ class NodeWork:
             self._precondition = None
 
     async def _recheck_precondition(self, step: Step) -> bool:
-        """Check the precondition again if its evidence has expired, and raise `NotNeededError` if it no longer holds.
-        Return whether it was checked, since the guard's answer may have expired meanwhile."""
+        """Check the precondition again if its last check has expired, and raise `NotNeededError` if it no longer holds.
+        Return whether it was checked again. That takes time, so the caller must then ask the guard again."""
         precondition = self._precondition
         is_concerned = step.disruptive or step.destroys or step.effect in _EFFECTS_THAT_END_PRECONDITION
         if precondition is None or not is_concerned or precondition.holds_for(step.id, self.wait_count):
@@ -359,8 +359,8 @@ class NodeWork:
             self.site.guard.end_disruption(self.node, effective=effective)
 
     def _with_fencing(self, step: Step, action: Callable[[], Awaitable[object]]) -> Callable[[], Awaitable[object]]:
-        """Wrap `action` to fail if another engine has taken the node: this engine may have been suspended since it
-        asked the guard."""
+        """Wrap `action` so that it first checks that no other engine has taken the node, and then runs with the node's
+        fencing token. This engine may have been suspended, and lost the node, since it asked the guard."""
 
         async def confirm_and_do() -> object:
             with sent.listening(None):
@@ -422,8 +422,8 @@ class NodeWork:
             await self.hazard_check.check_before_step(step, self._steps.values(), is_untouched=self._is_untouched)
 
     async def check_records_writable(self) -> None:
-        """Check that everything the node's steps write can be written. Skip this once the node is disrupted: finishing
-        is safer.
+        """Check that the journal and the inventory can be written, if the node's steps need them. Skip the check once
+        the node is disrupted, because finishing is then safer than stopping.
 
         Raises:
             NodeFailedError: "journal", "inventory".
@@ -571,9 +571,9 @@ class NodeWork:
         return self.times_lent, self.site.state(self.node).lock
 
     def _remaining_basis(self) -> Basis:
-        """Return the parts of the plan's basis that must still hold. The running system is dropped once this operation
-        has begun to switch it. The lock is dropped once a non-disruptive operation has begun, so that a lock does not
-        stop it halfway."""
+        """Return the plan's assumptions about the node (its `Basis`) that must still hold. The running system no longer
+        counts once this operation has begun to switch it. A user's lock no longer counts once a non-disruptive
+        operation has begun, so that a new lock does not stop it halfway."""
         basis, steps = self.record.basis or Basis(), self._steps.values()
         if self._has_begun(self._switch_steps):
             basis = msgspec.structs.replace(basis, running="")
@@ -776,8 +776,8 @@ class NodeWork:
 
     @property
     def suspended(self) -> bool:
-        """Whether the engine is stopping and another one will continue. Jobs that run independently must then be left
-        alone."""
+        """Whether the engine is stopping, and the next engine will resume the operation. Detached jobs must then be
+        left running."""
         return self._suspended
 
     @property
@@ -930,8 +930,8 @@ class NodeWork:
 
     @property
     def full_record(self) -> NodeRecord:
-        """The record to save. It keeps the steps of an earlier run until this run reaches them: if the engine
-        restarts, the next one must know that a disk was wiped."""
+        """The node's record as it is saved, including the steps of an earlier run that this run has not reached yet.
+        Otherwise a further engine restart would lose those steps, such as that a disk was wiped."""
         steps = (*self.history.unreached_steps(), *self.record.steps)
         return msgspec.structs.replace(self.record, steps=steps, phases=self._phases.of(steps, self.record.state))
 

@@ -163,8 +163,8 @@ class OperationRun:
                 self._site.guard.resume_as_lost(node.node, number)
 
     def _was_last_to_work_on(self, node: NodeRecord) -> bool:
-        """Whether this operation had borrowed the node and was working on it when the previous engine stopped. It then
-        takes the node back from the earlier operation that holds it."""
+        """Whether this operation had borrowed the node and was working on it when the previous engine stopped. In that
+        case, this operation takes the node back from the earlier operation that holds it."""
         if not self._resumed or not node.steps or node.steps[-1].effect is Effect.QUEUES:
             return False
         return self._lending.is_untouched(node.node)
@@ -391,8 +391,9 @@ class OperationRun:
         return msgspec.structs.replace(node, message=claim.text, behind=claim.holder)
 
     def _basis_after_waiting(self, node: NodeRecord) -> Basis | None:
-        """Return the plan's basis for a node that was queued. A new system from the operations that its plan named is
-        accepted as expected, except by a rollback, which chose its target from the earlier system."""
+        """Return the plan's assumptions (`Basis`) for a node that was queued. If the node only waited for operations
+        that its plan named, accept the system that they left running. A rollback does not accept it, because its target
+        was chosen from the earlier system."""
         basis = node.basis
         if (
             basis is None
@@ -413,8 +414,9 @@ class OperationRun:
         return not kept_steps(self._contract.steps_of(node.node), node, service)
 
     def _has_booted_since_request(self, node: str) -> bool:
-        """Whether a power command is obsolete, because the node has booted since. A machine that boots by itself counts
-        only if the command has waited for another operation: one in a boot loop must not escape every command."""
+        """Whether a power command is obsolete, because the node has booted since it was requested. A spontaneous boot
+        counts only if the command was queued behind another operation. Otherwise no power command would ever reach a
+        machine in a boot loop."""
         if not isinstance(self._order, PowerOrder) or self._order.action is PowerAction.ON:
             return False
         if self._lending.last_boot(node)[0] > self.header.begin:
@@ -675,8 +677,8 @@ class OperationRun:
 
 
 def final_operation_state(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> OperationState:
-    """Return the state of an operation whose nodes have all ended. If some were cancelled and others failed,
-    `cancelled` makes it CANCELLED instead of FAILED: a person cancelled those nodes, not another node's failure."""
+    """Return the state of an operation whose nodes have all ended. If some nodes were cancelled and others failed, the
+    state is FAILED, unless `cancelled` says that a person cancelled them. It is then CANCELLED."""
     states = {node.state for node in nodes}
     first = (OperationState.CANCELLED, OperationState.FAILED)
     for state in first if cancelled else reversed(first):

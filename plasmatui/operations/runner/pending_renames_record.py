@@ -1,5 +1,5 @@
-"""Encodes which node folders of the flake must still be renamed after their nodes were renamed. They wait for a command
-that may write."""
+"""Encodes which node folders of the flake must still be renamed after their nodes were renamed. The folders are renamed
+by the next command that is allowed to write to the flake."""
 
 from __future__ import annotations
 

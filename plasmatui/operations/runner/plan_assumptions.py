@@ -67,7 +67,7 @@ class PlanContract:
 
     Args:
         count: number of its nodes.
-        retry: the steps of an earlier try may count, so it matters whether the nodes are in service.
+        retry: this is a retry. Which finished steps it keeps depends on whether the nodes are in service.
     """
 
     def __init__(self, order: Order, site: SiteAccess, count: int = 1, *, retry: bool = False) -> None:
@@ -85,7 +85,8 @@ class PlanContract:
         self._use_readings: dict[str, tuple[float, NodeUse]] = {}
 
     async def read_identity_and_use(self, nodes: Collection[str]) -> None:
-        """Read which machines the nodes are and, before data is destroyed, whether they are in use."""
+        """Read the hardware identity of `nodes`. Also read whether a node is in use if the operation destroys its data,
+        or is a retry that could keep finished steps."""
         asked = [node for node in nodes if self._needs_identity(node)]
         if not asked:
             return

@@ -55,7 +55,8 @@ class ConsequenceEstimator:
 
 def with_batch_suggestion(plan: Plan, site: SiteAccess) -> Plan:
     """Add to a long rollout's plan the suggestion of a larger `--batch`. The batch is doubled until the rollout is
-    short, up to a quarter of the nodes. Voters and canaries still go alone, so no batch may help."""
+    short, up to a quarter of the nodes. Nothing is suggested if no batch saves time, which can happen because voters
+    and canaries always go alone."""
     order, waves_of = plan.order, kind_of(plan.order).waves
     if not isinstance(order, UpdateOrder | RebootOrder | RollbackOrder) or waves_of is None:
         return plan

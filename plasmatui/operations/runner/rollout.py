@@ -123,8 +123,8 @@ class WaveScheduler:
         self._withdrawn.add(node)
 
     def mark_exempt(self, node: str) -> None:
-        """Mark a node on which the change was not tried, so that its failure does not stop the rollout, and it does not
-        count as a canary."""
+        """Exempt a node on which the change was not tried: its failure does not stop the rollout, and it does not count
+        as a canary."""
         self._exempt_nodes.add(node)
 
     def mark_ended(self, node: NodeRecord) -> None:

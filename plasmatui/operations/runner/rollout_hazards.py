@@ -104,7 +104,7 @@ class RolloutHazards:
     def needs_check_before(self, step: Step, steps: Collection[Step]) -> bool:
         """Whether the hazards must be checked before this step.
 
-        After an activation, the health gate judges the node, so only a wait expires the evidence. A service that is
+        After an activation, the health gate judges the node, so a check is needed only after a wait. A service that is
         stopped then may be the doing of the new system or of a person. The node is held, since we cannot tell.
         """
         if step.on_failure or step.effect not in _DISRUPTIVE_EFFECTS:

@@ -429,8 +429,8 @@ class Runner:
         return {"awaited": claim.holder} if claim.access is NodeAccess.CUTS_IN else {}
 
     def _queue_differences(self, order: Order, node: str, confirmed: Basis, claim: Claim) -> tuple[str, ...]:
-        """For a power command, describe what other operations have done with the node since the plan, such as booting
-        it or starting to wait for it."""
+        """For a power command, describe what other operations have done with the node since the plan was made, such as
+        booting it or starting to wait for its boot."""
         if not isinstance(order, PowerOrder):
             return ()
         awaited = self._queue_basis_fields(node, claim).get("awaited", 0)

@@ -38,7 +38,8 @@ if TYPE_CHECKING:  # imported when first used: asyncssh and httpx take a fifth o
 
 
 MAX_PARALLEL_BUILDS = max(2, len(os.sched_getaffinity(0)) // 2)
-"""Number of systems that are built at the same time. Most of the build of a system needs only one core."""
+"""Number of NixOS systems that are built at the same time. Several fit on one host, because a build uses only one core
+for most of its time."""
 
 InventoryEdit = Callable[["Editor"], None]
 """A change of the inventory, applied with an editor to the current file. Raises `EditError`."""
@@ -64,9 +65,9 @@ class SiteAccess:
     services.
 
     Attributes:
-        inventory: the one in use now.
+        inventory: returns the inventory that is in use now.
         hosts: SSH to nodes. cluster: the APIs of the cluster's services.
-        workloads: what puts work on the nodes.
+        workloads: the schedulers and services that put VMs, pods or jobs on the nodes.
         cordoned_nodes: nodes that are out of service, or will be soon.
         edit_inventory: writes a change to the inventory file and then uses the new inventory. Returns the diff, "" if
             nothing changed. Raises `EditError`.
@@ -86,14 +87,14 @@ class SiteAccess:
         show_plan_output: while a plan is made, takes what its programs print.
         read_only: the plan is for a client that may change nothing, so it writes no file of the site.
         console_since: returns what a node's console printed since a Unix time; at most the last `limit` bytes.
-        console_until: the same up to a Unix time, after the offset of the first byte.
+        console_until: the same up to a Unix time, as a tuple of the first byte's offset and the output.
         program_info: what programs of this host reported about themselves, by path and modification time.
             `program_info_lock` is held during the query, so that each program is asked only once.
         build_slots: held while a system is built. Evaluations have their own queue, `nix.evaluation_queue`.
         evaluation_cache: nix's output by locked flake and command.
         flake_write_lock: held while files of the flake are written.
         copy_limiter: limits copies of closures to nodes: how many at once, and how much bandwidth.
-        booting_nics: the NICs that ask to boot, for the nodes that learn theirs.
+        booting_nics: shared state for learning the MAC addresses of nodes that boot from the network.
     """
 
     bmcs: BmcAccess

@@ -27,7 +27,8 @@ def running_installer_host(work: NodeWork) -> Host:
 
 def installer_host(site: SiteAccess, node: str, boot: str) -> Host:
     """Return the SSH host of the installer that the node is running, pinned to the fingerprints on its serial console.
-    Without any, `host_keys: accept-new` accepts a new key for the boot that the label `boot` names."""
+    If the console has shown none, `host_keys: accept-new` accepts a new key, which is then valid for the boot labelled
+    `boot`."""
     from plasmatui.remote.console_fingerprints import Fingerprint
     from plasmatui.remote.host_key_policy import AcceptNew, PinnedKeys
 

@@ -16,7 +16,8 @@ def last_record_by_step(steps: Iterable[StepRecord]) -> dict[str, StepRecord]:
 
 
 def _was_started(step: StepRecord) -> bool:
-    """Whether a step was started. A skipped step with a value stands for one that an earlier engine has done."""
+    """Whether a step was started. A skipped step counts as started if it has a value, which marks it as done by an
+    earlier engine."""
     return step.result is not StepResult.SKIPPED or bool(step.value)
 
 

@@ -83,8 +83,8 @@ async def activate_with_commands(
     work: NodeWork, toplevel: str, action: str, before: Argvs = (), after: Argvs = ()
 ) -> ActivationResult:
     """Activate a system as `activate` does, and run the programs `before` and `after` it in the same SSH command. The
-    caller must remove the activation's unit in a later command: if this one did, a lost connection could lose the
-    result.
+    caller must remove the activation's unit afterwards. It is not removed here, because the unit holds the result,
+    which a dropped connection would otherwise lose.
 
     Raises:
         NodeFailedError: `ACTIVATION_REFUSED_ERROR`: another activation did not end in time, or the node refused this
@@ -172,7 +172,7 @@ async def wait_for_activation(
     Args:
         unreachable_timeout: seconds after which to give up on a node that does not answer; 0: the step's timeout,
             unless the node is seen to be down.
-        known: the results of a first check.
+        known: the results of a first poll, if the caller has already made one.
 
     Raises:
         NodeFailedError: "ssh-lost" after `unreachable_timeout` seconds.
@@ -222,7 +222,8 @@ async def _is_node_lost(work: NodeWork, unreachable_for: float, unreachable_time
 
 async def require_success_before_gate(work: NodeWork, done: ActivationResult, before: HealthBaseline) -> None:
     """Check an activation as `require_success` does, but leave failed units to the health gate that follows, which
-    waits for them to recover. The gate cannot see a failed start job, so such a unit must be running by now."""
+    waits for them to recover. A unit whose start job failed and that is still inactive is an error here, because the
+    gate would not see it as failed."""
     outcome = done.outcome
     unstarted = [name for name in outcome.unstarted if not before.excuses_failure_of(name)]
     units = await read_units(system_host(work), unstarted, QUERY_TIMEOUT) if unstarted else UnitsSnapshot()

@@ -37,8 +37,8 @@ class BootState:
     """What a node runs, its generations and boot loader, and how a new system differs from the booted one.
 
     Attributes:
-        system_to_run: the new system, or its specialisation of the name that runs now.
-        new_mark: that of the new system. One that has failed its live trial has a mark, but no generation.
+        system_to_run: the new system, or its specialisation with the same name as the running one.
+        new_mark: the new system's mark. A system that failed its live trial has a mark, but no generation.
     """
 
     facts: SystemFacts

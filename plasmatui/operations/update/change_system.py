@@ -270,7 +270,8 @@ async def change_system(
 async def _read_starting_state(
     work: NodeWork, method: ChangeMethod, target: TargetSystem, known: BootState | None, entry_limit: int | None
 ) -> StartingState:
-    """Read what the node runs at its turn, not before: somebody may have changed it while it waited.
+    """Read and save which system the node runs before the change. This is done at the node's turn, because somebody may
+    have changed it while it waited.
 
     Raises:
         NodeFailedError: `NO_ROLLBACK_ERROR`, "generation-drift", "refused".

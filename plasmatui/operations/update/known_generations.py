@@ -1,5 +1,6 @@
-"""Keeps the engine's own record of each node's generations: their marks, and which ones have booted. The node stores
-its marks on its root file system, which cannot be read when it no longer boots."""
+"""Keeps the engine's own record of each node's generations: their marks (good, rejected or untried), and which ones
+have booted. The engine needs this copy because the node's own marks, on its root file system, cannot be read when it no
+longer boots."""
 
 from __future__ import annotations
 
@@ -27,8 +28,8 @@ class SuccessfulBoot(msgspec.Struct, frozen=True):
 
     Attributes:
         seen: Unix seconds of that login.
-        number: of its generation; 0 if not known.
-        created: Unix seconds at which that was created, or else first seen.
+        number: the system's generation number; 0 if unknown.
+        created: Unix seconds at which that generation was created, or else first seen.
     """
 
     id: str
@@ -41,9 +42,9 @@ class KnownGenerations(msgspec.Struct, frozen=True):
     """The engine's record of one node's generations: their marks, and which ones have booted or failed.
 
     Attributes:
-        marks: by system.
+        marks: each system's mark, by store path.
         tried: systems that `recover` has tried in vain since the node last booted by itself or passed a health gate.
-        unbootable: those of them whose boot was seen to fail.
+        unbootable: the systems in `tried` whose boot was seen to fail.
         booted: the systems that are known to boot, the most recent one last. Passing the gate does not prove that.
         broken: the default system that `recover` saw fail, until it has booted or was marked.
         default: the system that it was to boot next at the last login; "" in records up to version 0.11.0.

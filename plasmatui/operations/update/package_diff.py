@@ -120,7 +120,7 @@ async def with_update_preview(
     order: UpdateOrder, method: ChangeMethod, plans: Sequence[NodePlan], site: SiteAccess
 ) -> tuple[NodePlan, ...]:
     """Build every node's system, and add to the plans what it changes. Skip a node that would get another host's
-    system, or that could not roll back. If nobody reads the plan, the operation builds instead."""
+    system, or that could not roll back. If nobody will read the plan, nothing is built until the operation runs."""
     contract = PlanContract(order, site)
     plans = [plan if plan.skipped else with_reboot_and_rollback(plan, method, None, contract) for plan in plans]
     taking = [plan for plan in plans if not plan.skipped]

@@ -82,8 +82,8 @@ class ChangeMethod:
 
     @property
     def allows_no_rollback(self) -> bool:
-        """Whether the node may be rebooted even if it could not roll back. An unhealthy node loses little if it cannot
-        return to the system that it runs."""
+        """Whether the node may be rebooted even if it could not roll back. That is so if a person allows it, or if the
+        node is being repaired: it then loses little by not returning to its unhealthy system."""
         return self.without_rollback or self.purpose is not ChangePurpose.ROUTINE
 
 
@@ -93,7 +93,7 @@ class OldSystem(msgspec.Struct, frozen=True):
     Attributes:
         number: the generation that the system profile points to after a rollback.
         default: the system that boots unless the new one is chosen: the running one, if it has a boot entry.
-        running: the system that ran; with `specialisation`, that part of `default`.
+        running: the system that ran. If `specialisation` is set, it is that specialisation of `default`.
     """
 
     number: int

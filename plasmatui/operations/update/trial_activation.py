@@ -243,7 +243,8 @@ async def _check_trial_outcome(
     """Check the finished trial activation `done`, and append its outcome to `outcomes`. Raises as
     `require_success_before_gate`.
 
-    A trial does not wait for another tool's activation: after that, the timer would lead back to the wrong system.
+    If another tool is activating a system, the trial fails instead of waiting, because the rollback timer would then
+    restore a system that is no longer the previous one.
     """
     if done is not None:
         await require_success_before_gate(work, done, change.live_trial_baseline)
@@ -253,7 +254,8 @@ async def _check_trial_outcome(
 
 
 async def _check_new_ssh_connection(work: NodeWork, change: SystemChange) -> None:
-    """Check that the node accepts a new SSH connection. The old one may still work when the node accepts no new ones.
+    """Check that the node accepts a new SSH connection. The existing connection proves nothing, since it may survive an
+    activation that breaks logins.
 
     Raises:
         NodeFailedError: "ssh-lost": the node did not answer, whether or not it rolled back by itself.

@@ -87,8 +87,8 @@ async def _wait_until_healthy(work: NodeWork, change: SystemChange, *, is_last: 
 
 
 async def check_deferred_units(work: NodeWork, change: SystemChange) -> None:
-    """Check now the units whose check was deferred until after the reboot. Call this when the reboot turns out to have
-    no rollback."""
+    """Check the units whose check was deferred until after the reboot. Call this before a reboot that turns out to have
+    no rollback, since a failure afterwards could not be undone."""
     if change.has_trial_boot and work.history.started_at("see-health"):
         await wait_for_healthy_node(
             work,
