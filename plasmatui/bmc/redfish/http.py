@@ -494,8 +494,9 @@ class RedfishHttp:
         """Return the path that a redirect points to. Raise `BmcError` if it leads to another host, or redirects a write
         by more than a trailing slash (iLOs redirect for that slash)."""
         place = answer.header("location")
+        url = httpx.URL(f"{self.scheme}://{self.host}:{self.port}/")
         try:
-            url = httpx.URL(f"{self.scheme}://{self.host}:{self.port}/").join(place)
+            url = url.join(place)
         except (httpx.InvalidURL, ValueError):
             place = ""
         here = (self.scheme, self.host.strip("[]"), self.port)
