@@ -168,8 +168,8 @@ async def _check_after_crash(
 
 
 def _nodes_with_a_system(context: CheckContext) -> tuple[str, ...]:
-    """Return the nodes that are installed or running. A blank machine has nothing to restart. One that is running may
-    have a system that no login has seen yet."""
+    """Return the nodes that are installed or running, since a blank machine has nothing to restart. Running nodes are
+    included because they may have a system that has not been detected over SSH yet."""
     return tuple(node for node in context.inventory.nodes if context.is_installed(node) or context.is_running(node))
 
 
@@ -205,7 +205,7 @@ async def _read_restart_facts(context: CheckContext, node: str) -> RestartFacts 
 
 def summarize_verdicts(verdicts: Mapping[str, Sequence[AutoRestartAssessment]]) -> CheckResult:
     """Combine the verdicts into one check result. Each node gets its worst verdict, and nodes with the same text are
-    grouped. The result is at worst a warning."""
+    grouped. The check never fails; it only warns."""
     if all(_UNREADABLE_VERDICT in each for each in verdicts.values()) and WillRestart.NO not in map(
         _worst_answer, verdicts.values()
     ):

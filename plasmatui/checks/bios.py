@@ -70,8 +70,8 @@ def _no_settings_result(bios: Bios) -> CheckResult:
 
 
 def installation_problems(bios: Bios, firmware: str) -> list[str]:
-    """Return a message for each BIOS setting that would hinder an installation. `firmware` is the boot mode that the
-    inventory names, or ""."""
+    """Return a message for each BIOS setting that would hinder an installation. `firmware` is the boot mode set in the
+    inventory, or "" if none is set."""
     found = [problem for need in REQUIRED_FEATURES if (problem := need.problem(bios))]
     if same_value(bios.settings.get(SECURE_BOOT), "Enabled"):
         found.append("Secure Boot is on, and refuses iPXE and NixOS unless you sign them")

@@ -97,8 +97,8 @@ async def check_credentials(context: CheckContext) -> CheckResult:
 
 
 async def query_bmc(context: CheckContext, node: str, what: str) -> NodeAnswer | CheckResult:
-    """Query the node's BMC for `what`, once per checklist run. If it does not answer, return an "unknown" `CheckResult`
-    instead; the `bmc-reachable` check reports why."""
+    """Query the node's BMC for `what`, such as "power", once per checklist run. If the BMC does not answer, return an
+    "unknown" `CheckResult` instead; the `bmc-reachable` check reports why."""
 
     async def ask() -> NodeAnswer | CheckResult:
         try:

@@ -97,8 +97,8 @@ def parse_unit_states(units: tuple[str, ...], text: str) -> dict[str, str]:
 
 
 def _result_from_log(context: CheckContext, name: str) -> CheckResult:
-    """Rate the service `name` by the age of its last log line. The result is "skipped" if no log is configured for
-    it."""
+    """Return a check result for the service `name`, based on the age of its last log line. The result is "skipped" if
+    no log is configured for the service."""
     kind = "http" if name == "boot-service" else name
     sources = [source for source in context.log_sources.values() if source.kind == kind]
     if not sources:

@@ -1,6 +1,7 @@
-"""The change probe: an unprivileged shell loop that prints failed units, mounts, arrays and free space on each change.
+"""The change probe: an unprivileged shell loop on a node that prints failed units, mounts, arrays and free space
+whenever they change.
 
-Its output only triggers a new health reading of the node. The diagnosis always comes from that reading.
+Its output only triggers a full health check of the node. Findings always come from that check.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ from plasmatui.remote.unit_crash_detection import STABLE_RUN_SECONDS
 from plasmatui.remote.units import Unit, is_ignored
 
 PROBE_LIFETIME: Final = 900
-"""Seconds after which the probe ends by itself, since sshd may take hours to notice a dead client. Each periodic
-reading starts a new one before then."""
+"""Seconds after which the probe exits, since sshd may take hours to notice a dead client. Each periodic health check
+starts a new probe before then."""
 
 MAX_SECTION_BYTES: Final = 1 << 20
 """Maximum size in bytes of one section of the probe's output."""
@@ -27,8 +28,8 @@ MAX_RESTARTING_UNITS: Final = 1024
 """Maximum number of units whose last restart is remembered."""
 
 PROBE_ARGV: Final = ("sh", "-s", "plasmatui-probe")
-"""The command that starts the probe. The script is sent on standard input, because as an argument its words and mount
-points would match anybody's `pgrep -f`."""
+"""The command that starts the probe. The script is sent on standard input. On the command line, its words and mount
+points would make the probe match unrelated `pgrep -f` searches."""
 
 ACTIVITY_SECTION_SUFFIX: Final = b"\nactivity"
 """Marks the output section with CPU and memory figures. That section is printed in every round, so it does not signal a
@@ -101,8 +102,9 @@ def probe_script(interval: float, paths: Iterable[str]) -> bytes:
 
 
 class _RestartDetector:
-    """Detects when a unit begins to restart. Only a full reading can tell a crash from the normal end of a runner's
-    job, so further restarts are not reported until the unit has run for `STABLE_RUN_SECONDS` seconds."""
+    """Detects when systemd starts to restart a unit automatically. The probe cannot tell a crash from a CI runner that
+    restarts after each job. So only the first restart is reported, until the unit has run for `STABLE_RUN_SECONDS`
+    seconds."""
 
     def __init__(self) -> None:
         self._waiting_to_restart: set[str] = set()
@@ -110,8 +112,8 @@ class _RestartDetector:
         self._last_waited_at: dict[str, float] = {}  # monotonic seconds
 
     def update(self, waiting: set[str]) -> bool:
-        """Record which units are now `waiting` for an automatic restart. Return whether any unit has begun or finished
-        the first wait of a series of restarts."""
+        """Record the units that are now `waiting` for systemd to restart them. Return True if a unit has entered or
+        left that state for the first time since it last ran stably. Its further restarts are ignored."""
         now = time.monotonic()
         # The probe prints nothing while nothing changes.
         self._last_waited_at |= dict.fromkeys(self._waiting_to_restart, now)

@@ -40,10 +40,10 @@ class CheckContext:
         log_sources: log sources by name.
         journal_problem: why the journal is not written, or "".
         state_dir: the engine's directory.
-        read_identities: reads which machine each node is; returns its contradictions, None if nothing confirms it.
-        refresh_workloads: makes the facts of Kubernetes, Slurm and Ceph in `node_states` fresh. refresh_findings: the
-            same for findings.
-        why_not_monitored: for each thing that the engine monitors, why it cannot do so on a node; "" if it can.
+        read_identities: returns the identity mismatches of each node, or None for a node that cannot be verified.
+        refresh_workloads: updates the Kubernetes, Slurm and Ceph data in `node_states`. refresh_findings: updates the
+            findings there.
+        why_not_monitored: for each kind of monitoring, a function that returns why a node lacks it, or "".
         tftp_port: 69, except in tests.
     """
 
@@ -63,7 +63,8 @@ class CheckContext:
     _task_by_key: dict[str, asyncio.Task[Any]] = field(default_factory=dict)
 
     async def run_once(self, key: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        """Return the result of `work`, which runs once per run for each `key`."""
+        """Return the result of `work`. It runs only once for each `key` in a checklist run, and later callers share its
+        result."""
         task = self._task_by_key.get(key)
         if task is None:
             task = self._task_by_key[key] = asyncio.create_task(work(), name=f"check {key}")

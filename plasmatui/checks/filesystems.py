@@ -32,13 +32,13 @@ EXT4_ERRORS_ARGV: Final = (
 6.14, the mount options do not show that an error has made ext4 read-only (commits d3476f3dad4a and 6b76715d5e41)."""
 
 MAX_FILE_SYSTEMS: Final = 256
-"""Maximum number of file systems whose free space is read. All queries of a reading must fit into one argument of 128
-KiB."""
+"""Maximum number of file systems whose free space is read. The limit exists because all commands of one health check
+must fit into one argument of 128 KiB."""
 
 _SYSTEM_PATHS: Final = ("/", "/nix/store", "/var/lib")
 _MD_MAJOR: Final = "9"
-"""The major device number of md arrays. They are recognised by it, because the mount table may name an array by a link
-such as /dev/md/root."""
+"""The major device number of md arrays. Arrays are recognised by this number, because the mount table may name an array
+by a link such as /dev/md/root."""
 
 _BOOT_PATHS: Final = ("/", "/nix/store", "/boot")
 _READ_ONLY_IMAGE_TYPES: Final = frozenset(("squashfs", "erofs", "iso9660", "udf", "cramfs"))
@@ -72,13 +72,13 @@ class Mount:
 
     @property
     def pool_or_device(self) -> str:
-        """The mount's ZFS pool, or else its device number. Used for grouping, because the file systems of one pool hang
-        together."""
+        """The mount's ZFS pool, or else its device number. Used for grouping, because if a pool hangs, all of its file
+        systems hang."""
         return self.source.partition("/")[0] if self.fs_type == "zfs" else self.device
 
     @property
     def backing_name(self) -> str:
-        """Its ZFS pool, or the name of its device, such as `md127`."""
+        """The name of the mount's ZFS pool or block device, such as `md127`."""
         if self.fs_type == "zfs":
             return self.pool_or_device
         major, _, minor = self.device.partition(":")
@@ -95,7 +95,7 @@ class MountTable:
         skipped_count: the number of file systems beyond `MAX_FILE_SYSTEMS`.
         permanent: all mounts of the node's own file systems, also read-only ones, except for automounts.
         boot_sources: the ZFS pools and devices of /, /nix/store and /boot.
-        other_sources: those of all other mounts.
+        other_sources: the ZFS pools and devices of all other mounts.
     """
 
     monitored: tuple[Mount, ...]
@@ -162,9 +162,9 @@ def _is_local(mount: Mount) -> bool:
 
 
 def _mount_meant_for_writes(mounts: Sequence[Mount]) -> Mount | None:
-    """Return a writable mount among the `mounts` of one file system, or None if it is read-only on purpose. An error
-    makes only the file system read-only, whereas a deliberate remount changes the mount too. ZFS never becomes
-    read-only by an error."""
+    """Return a mount with the rw flag among the `mounts` of one file system, or None if the file system is read-only on
+    purpose. After an error, the kernel makes the file system read-only but leaves the mount's rw flag, whereas a
+    deliberate remount changes both. ZFS never becomes read-only because of an error."""
     first = mounts[0]
     is_read_only_on_purpose = "ro" in first.options and (not first.writable or first.fs_type == "zfs")
     if is_read_only_on_purpose or first.fs_type in _READ_ONLY_IMAGE_TYPES:
@@ -199,8 +199,8 @@ def evaluate_file_systems(
     ignored: Collection[str] = (),
     full_before: Collection[str] = (),
 ) -> tuple[Reading, tuple[DiskUsage, ...]]:
-    """Return a reading with the faults of the monitored file systems (full, read-only, I/O errors), and the disk usage
-    of /, /nix/store and /var/lib.
+    """Return a `Reading` with the faults of the monitored file systems (full, read-only, I/O errors), and the disk
+    usage of /, /nix/store and /var/lib.
 
     Args:
         spaces: the result of `df_argv` for each pool of `mounts`. damaged: see `parse_ext4_errors`.
@@ -249,7 +249,8 @@ def evaluate_file_systems(
 
 
 def _parse_inode_count(text: str) -> int:
-    """Return 0 for "-". FAT and btrfs have no fixed number of inodes."""
+    """Parse an inode count from `df`. It prints "-" for FAT and btrfs, which have no fixed number of inodes; that gives
+    0."""
     return 0 if text == "-" else int(text)
 
 
@@ -271,7 +272,7 @@ def describe_free_space(usage: DiskUsage) -> str:
 
 @dataclass(frozen=True)
 class _DfRow:
-    """A row of `df`."""
+    """The space and inode counts of one file system, from a line of `df` output."""
 
     usage: DiskUsage
     inodes: int
@@ -311,8 +312,8 @@ def _full_pool_fault(name: str, space: PoolSpace, mounts: Sequence[Mount], ignor
 
 
 def _tighter_usage(usage: DiskUsage, pool: PoolSpace | None) -> DiskUsage:
-    """Return the usage of the dataset or of its ZFS pool, whichever has the smaller fraction free. A quota can make the
-    dataset the tighter one."""
+    """Return the usage of the dataset or of its ZFS pool, whichever has the smaller fraction free. With a quota, a
+    dataset can be fuller than its pool."""
     if pool is None or not pool.size_bytes or usage.free / usage.size < pool.free_bytes / pool.size_bytes:
         return usage
     return DiskUsage(usage.mount, pool.size_bytes, pool.free_bytes)

@@ -218,8 +218,8 @@ async def check_loaders(context: CheckContext) -> CheckResult:
 
 
 def _image_names(context: CheckContext) -> tuple[str, ...]:
-    """Return the names of the images that the nodes boot. Only `plasmatui serve` falls back to the generic installer
-    image for a profile without its own."""
+    """Return the names of the netboot images that the nodes boot. If a profile has no image of its own, the generic
+    installer image is used, but only with `plasmatui serve`."""
     site, inventory = _require_pxe_site(context), context.inventory
     root, served = Path(site.http_root), inventory.pxe.boot_service or http_unit(inventory) != "nginx"
     if not (inventory.pxe.builtin or (served and (root / IMAGES / FALLBACK_IMAGE).exists())):
@@ -229,7 +229,7 @@ def _image_names(context: CheckContext) -> tuple[str, ...]:
 
 
 async def check_images(context: CheckContext) -> CheckResult:
-    """Whether the server has kernel and initrd of every image that a node boots."""
+    """Check that the HTTP server has the kernel and initrd of every image that a node boots."""
     try:
         profiles = _image_names(context)
     except _NothingToCheckError as nothing:

@@ -18,7 +18,7 @@ HTTP_TIMEOUT: Final = httpx.Timeout(8.0, connect=4.0)
 FILE_HEAD_BYTES: Final = 1024
 """Bytes to read from a file; enough for a kernel's header."""
 MAX_SCRIPT_BYTES: Final = 512 * 1024
-"""Maximum bytes of a script."""
+"""Maximum number of bytes to download of an iPXE script."""
 
 
 _CONNECT_ERRORS: Final = (httpx.ConnectError, httpx.ConnectTimeout)
@@ -62,7 +62,7 @@ def _system_tls_context() -> ssl.SSLContext:
 
 
 def make_client() -> httpx.AsyncClient:
-    """Return a client for one run. The caller must close it."""
+    """Return a new HTTP client that ignores proxy settings. The caller must close it."""
     headers = {"User-Agent": "plasmatui", "Accept-Encoding": "identity"}
     return httpx.AsyncClient(timeout=HTTP_TIMEOUT, trust_env=False, headers=headers, verify=_system_tls_context())
 
@@ -106,8 +106,8 @@ def _parse_length(text: str) -> int | None:
 
 
 def _clock_skew(answer: httpx.Response, before: float) -> float | None:
-    """Return the clock skew from the Date header. It has whole seconds (RFC 9110, section 6.6.1), so half a second
-    is added."""
+    """Return the seconds by which the server's Date header is ahead of this host's clock, or None if it is missing or
+    invalid. The header has only whole seconds (RFC 9110, section 6.6.1), so half a second is added."""
     try:
         date = email.utils.parsedate_to_datetime(answer.headers.get("date", "")).timestamp()
     except (TypeError, ValueError, OverflowError):

@@ -1,5 +1,5 @@
-"""Checks that the nodes can reach each other's service ports. The connections are made from the nodes, because this
-host's view proves nothing about that."""
+"""Checks that the nodes can reach each other's service ports. The connections are made from the nodes themselves,
+because a port that the management host can reach may still be blocked between nodes."""
 
 from __future__ import annotations
 
@@ -98,8 +98,8 @@ def running_voters(inventory: Inventory, running: Collection[str]) -> list[str]:
 
 
 def needed_ports(inventory: Inventory, node: str, voters: Iterable[str]) -> list[PeerPort]:
-    """Return the voters' ports that `node` must be able to reach: those of the services that both run, their raft ports
-    if `node` is a voter too, and Chainfire's, which every node joins."""
+    """Return the ports on the `voters` that `node` must be able to reach. These are the ports of the services that both
+    nodes run, with the raft ports if `node` is a voter too, and the port of Chainfire, which every node joins."""
 
     def services(name: str) -> tuple[str, ...]:
         profile = inventory.profiles.get(inventory.nodes[name].profile)

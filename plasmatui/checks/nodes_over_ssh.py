@@ -1,4 +1,4 @@
-"""Checks nodes over SSH: login, clock, disk space, and the keys on both sides."""
+"""Checks nodes over SSH: login, clock, disk space, the client key and the nodes' host keys."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Checks the HTTPS certificate that the PXE server presents to iPXE. Its CA is not checked, because the CAs that a
-machine trusts are unknown here."""
+"""Checks the HTTPS certificate that the PXE server presents to iPXE. The issuer is not checked, because plasmatui does
+not know which CAs a machine trusts."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CONNECT_TIMEOUT: Final = 4.0
 
 
 async def check_https_port(server: str, port: int, fix: str) -> CheckResult:
-    """Return whether the port speaks TLS, with a certificate that iPXE can accept."""
+    """Check that the port speaks TLS, with a certificate that iPXE can accept."""
     place, context = f"{server} port {port} (HTTPS)", unverified()
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT):

@@ -42,7 +42,7 @@ def combine_results(found: Mapping[str, CheckResult], ok_message: str, skip_reas
     same reason are listed together.
 
     Args:
-        found: findings by subject. Reasons that differ only in the name of their subject are combined.
+        found: the check result of each subject. Reasons that differ only in the name of their subject are combined.
         ok_message: message if all are ok, with `{}` for their number.
         skip_reason: why there is nothing to check, if there is no subject or all were skipped.
     """

@@ -66,8 +66,8 @@ def _node_pairs(context: CheckContext) -> list[tuple[str, str]]:
 
 
 def _combine_with_figures(found: dict[str, CheckResult], skip_reason: str) -> CheckResult:
-    """Combine results into one with the worst state. Unlike `combine_results`, keep the measurements of the passing
-    ones too."""
+    """Combine check results into one with the worst state. Unlike `combine_results`, also list the measurements of the
+    results that passed."""
     if not found:
         return skipped(skip_reason)
     worst = min(found.values(), key=lambda each: (FAILED, UNKNOWN, WARNING, OK).index(each.state))

@@ -49,7 +49,7 @@ async def _fetch_loader(
 
 
 async def _fetch_all_loaders(context: CheckContext) -> dict[str, tuple[str, Fetched | CheckResult]]:
-    """Return for each architecture the loader's name, and the result of its download."""
+    """Download the boot loaders over TFTP. Return the file name and the download result for each architecture."""
     loaders = context.inventory.pxe.loaders
     names = tuple(dict.fromkeys(loaders.values()))
     got = dict(zip(names, await asyncio.gather(*(_fetch_loader(context, name) for name in names)), strict=True))

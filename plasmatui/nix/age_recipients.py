@@ -57,7 +57,8 @@ def recipients_of(private: bytes) -> tuple[str, ...]:
 
 
 def can_decrypt(private: bytes, encrypted: bytes) -> bool | None:
-    """Whether a key is among the recipients of a file. None if that cannot be determined."""
+    """Whether the key `private` is among the recipients of the sops or age file `encrypted`. Return None if that cannot
+    be determined."""
     names = recipients_of(private)
     if not names:
         return None

@@ -33,9 +33,9 @@ WRITE_ONE_SHOT_ARGV: Final = (
     f"chattr -i {_ONE_SHOT_VARIABLE_PATH} 2>/dev/null; dd of={_ONE_SHOT_VARIABLE_PATH} bs=4096 iflag=fullblock "
     f"conv=notrunc status=none && cat {_ONE_SHOT_VARIABLE_PATH}",
 )
-"""Write standard input, the result of `one_shot_variable`, to the EFI variable, and print it back. This is used in an
-installer: `bootctl set-oneshot` refuses in a system that systemd-boot has not started. efivarfs takes a variable in a
-single write, and makes its file immutable."""
+"""The command that writes standard input (see `one_shot_variable`) to systemd-boot's one-shot EFI variable, and prints
+it back. It is for installers, because `bootctl set-oneshot` works only in a system that systemd-boot has started.
+efivarfs takes a variable in a single write, and makes its file immutable."""
 
 _SETTING_LINE_RE: Final = re.compile(
     r"(?:.*/)?(?P<file>[^/:]+\.conf):(?P<key>title|version|options|default|preferred)\s+(?P<value>.*)"
@@ -45,7 +45,8 @@ _GENERATION_IN_VERSION_RE: Final = re.compile(r"\bGeneration (\d+)")
 _GENERATION_IN_FILE_NAME_RE: Final = re.compile(r"^nixos-generation-(\d+)\b")
 _PROFILE_IN_TITLE_RE: Final = re.compile(r" \[([\w.-]{1,200})\]")
 _SPECIALISATION_IN_TITLE_RE: Final = re.compile(r" \([^()]{1,200}\)$")
-"""A title is "NixOS [PROFILE] (SPECIALISATION)". From 26.05 on, nothing else tells these entries apart."""
+"""Matches the last part of the title "NixOS [PROFILE] (SPECIALISATION)". From NixOS 26.05 on, only the title identifies
+a specialisation's entry."""
 
 _INIT_PATH_RE: Final = re.compile(r"(?:^|\s)init=(\S+)")
 
@@ -56,9 +57,9 @@ class BootEntry(msgspec.Struct, frozen=True):
     Attributes:
         id: name in bootctl: the file's name without the boot counters.
         number: the generation's number, 0 if unknown. init: path of its init program, "" if unknown.
-        default: it boots next.
-        profile: "" for the system profile, or the name of another. Each numbers its generations by itself.
-        is_specialisation: it is known to start a specialisation of its generation.
+        default: this entry boots next.
+        profile: "" for the system profile, or the name of another profile. Each profile has its own generation numbers.
+        is_specialisation: the entry is known to boot a NixOS specialisation of its generation.
     """
 
     id: str

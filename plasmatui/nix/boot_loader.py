@@ -38,7 +38,7 @@ class BootLoader:
 
     Attributes:
         entries: the entries that boot a NixOS system.
-        why_no_boot_once: why it cannot boot any entry once; "" if it can.
+        why_no_boot_once: why the loader does not support one-time boots; "" if it does.
         grub_environment: GRUB's variables. next_entries: GRUB's one-time boot entry on each boot disk.
     """
 
@@ -50,13 +50,14 @@ class BootLoader:
 
     @property
     def default_entry(self) -> BootEntry | None:
-        """The entry that boots by default. If an entry is chosen for one boot, systemd-boot names that one instead."""
+        """The entry that boots by default. While a one-time entry is set, systemd-boot reports that entry as the
+        default."""
         return next((each for each in self.entries if each.default), None)
 
     @property
     def newest_generations_sum(self) -> int:
-        """The sum of the newest generation numbers of all profiles. It shows which of a node's two boot menus was
-        written later: that menu has the larger sum."""
+        """The sum of the newest generation numbers of all profiles. If a node has menus of two boot loaders, the one
+        with the larger sum was written later."""
         newest: dict[str, int] = {}
         for entry in self.entries:
             newest[entry.profile] = max(entry.number, newest.get(entry.profile, 0))
@@ -127,10 +128,10 @@ def count_generations_in_menu(loader: BootLoader, history: Sequence[HistoryEntry
 def would_lose_entry(
     loader: BootLoader, history: Sequence[HistoryEntry], system: str, limit: int | None, keep: int = 0
 ) -> bool:
-    """Whether a system's boot entry is dropped when one more generation is added, and the menu is written again.
+    """Whether the boot entry of `system` would disappear when one more generation is added and the menu is rewritten.
 
     Args:
-        limit: the `configurationLimit` of the new system. keep: how many generations are kept beside it; 0 for all.
+        limit: the `configurationLimit` of the new system. keep: how many other generations are kept; 0 for all.
     """
     numbers = [each.number for each in history if each.system == system and not each.profile]
     entry = loader.entry_for(system, max(numbers, default=0))
@@ -166,8 +167,8 @@ def systems_to_add(
 @dataclass(frozen=True)
 class TrialBoot:
     """The rollback target for a trial boot of a new system. `old_systems` is the old system, plus its specialisation if
-    one was running, and `old_generation` is its generation number. `is_loader_written` says that the old system has
-    already updated the boot loader for this boot."""
+    one was running, and `old_generation` is its generation number. `is_loader_written` is true if the old system has
+    already rewritten the boot menu for the trial."""
 
     old_generation: int
     old_systems: tuple[str, ...]
@@ -180,8 +181,8 @@ def why_no_rollback(
     """Return why a node cannot boot a new system once and then roll back to the old system, or "" if it can.
 
     Args:
-        history, limit: its generations, and the `configurationLimit` of the new configuration if that is known. They
-            predict which entries the loader will have.
+        history, limit: the node's generations, and the `configurationLimit` of the new configuration if that is known.
+            They predict which entries the loader will have.
     """
     if loader.why_no_boot_once:
         return loader.why_no_boot_once

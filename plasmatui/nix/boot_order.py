@@ -32,7 +32,8 @@ _PARTITION_PATH_RE: Final = re.compile(r"\bHD\(")
 _DISK_PATH_RE: Final = re.compile(r"\b(NVMe|Sata|SAS|SCSI|Ata|eMMC|SD)\(|\bBBS\(HD,")
 _REMOVABLE_PATH_RE: Final = re.compile(r"\b(USB|CDROM)\(|\bBBS\((USB|CDROM|Floppy),|\b(CD|DVD)\b")
 _EFI_SHELL_RE: Final = re.compile(r"(?i)\bEFI (Internal )?Shell\b|\bUEFI Shell\b")
-"""A shell waits for a person for ever. Its device path differs between vendors, and its label does not."""
+"""Matches the label of an EFI shell's boot entry. Such an entry waits for input for ever. The label is used because the
+device path differs between vendors."""
 
 
 @dataclass(frozen=True)
@@ -91,7 +92,8 @@ def parse_entries(output: str) -> BootEntries:
 def update_entries_argvs(
     now: BootEntries, partitions: Sequence[EfiSystemPartition], arch: str
 ) -> list[tuple[str, ...]]:
-    """Return the commands that delete our entries of earlier installations, and give each partition an entry."""
+    """Return the efibootmgr commands that delete plasmatui's boot entries from earlier installations, and create an
+    entry for each of `partitions` that has none."""
     current = {number for partition in partitions for number in now.entries_for(partition)}
     stale = [
         number for number, text in now.entries.items() if text.startswith(BOOT_ENTRY_LABEL) and number not in current

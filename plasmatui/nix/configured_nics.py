@@ -39,9 +39,9 @@ NETWORKS_NIX_FUNCTION: Final = """(config: let
     renames = !net.usePredictableInterfaceNames || b.any renames (b.attrValues networkd.links)
       || has "NAME *=" config.services.udev.extraRules;
   })"""
-"""A nix function that returns `ConfiguredNetworks` for a configuration, or null if it may set up any NIC by other
-means. `b` stands for nix's builtins. The unit of the generated `emergency.nix` does not count, since it is off on a
-healthy node."""
+"""A nix function that returns `ConfiguredNetworks` for a configuration, or null if something else, such as
+NetworkManager, may set up NICs. `b` stands for nix's builtins. The unit of the generated `emergency.nix` does not
+count, since it is off on a healthy node."""
 
 
 class NicMatch(msgspec.Struct, frozen=True):
@@ -53,7 +53,8 @@ class NicMatch(msgspec.Struct, frozen=True):
 
 
 class ConfiguredNetworks(msgspec.Struct, frozen=True):
-    """The networks of a configuration. `renames` says that its NICs may have other names than in the installer."""
+    """The network definitions of a NixOS configuration. `renames` is true if the new system may give the NICs other
+    names than the installer does."""
 
     matches: tuple[NicMatch, ...] = ()
     renames: bool = False

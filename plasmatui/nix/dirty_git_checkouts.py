@@ -1,5 +1,5 @@
-"""Turns copies of a flake into git checkouts with uncommitted changes. A flake gets its `dirtyRev` only from such a
-checkout, because nix does not accept that attribute in a flake reference."""
+"""Turns copies of a flake into git checkouts with uncommitted changes, so that nix sets the flake's `dirtyRev`. That
+attribute cannot be passed in a flake reference."""
 
 from __future__ import annotations
 

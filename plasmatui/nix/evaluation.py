@@ -47,11 +47,11 @@ in b.mapAttrs (_: path: at path config) wanted"""
 
 
 def options_nix_function(options: Iterable[str]) -> str:
-    """Return a Nix function from a configuration to the values of options, by their names.
+    """Return a Nix function that takes a configuration and returns the values of `options`, keyed by option name.
 
     An option that is absent, has no value or throws is null. `*` stands for each item of a list or attribute set:
-    `deployment.keys.*.destDir` gives `{"token": "/run/keys"}`. Name leaves this way, because a whole set may hold
-    secrets. Paths are not copied to the store, and a package is given by its name.
+    `deployment.keys.*.destDir` gives `{"token": "/run/keys"}`. Request single values in this way rather than whole
+    sets, which may hold secrets. Paths are not copied to the store, and a package is given by its name.
     """
     wanted = {option: option.split(".") for option in options}
     if wrong := [option for option in wanted if not _OPTION_NAME_RE.fullmatch(option)]:
@@ -100,7 +100,7 @@ async def run_with_location_fallback(
     """Run `attempt` for the location `at`. If it fails and the configuration is found at one of the fallback
     attributes, run it again there.
 
-    The search comes second, so that the usual case costs one call of nix.
+    The fallbacks are searched only after a failure, so that the usual case needs a single call of nix.
     """
     ran = await attempt(at)
     if ran.code == 0 or not at.fallback_attributes:
@@ -135,7 +135,7 @@ class ConfigurationFinder:
         return None
 
     async def list_names(self, at: ConfigurationLocation) -> tuple[str, ...]:
-        """Return the names in an attribute set; none if it does not evaluate."""
+        """Return the names in the attribute set `at`, or an empty tuple if it does not evaluate."""
         if at not in self._names_by_location:
             messages = _StderrTail()
             ran = await run_local(flake.list_attributes_argv(self._nix, at), self._env, messages.feed)

@@ -17,19 +17,21 @@ from weakref import WeakKeyDictionary
 from plasmatui.nix.local_programs import KILLED_EXIT_CODES, ProgramResult
 
 INITIAL_HEAP_BYTES: Final = 1 << 30
-"""Initial size of nix's heap. With it, a plain system needs no garbage collection, which saves a quarter of the CPU."""
+"""Initial size of nix's heap in bytes. It is large enough to evaluate a plain system without garbage collection, which
+saves a quarter of the CPU time."""
 
 EVALUATION_BYTES: Final = 1 << 30
 EVALUATION_BYTES_WITH_HEAP: Final = INITIAL_HEAP_BYTES + (1 << 28)
-"""Memory for one evaluation. That of a plain NixOS 26.11 system peaks at 0.8 GB with nix 2.26, and at 1.1 GB with
-`INITIAL_HEAP_BYTES`."""
+"""Bytes of memory to reserve for one evaluation with the large initial heap. With nix 2.26, evaluating a plain NixOS
+26.11 system peaks at 1.1 GB with `INITIAL_HEAP_BYTES`, and at 0.8 GB without."""
 
 _MAX_PROGRESS_LISTENERS: Final = 32
 """Number of evaluations at the head of the queue that get progress updates. Updating a thousand of them would flood the
 clients."""
 
 REDUCED_CONCURRENCY_SECONDS: Final = 6 * 3600.0
-"""Seconds for which fewer evaluations run after one was killed. That outlasts a plan and its operation."""
+"""Seconds for which fewer evaluations run in parallel after one was killed. This is long enough to cover a plan and the
+operation that follows."""
 
 ShowText = Callable[[str], None]
 

@@ -51,8 +51,8 @@ _PRIVATE_KEY_HEADER_RE: Final = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----
 
 
 class SecretsError(Exception):
-    """The secrets cannot be used. The message lists every reason with the command that fixes it, and never any
-    content."""
+    """The secrets cannot be used. The message lists every reason with the command that fixes it, and never contains a
+    secret."""
 
     def __init__(self, problems: tuple[str, ...]) -> None:
         super().__init__("\n".join(problems))
@@ -78,8 +78,9 @@ class NodeSecrets(msgspec.Struct, frozen=True):
         manifest: files that the node will have, including the host key and its public part.
         host_key: public SSH host key ("ssh-ed25519 AAAA..."), "" if there is no key yet, or no secrets.
         keys: files for the installer: the path at which disko reads each, and its path on this host.
-        secrets_at: the directory on the node's disks that gets the secrets. placed: all other files.
-        key_directory: where a new host key is kept; "" if it is not kept.
+        secrets_at: the directory on the node's disks that gets the secrets. placed: the files that go elsewhere on the
+            node.
+        key_directory: the directory on this host that stores a new host key; "" if it is not stored.
     """
 
     node: str
@@ -117,13 +118,14 @@ def inspect_secrets(
     *,
     create_key: bool = False,
 ) -> NodeSecrets:
-    """Check a node's secrets. Reads the beginning of each file: do not call it on the event loop.
+    """Check a node's secret files, and return them with their destinations on the node. This reads files, so do not
+    call it on the event loop.
 
     Args:
         keys: files that disko reads in the installer. reads: files that the new system reads, by their names here.
-        places: where it reads its keys; None while that is unknown, and nothing is checked against it.
+        places: the new system's key paths. If None, they are not known yet, and are not checked.
         extra: the node's `install.files`.
-        create_key: create the host key if sops-nix or agenix lack it, so that the refusal can name its recipient.
+        create_key: if sops-nix or agenix need a missing host key, create it, so that the error can show its recipient.
 
     Raises:
         SecretsError: a file is readable by others, is not a regular file, or is inside the flake; the directory or one
@@ -452,8 +454,8 @@ def _write_new_file(target: Path, data: bytes, mode: int) -> None:
 
 
 def _make_directories(root: Path, source: NodeSecrets) -> None:
-    """Create the empty directories, and set the modes of all. The tree becomes part of the node's root, so /etc must be
-    readable and the secrets must not."""
+    """Create the tree's empty directories, and set the modes of all its directories. The tree is copied over the node's
+    root, so /etc must be world-readable and the secrets directory must not be."""
     given = {root / path[1:]: file.mode for path, file in source.placed.items() if file.content is None}
     secrets = root / source.secrets_at
     for path in (*given, *([secrets] if source.directory else [])):

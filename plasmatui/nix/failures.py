@@ -26,17 +26,17 @@ from plasmatui.nix.rules.rule import FailurePlace, LineSource, Rule
 
 MAX_ANALYSED_LINES: Final = 400
 MAX_EVIDENCE_LINES: Final = 8
-"""Maximum number of lines of evidence."""
+"""Maximum number of output lines that are quoted as evidence of a failure."""
 MAX_EVIDENCE_LINES_BEFORE: Final = 4
-"""Maximum number of lines of evidence before the main one: programs often print the reason before they stop."""
+"""Maximum number of evidence lines before the error line. Programs often print the reason before they stop."""
 MAX_SUSPECT_LINES: Final = 3
 """Number of suspicious lines that are shown where no rule knows the cause."""
 _BUILD_PLACES: Final = (FailurePlace.HOST, FailurePlace.NODE_BUILD, FailurePlace.ROOT_BUILD)
 _NEAR_DISTANCE_LINES: Final = 3
 _MAX_BUILD_LOG_LINES: Final = 40
-"""Number of lines after the main one that may contain a build log."""
+"""Number of lines after the error line that may contain a build log."""
 _MAX_FOLLOWING_LINES: Final = 16
-"""Number of lines after the main one that are searched for more evidence."""
+"""Number of lines after the error line that are searched for more evidence."""
 _READ_JOURNAL_REMEDY: Final = "Correct what its lines report; `journalctl -b` on the node has more."
 _READ_CONTEXT_REMEDY: Final = "Read the lines shown here and those around them."
 
@@ -58,11 +58,13 @@ _BOOT_LOADER_FAILED_RE: Final = re.compile(
     r"grub-install: error|installation of GRUB .*failed|install-grub\.pl line|Failed to install bootloader"
     r"|^(?:subprocess\.)?\w*(?:Error|Exception): |do not know how to make this configuration bootable"
 )
-"""Last messages of boot loaders' installers. Older systems then continue, and nixos-anywhere reports success."""
+"""Matches the messages with which installing a boot loader fails. Older NixOS releases continue after them, and
+nixos-anywhere reports success."""
 _JOURNAL_LINE_RE: Final = re.compile(rf"^{JOURNAL_STAMP_PATTERN}(?!systemd\[)[\w@.-]+\[\d+\]: ")
 """Journal lines of a unit, printed after its state."""
 _STACK_TRACE_LINE_RE: Final = re.compile(r"^\s*(?:\d*\s*\||…|at /|\(stack)")
-"""Places in the code and steps of an evaluation. They are not the reason."""
+"""Matches the source locations and evaluation steps in a nix stack trace. Such lines never give the reason for a
+failure."""
 
 
 class Failure(msgspec.Struct, frozen=True):
@@ -71,7 +73,7 @@ class Failure(msgspec.Struct, frozen=True):
     Attributes:
         id: of a finding in the catalogue.
         message: one line: what happened and why, without the node's name.
-        evidence: cleaned lines that show it: the main one first, then those around it.
+        evidence: cleaned output lines: the error line first, then the lines around it.
         remedy: what to do; "" to use the catalogue's remedy.
         places: line numbers of the evidence in the output, from 0.
     """
@@ -273,7 +275,8 @@ def _is_near(end: OutputTail, at: int, pattern: str) -> bool:
 
 
 def _find_root_cause(end: OutputTail, at: int, rule: Rule) -> Failure | None:
-    """Return the failure that an earlier line reports, if that line is the cause."""
+    """If an earlier line matches the rule's `roots` pattern and another rule explains it, return that failure as the
+    cause of line `at`. Otherwise return None."""
     if not rule.roots:
         return None
     before = tuple(each for each in range(end.phase_start, at) if compiled(rule.roots).search(end.lines[each]))
@@ -307,8 +310,8 @@ def _failure_from_rule(end: OutputTail, at: int, rule: Rule, found: re.Match[str
 
 
 def _select_evidence(end: OutputTail, at: int, more: Sequence[int] = ()) -> tuple[int, ...]:
-    """Return the main line, the command that wrote it, and lines before and after it. Each text appears once, and lines
-    about successful steps are omitted."""
+    """Return the indices of the lines to quote as evidence: the error line `at`, the command that printed it, and lines
+    before and after it. Duplicates and lines about successful steps are omitted."""
     before = [
         each
         for each in end.relevant_lines
@@ -337,7 +340,8 @@ def _find_reason_line(end: OutputTail, at: int) -> int | None:
 
 
 def _find_error_in_log(end: OutputTail, at: int) -> int | None:
-    """Return the first error in the log of a build or unit that follows this line, or else the unit's last message."""
+    """Return the index of the first error in the build log or unit log that follows line `at`, or else of the unit's
+    last message. Return None if there is neither."""
     after = [
         each
         for each in end.relevant_lines

@@ -19,10 +19,10 @@ def fallback_entries(loader: BootLoader, marks: Mapping[str, Mark], booted: Sequ
     """Return the boot entries to try when the default fails to boot, the most promising one first. Each boots a
     different system.
 
-    Systems that have `booted` come first, and the last of these before the others: the fault may be many updates old.
-    Then come the generations before the default, from the newest. As for a rollback, a system without a mark counts as
-    good, since another tool has deployed it. A generation after the default was left on purpose, so it comes last,
-    and only if it is known to have run healthy.
+    Systems known to have `booted` come first, the most recent one first, because the fault may be many updates old.
+    Then come the generations before the default, from the newest. As for a rollback, a system without a good or
+    rejected mark counts as good, since another tool has deployed it. A generation after the default was left on
+    purpose, so it comes last, and only if it is known to have run healthy.
     """
     if loader.default_entry is None:
         return []

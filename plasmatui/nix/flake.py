@@ -59,7 +59,7 @@ class ConfigurationLocation:
 
     Attributes:
         source: a flake reference; with `is_file`, the path of a Nix file, which cannot be locked.
-        attribute: the names that lead to the configuration; none if a file is the configuration itself.
+        attribute: the attribute path of the configuration; empty if the file itself is the configuration.
         fallback_attributes: the other usual attributes, if the inventory names none; see
             `evaluation.run_with_location_fallback`.
         nix_options: further arguments of nix, such as `--impure`.
@@ -188,7 +188,7 @@ class BuildResult(msgspec.Struct, frozen=True):
     """Store paths of a build. `script` is empty if only the system was built.
 
     Attributes:
-        from_flake: if the node's installer has yet to build the system, the arguments that name it to nixos-anywhere.
+        from_flake: nixos-anywhere's flake arguments if the system will be built on the node; otherwise empty.
     """
 
     toplevel: str

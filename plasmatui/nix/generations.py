@@ -179,8 +179,8 @@ _UNIT_MAY_RUN_SCRIPT: Final = (
     'state=$(systemctl show "$1" --property=ActiveState,Job); '
     """test -z "$state" || echo "$state" | grep -qE '^(ActiveState=activating|Job=[1-9])'"""
 )
-"""Shell test that fails only if systemd reports that the unit has ended. No answer counts as running, because systemd
-does not answer while an activation restarts it."""
+"""Shell test that fails only if systemd reports that the unit has ended. If systemd does not answer, the unit counts as
+running, because an activation may be restarting systemd itself."""
 
 
 def wait_for_unit_argv(unit: str, seconds: int) -> tuple[str, ...]:
@@ -210,7 +210,7 @@ def remove_unit_argv(unit: str) -> tuple[str, ...]:
 
 
 class ActivationUnitState(msgspec.Struct, frozen=True):
-    """State of an activation.
+    """The state of the systemd unit that activates a NixOS system.
 
     Attributes:
         known: False if systemd does not know the unit: it was never started, or the node was rebooted.

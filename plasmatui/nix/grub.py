@@ -69,8 +69,8 @@ class Menu:
     """GRUB's menu.
 
     Attributes:
-        entries: those that start a NixOS system. The id is the path of titles.
-        password_protected: the ids of those that ask for a password.
+        entries: the entries that boot a NixOS system. An id is the menu titles joined by `>`.
+        password_protected: the ids of the entries that ask for a password.
     """
 
     entries: tuple[BootEntry, ...]
@@ -179,7 +179,7 @@ def menu_with_default(menu: str, entry: str) -> str:
     system. If necessary, indentation and comments are removed to make room.
 
     Raises:
-        ValueError: it sets no default, or has no such room.
+        ValueError: the menu sets no default, or not enough room can be made.
     """
     settings = list(_SET_DEFAULT_RE.finditer(menu))
     if not settings or re.search(r'["$\\\n]', entry):

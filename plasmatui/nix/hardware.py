@@ -66,8 +66,8 @@ _MODULE_TEMPLATE: Final = """\
 _SAFE_NAME_RE: Final = re.compile(r"[A-Za-z0-9_-]+")
 
 _NEW_MD_SUPERBLOCK_KERNEL: Final = (6, 19)
-"""From this version on, Linux writes a field into the superblock of a new md array for which older kernels refuse the
-array (nix-community/disko, issue 1276)."""
+"""The first Linux version whose new md arrays are refused by older kernels, because of a new field in the superblock
+(nix-community/disko, issue 1276)."""
 
 
 class Nic(msgspec.Struct, frozen=True):
@@ -84,10 +84,10 @@ class Hardware(msgspec.Struct, frozen=True):
     """Hardware of a machine.
 
     Attributes:
-        uefi: it was booted by UEFI; None if unknown.
+        uefi: the machine was booted by UEFI; None if unknown.
         disks: drivers by the disk's kernel name.
         login: name of the interface with the address of this SSH session; "" if unknown.
-        kernel: the release of the Linux that runs on it; "" if unknown.
+        kernel: the release of the running kernel; "" if unknown.
     """
 
     uefi: bool | None = None

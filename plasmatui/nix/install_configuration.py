@@ -78,16 +78,16 @@ class Configuration(msgspec.Struct, frozen=True):
     Attributes:
         script: disk formatting script, if the configuration contains it as text.
         keys: texts in the form of authorized_keys, by user.
-        command, files: further sources of keys for sshd.
-        reads: strings in the settings of the cluster's services; none if sops or agenix may provide the files.
-        modules: drivers of the initrd; none if unknown.
+        command, files: sshd's `authorizedKeysCommand` and `authorizedKeysFiles`.
+        reads: strings in the settings of the cluster's services; empty if sops or agenix may provide secrets.
+        modules: kernel modules of the initrd; empty if unknown.
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
         kernel: the version of its Linux; "" if unknown.
         options: the values of `key_paths.KEY_OPTIONS` and `shadowed_networks.NETWORK_OPTIONS`.
-        networks: None if it may set up any NIC.
-        access: its network and its sshd; None if unknown.
+        networks: its network definitions; None if they do not show which NICs are set up.
+        access: its network, sshd and firewall settings; None if unknown.
         has_efibootmgr: it installs that program, or has a boot loader whose installation needs it.
-        pool_folders: where it looks for each ZFS pool that its boot needs.
+        pool_folders: the device directory (`devNodes`) of each ZFS pool that is needed to boot.
         to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if asked for.
     """
 
@@ -147,8 +147,8 @@ def configuration_argv(
     nix: str, at: ConfigurationLocation, services: Iterable[str], *, system: bool = False
 ) -> tuple[str, ...]:
     """Return the command that evaluates a node's `Configuration`. Settings are read only for the `services` in
-    plasmatui's catalogue: in a NixOS module of the same name, `settings` may be a renamed option, and reading that
-    aborts the evaluation. With `system`, the whole system is evaluated too, so that its build needs no second
+    plasmatui's catalogue: another name may belong to a NixOS module whose `settings` is a renamed option, and reading
+    that would abort the evaluation. With `system`, the whole system is evaluated too, so that its build needs no second
     evaluation."""
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = (

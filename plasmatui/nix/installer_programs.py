@@ -23,6 +23,6 @@ FIND_PROGRAMS_ARGV: Final = (
 
 def parse_missing_programs(output: bytes) -> frozenset[str]:
     """Return the programs that the installer lacks, from the output of `FIND_PROGRAMS_ARGV`. If the output is
-    incomplete, return none."""
+    incomplete, return an empty set."""
     found = {line.rpartition("/")[2] for line in output.decode(errors="replace").splitlines()}
     return frozenset(_CHECKED_PROGRAMS).difference(found) if _END_MARKER in found else frozenset()

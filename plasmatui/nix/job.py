@@ -53,7 +53,8 @@ class ProcessIdentity(msgspec.Struct, frozen=True):
 
 
 class JobInfo(msgspec.Struct, frozen=True):
-    """Contents of `job.json`. `began`: Unix seconds. `remove`: paths to remove after the job's end."""
+    """The contents of a job's `job.json`. `keeper` is the process that supervises the `program`. `began` is in Unix
+    seconds, and `remove` lists the paths to delete when the job ends."""
 
     argv: tuple[str, ...]
     began: float
@@ -63,8 +64,8 @@ class JobInfo(msgspec.Struct, frozen=True):
 
 
 class JobRequest(msgspec.Struct, frozen=True):
-    """The request for a keeper process to run a job; see `start_job`. Strings are sent as bytes, because paths and
-    environment variables need not be UTF-8."""
+    """The request that asks a supervising process (the keeper) to run a job; see `start_job`. Strings are sent as
+    bytes, because paths and environment variables need not be UTF-8."""
 
     directory: bytes
     argv: list[bytes]
@@ -81,7 +82,7 @@ class JobResult(msgspec.Struct, frozen=True):
 
     Attributes:
         code: exit code, 128 + n for signal n; None if unknown.
-        uncertain: it disappeared without a result (killed, machine rebooted), so its effect is not known.
+        uncertain: the job disappeared without a result (killed, machine rebooted), so its effect is not known.
         ended: Unix seconds; 0 if unknown.
         terminated: it was asked to stop.
     """
@@ -168,8 +169,8 @@ class Job:
             return None if alive else JobResult(None, uncertain=True)
 
     async def wait(self) -> JobResult:
-        """Wait until the job ends, and return its result. If the keeper recorded no result, the result is `uncertain`,
-        and this method deletes the paths in `info.remove`."""
+        """Wait until the job ends, and return its result. If the supervising keeper process died without recording a
+        result, the result is `uncertain`, and this method deletes the paths in `info.remove` in its place."""
         while (ending := self.read_result()) is None:
             orphan = self.info.program is not None and not is_alive(self.info.keeper)
             await wait_for_process(self.info.program if orphan and self.info.program else self.info.keeper)
@@ -203,8 +204,8 @@ class Job:
             yield OutputChunk(reached, time.time(), rest)
 
     def terminate(self) -> None:
-        """Ask the job to stop: its keeper sends SIGTERM to the program's process group, and SIGKILL ten seconds
-        later.
+        """Ask the job to stop: the supervising keeper process sends SIGTERM to the program's process group, and SIGKILL
+        ten seconds later.
 
         Returns at once; call `wait` for the end. Processes that the program started on a node may continue there.
         """
@@ -244,14 +245,14 @@ async def start_job(
     max_log_bytes: int = 0,
     may_share_scope: bool = False,
 ) -> Job:
-    """Start a program as a job.
+    """Start a program as a detached job that outlives the engine, and return its handle.
 
     Args:
         directory: used by this job only; created with mode 0700.
         env: the whole environment of the program; not written anywhere.
         remove: files and trees to remove when the job ends, even if nothing is attached to it (secrets).
         mask: files whose contents are masked in the recorded output. hide: texts that are masked there.
-        max_log_bytes: bytes of output that are recorded besides its end; 0 for the keeper's limit.
+        max_log_bytes: limit for the recorded output, whose tail is always kept too; 0 for the default.
         may_share_scope: under systemd, it may share a scope with other such jobs, which is much quicker. A job that can
             exhaust the memory should not: systemd-oomd ends whole scopes.
 
@@ -306,7 +307,8 @@ def remove_all(paths: Sequence[str]) -> None:
 
 
 async def wait_for_process(process: ProcessIdentity) -> None:
-    """Wait until a process ends, without polling. If it no longer exists, wait a moment."""
+    """Wait until a process ends, without polling. If it has already ended, sleep for `POLL_INTERVAL`, so that a
+    caller's loop does not spin."""
     try:
         handle = open_process(process.pid)
     except OSError:

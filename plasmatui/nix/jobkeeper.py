@@ -1,5 +1,5 @@
-"""The keeper process, which runs a job's program (see `job`), and the starter from which it is forked (see
-`jobstarter`). Its standard input is the socket to the engine."""
+"""The keeper process, which supervises a job's program and records its output (see `job`), and the fork server from
+which keepers are forked (see `jobstarter`). The server's standard input is the socket to the engine."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ MAX_READS_AFTER_EXIT: Final = 1024
 """Maximum number of output reads after the program has exited. `MAX_READS_PER_ROUND` is the limit between two checks
 for signals."""
 STARTER_IDLE_TIMEOUT: Final = 30.0
-"""Seconds without a new job after which the starter ends."""
+"""Seconds without a new job after which the fork server exits."""
 NOT_STARTED_EXIT_CODE: Final = 127
 """Exit code for a program that could not be started, as in shells."""
 
@@ -196,7 +196,7 @@ def _finish_job(directory: Path, log: JobLog, remove: Sequence[str], ending: Job
 
 
 def _become_keeper(link: socket.socket) -> None:
-    """Read a request, and run its job in a new session."""
+    """Read a job request from `link`, and run and supervise that job in a new session."""
     os.setsid()
 
     def began() -> None:
@@ -244,7 +244,7 @@ def _fork_keepers(engine: socket.socket) -> None:
 
 
 def main() -> None:
-    """Daemonise, and then run as the starter process that forks a keeper for each job."""
+    """Daemonise, and then run as the fork server that forks a keeper process for each job."""
     engine = socket.socket(fileno=os.dup(0))
     if os.fork():
         os._exit(0)

@@ -39,11 +39,12 @@ def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
 
 
 def _in_service() -> bool:
-    """Whether systemd runs this process as a service. Only then do jobs need a scope of their own, since a login
-    session's scope outlives the engine."""
+    """Whether systemd runs this process as a service. Only then do jobs need a scope of their own: stopping a service
+    kills its processes, whereas a login session outlives the engine."""
     return logouts.own_cgroup().endswith(".service")
 
 
 def _user_manager_lasts() -> bool:
-    """Whether the user's service manager runs as long as the engine does. A logout must not end only the jobs."""
+    """Whether the user's systemd manager will run at least as long as the engine. Otherwise a logout would kill the
+    jobs in its scopes while the engine keeps running."""
     return logouts.in_user_manager() or not logouts.logout_stops_user_manager()

@@ -1,4 +1,5 @@
-"""Start keepers by forking a process that has loaded their modules: a new Python takes fifty times as long.
+"""Starts the keeper processes that supervise jobs through a fork server, because starting a new Python takes fifty
+times as long.
 
 That process is `jobkeeper`. For each job it gets one end of a new socket and forks. Only the keeper reads the request
 from it, so no job's secrets stay in the process that later keepers are forked from.
@@ -18,16 +19,16 @@ from plasmatui.text import clean_line, decode
 START_TIMEOUT: Final = 20.0
 """Timeout in seconds for the start of a keeper."""
 STARTED_REPLY: Final = b"!"
-"""A keeper's answer once its job can be attached. Any other answer is the reason why it did not start."""
+"""The reply of a keeper process once its job has started and can be attached. Any other reply is an error message."""
 
 
 class StarterGoneError(OSError):
-    """The starter or its keeper ended without an answer."""
+    """The fork server, or the keeper process that it forked, exited without a reply."""
 
 
 class KeeperStarter:
-    """Controls the starter process, which forks a keeper for each job. The starter is launched on demand, and exits
-    when it is idle or `close` is called. Its keepers keep running."""
+    """Controls the fork server, which forks a supervising process (a keeper) for each job. The server is launched on
+    demand, and exits when it is idle or `close` is called. The jobs keep running."""
 
     def __init__(self) -> None:
         self._socket: socket.socket | None = None
@@ -69,7 +70,8 @@ class KeeperStarter:
 
 
 def _launch_starter() -> socket.socket:
-    """Launch a starter, and return the socket to it. If systemd refuses a scope, it runs in the engine's unit."""
+    """Launch a fork server for job keepers, and return the socket to it. If systemd refuses to create a scope, the
+    server runs in the engine's unit."""
     why = ""
     for prefix, environment in (*scope_commands(), ((), None)):
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)

@@ -70,7 +70,8 @@ class _Activity:
 
 
 class _ActivityTotals:
-    """Totals of the finished activities of one type, and what other activities expect of it."""
+    """Counters for one type of nix activity: the work that finished activities have done or failed, and the total that
+    running activities have announced."""
 
     __slots__ = ("done", "expected", "failed")
 

@@ -1,5 +1,5 @@
 """Where a NixOS configuration reads its keys: those of sshd, of sops-nix and of agenix. With impermanence or
-preservation, such a path is only a view of a file in persistent storage.
+preservation, such a path is only a link or bind mount to a file in persistent storage.
 
 Options: NixOS, sshd.nix; sops-nix, modules/sops; agenix, modules/age.nix; impermanence, submodule-options.nix.
 """
@@ -49,9 +49,9 @@ class KeyLocations:
     """The key files of a system.
 
     Attributes:
-        host_key_type_by_path: key type by path. persistent_storage_by_path: persistent storage by the path that is kept
-            in it.
-        fs_type_by_mount: file system type by mount point. initrd_host_keys: those of the sshd in its initrd.
+        host_key_type_by_path: key type by path. persistent_storage_by_path: the storage directory of each persisted
+            path.
+        fs_type_by_mount: file system type by mount point. initrd_host_keys: the host keys of the initrd's sshd.
     """
 
     host_key_type_by_path: Mapping[str, str] = field(default_factory=lambda: {DEFAULT_HOST_KEY_PATH: "ed25519"})

@@ -75,7 +75,7 @@ def key_problems(files: Mapping[str, PlacedFile], places: KeyLocations, advice: 
     """Yield why the new system would lack a key, or could not read its secrets. Reads the encrypted files.
 
     Args:
-        advice: where a missing key belongs on this host.
+        advice: text for the user on where to put a missing key on this host.
     """
     for path in places.all_key_paths:
         needed = places.storage_path_of(path) in files or places.host_key_type_by_path.get(path) == "ed25519"

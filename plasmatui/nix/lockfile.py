@@ -83,8 +83,9 @@ def pinned_inputs(lock: bytes) -> dict[str, Pin]:
 
 
 def unlocked_inputs(flake: LockedFlake, metadata: bytes) -> tuple[str, ...]:
-    """Return the inputs that `nix flake metadata` has used and the flake's lock does not name. Nix writes no lock for
-    a local input with uncommitted changes, and reads it again at each evaluation. Raises OutputError, OSError."""
+    """Return the names of the inputs that `nix flake metadata` used, but that the flake's lock file does not pin to
+    that revision. Nix never locks a local input with uncommitted changes, and reads it again at each evaluation. Raises
+    OutputError, OSError."""
     used = bytes(decode_json(metadata, _Metadata, "the metadata of a flake").locks)
     return tuple(each.name for each in input_changes(read_lock(stored_lock_path(flake)), used) if each.new.revision)
 

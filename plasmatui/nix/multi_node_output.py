@@ -50,8 +50,8 @@ _NODE_LOG_LINE_RE: Final = re.compile(rf"^(?:{JOURNAL_STAMP_PATTERN}|\d{{4}}-\d\
 _MAX_SEARCHED_LINES: Final = 10_000
 """Number of lines that are searched for NixOS output, since the search is slow."""
 _MIN_LINES_FOR_LOG: Final = 50
-"""Number of node log lines from which a text may count as a log instead of a deployment tool's output. Such output
-contains a few log lines too, from failed units."""
+"""Minimum number of journal-style lines for a text to count as a node's log rather than a deployment tool's output.
+Deployment tools print a few such lines too, for failed units."""
 
 
 def detect_tool(lines: Iterable[str]) -> str:
@@ -85,7 +85,8 @@ def nodes_in(lines: Iterable[str]) -> tuple[str, ...]:
 
 
 class LineAttributor:
-    """Assigns the lines of an output to nodes, in order. `nodes` are the nodes that it may be about."""
+    """Works out which nodes each line of a deployment tool's output is about. Lines must be passed in order. `nodes`
+    are the candidates."""
 
     def __init__(self, nodes: Collection[str]) -> None:
         self._nodes = tuple(nodes)

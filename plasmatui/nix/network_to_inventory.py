@@ -156,8 +156,8 @@ class _NetworkConverter:
         return Interface(macs=below.macs[:1], vlan=tag)
 
     def _bridge_uplink(self, bridge: Link) -> Interface:
-        """Return the interface for a bridge's uplink. A host of virtual machines has its address on a bridge with one
-        uplink."""
+        """Return the inventory interface for a bridge's only uplink, which takes over the bridge's addresses. This is
+        the usual setup of a VM host."""
         uplinks = [each for each in self._network.members_of(bridge) if each.is_nic or each.kind in ("bond", "vlan")]
         if len(uplinks) != 1:
             raise _UnsupportedError("a bridge without exactly one uplink")
@@ -199,8 +199,8 @@ class _NetworkConverter:
             self._interfaces[route.dev] = interface
 
     def _may_come_from_dhcp(self, route: KernelRoute) -> bool:
-        """Whether a route may come from dhclient, which does not mark its routes as "dhcp". If the interface has marked
-        routes too, an unmarked route is static."""
+        """Whether a route may have been added by dhclient, which does not set the protocol "dhcp". If other routes of
+        the interface do have that protocol, a route without it is static."""
         return route.protocol in ("", "boot") and not self._has_route_from(route.dev, "dhcp", 4)
 
     def _should_reproduce_route(self, route: KernelRoute, version: int) -> bool:
@@ -227,7 +227,9 @@ class _NetworkConverter:
         return False
 
     def _add_name_servers(self) -> None:
-        """Add the name servers to the interface of the SSH login, unless that interface uses DHCP."""
+        """Add the name servers to the interface of the SSH login, or to the first interface if that one is not
+        reproduced. Do nothing if the interface uses DHCP. Servers that the new system cannot reach are recorded as
+        omissions."""
         found = self._network.find_address(self._network.login.server_address)
         name = found[0].ifname if found else ""
         if name not in self._interfaces:

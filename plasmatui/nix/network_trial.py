@@ -25,7 +25,8 @@ class TrialState(StrEnum):
     NONE = "none"
     APPLYING = "applying"
     TRYING = "trying"
-    """Nothing is left of the installer's network, and networkd runs with the new files, or the scripts have run."""
+    """The new system's network has fully replaced the installer's: networkd runs with the new files, or the scripts
+    have run."""
     RESTORING = "restoring"
     RESTORED = "restored"
     ABORTED = "aborted"

@@ -183,8 +183,8 @@ PROBE_CACHES_ARGV: Final = (
     'case $cache in http*) curl -fs -m 5 -o /dev/null "${cache%/}/nix-cache-info" && echo some && exit;; esac; done; '
     "echo none",
 )
-"""Check whether an installer can reach any of its binary caches. Otherwise it would try them for each path of a
-system."""
+"""The command that checks whether an installer can reach any of its binary caches. Unreachable caches must not be used,
+because nix would try them for every store path."""
 
 
 def can_reach_caches(output: str) -> bool:

@@ -47,7 +47,7 @@ class NixosAnywhereState(msgspec.Struct, frozen=True):
     """Progress of a run.
 
     Attributes:
-        stage: None before the first mark. A run never goes back: facts that are gathered again belong to kexec.
+        stage: None before the first `###` line. It only advances, even if facts are gathered again after kexec.
         text: current activity, for display.
         steps: number of disko's steps begun: partitions, file systems, mounts. disk: the current one.
         paths, paths_expected: of the current or last copy: begun, and in total.

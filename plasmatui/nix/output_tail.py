@@ -27,7 +27,8 @@ _RUN_FINISHED_RE: Final = re.compile(
 )
 """Last messages of nixos-anywhere, nixos-rebuild, colmena, deploy-rs and nixos-install in a successful run."""
 _SWITCH_NEVER_RAN_RE: Final = re.compile(r"switch-to-configuration.*cannot execute")
-"""colmena reports success even after this line."""
+"""Matches the error that switch-to-configuration could not be executed. colmena reports success even after this
+line."""
 _KEXEC_FAILED_RE: Final = re.compile(r"Failed to kexec into")
 _SWITCH_STARTED_RE: Final = re.compile(
     r"^(?:updating (?:GRUB|systemd-boot)|Checking switch inhibitors|stopping the following units|activating the "
@@ -40,8 +41,8 @@ _ACTIVATION_STARTED_RE: Final = re.compile(r"^activating the configuration")
 _DEPLOY_RS_STARTED_RE: Final = re.compile(r"^Activating profile `")
 _ROLLBACK_STARTED_RE: Final = re.compile(r"De-activating due to error")
 _ROLLBACK_FAILED_RE: Final = re.compile(r"(?i)error de-activating")
-"""`_DEPLOY_RS_STARTED_RE`, `_ROLLBACK_STARTED_RE` and this pattern match when deploy-rs begins with a node, rolls back
-to its old generation, and fails at that (src/bin/activate.rs)."""
+"""Matches the message that deploy-rs has failed to roll back to the old generation. `_DEPLOY_RS_STARTED_RE` matches
+when it begins with a node, and `_ROLLBACK_STARTED_RE` when it begins to roll back (src/bin/activate.rs)."""
 _SWITCH_FAILED_RE: Final = re.compile(
     r"while switching to the new configuration|Failed to install bootloader|^Activation failed"
     r"|/bin/switch-to-configuration.*returned non-zero"
@@ -138,21 +139,21 @@ _FATAL_LAST_LINE_RE: Final = re.compile(
     r"^(?!ssh|.*[Ww]arning).*(?:command not found|No such file or directory|does not exist|core dumped"
     r"|Assertion .*failed|Permission denied|Read-only file system|Invalid argument)(?: \(os error \d+\))?\W*$"
 )
-"""Last lines that do not occur in a successful run."""
+"""Matches errors such as "command not found", which mean a failure if the output ends with them."""
 
 _MAX_SEARCHED_LINES: Final = 250
-"""Number of lines to search. Lines further from the end do not explain it."""
+"""Number of lines at the end of an output to search for the cause of a failure."""
 
 
 @dataclass(frozen=True, slots=True)
 class OutputTail:
-    """The analysed end of an output.
+    """The end of a program's output, analysed to explain a failure.
 
     Attributes:
-        lines: the whole output. phase_start: start of its last phase. relevant_lines: indices of lines after it that
-            may say why.
+        lines: the whole output. phase_start: start of its last phase. relevant_lines: indices of the lines in that
+            phase that may show the cause.
         last_command_line: index of the last command that a script traced, None for none.
-        was_rolled_back: the program then returned to the old system. `lines` end before that.
+        was_rolled_back: the program rolled back to the old system. `lines` end before the rollback.
         is_place_assumed: no line shows where it failed, so `place` is a default.
     """
 
@@ -352,7 +353,8 @@ def _reboot_wait_lines(lines: Sequence[str]) -> range:
 
 
 def _is_only_consequence(lines: Sequence[str], at: int) -> bool:
-    """Whether the line only reports the consequence of another failure. nix needs two lines for that."""
+    """Whether line `at` only reports a consequence of another failure. The next line is checked too, because nix prints
+    such a message on two lines."""
     if _CONSEQUENCE_RE.search(lines[at]):
         return True
     after = lines[at + 1] if at + 1 < len(lines) else ""

@@ -30,7 +30,8 @@ _MD_DISK_COUNT_RE: Final = re.compile(r"\[(\d{1,4})/(\d{1,4})\] \[[U_]+\]")
 _MD_CONTAINER_RE: Final = re.compile(r"super external:(?:imsm|ddf)")
 _REBUILD_PERCENT_RE: Final = re.compile(r"(?:recovery|resync|reshape) *= *([\d.]+%)")
 _RECOVERY_RE: Final = re.compile(r"recovery *=|resync *= *DELAYED")
-"""An array that waits for another one on the same disks shows `resync=DELAYED`."""
+"""Matches an md array that is rebuilding, or that shows `resync=DELAYED` because it waits for another array on the same
+disks."""
 
 _BTRFS_UUID_RE: Final = re.compile(r"uuid: (\S+)")
 _BTRFS_DEVICE_COUNT_RE: Final = re.compile(r"Total devices (\d{1,5})")

@@ -74,12 +74,12 @@ class AccessSettings(msgspec.Struct, frozen=True):
     Attributes:
         units: the texts of its `.network` and `.netdev` files, by name.
         has_other_manager: something else may set up its network, such as NetworkManager.
-        is_scripted: some `units` only describe what NixOS's own scripts do.
-        scripts: those scripts by interface, if they can run in an installer, and networkd has no part in the network.
+        is_scripted: it uses NixOS's scripted networking, which is translated into equivalent `units`.
+        scripts: the networking scripts by interface; empty if they cannot run in an installer, or networkd is used too.
         networkd_conf: the text of that file, if it has one.
         renames: udev's rules or the kernel's parameters give its NICs other names than they have in the installer.
-        name_servers: those that belong to no interface.
-        listens: the addresses of its sshd; none for all.
+        name_servers: the global name servers, which belong to no interface.
+        listens: the addresses on which sshd listens; empty for all addresses.
     """
 
     units: dict[str, str] = {}
@@ -154,7 +154,8 @@ def _may_have_lease_elsewhere(networks: Sequence[NetworkdUnit], network: Running
 
 
 def _may_carry_login(tunnel: NetworkdUnit, networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
-    """Whether a tunnel has the login's address, or a route to its client in any table."""
+    """Whether the current SSH login may go through `tunnel`: the tunnel has the login's server address, or a route to
+    the SSH client in any routing table."""
     login = network.login
     own = [unit for unit in networks if any(map(unit.matches_name, tunnel.setting_words("NetDev", "Name")))]
     addresses = [address for unit in own for address in unit.addresses]
@@ -345,8 +346,8 @@ def _may_match(unit: NetworkdUnit, nic: Link, devices: dict[str, NetworkdUnit]) 
 
 
 def _keeps_name(unit: NetworkdUnit, nic: Link, access: AccessSettings) -> bool:
-    """Whether scripted networking configures the NIC by a name that it has now and will keep, so that dhcpcd leaves it
-    alone."""
+    """Whether NixOS's scripted networking configures the NIC under a name that it has now and will still have in the
+    new system. dhcpcd does not manage such a NIC."""
     names = [name for name in (nic.ifname, *nic.altnames) if fnmatchcase(name, "eth[0-9]*") == access.renames]
     return access.is_scripted and any(map(unit.matches_name, names))
 

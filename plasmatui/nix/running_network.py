@@ -137,8 +137,8 @@ class RunningNetwork:
     """The network of a running Linux. `routes` and `rules` are by IP version.
 
     Attributes:
-        memory_bytes: bytes of the machine; None if unknown.
-        dhcp_client_ids: what networkd has sent to get each DHCP lease, by the index of the interface.
+        memory_bytes: the machine's total memory; None if unknown.
+        dhcp_client_ids: the client identifier of each of networkd's DHCP leases, by interface index.
     """
 
     links: tuple[Link, ...]

@@ -40,5 +40,6 @@ SCRIPTED_NIX_FUNCTION: Final = r"""(config: let
       // (if has_client && net.useDHCP then { "~dhcpcd" = "[Network]\nDHCP=yes\n"; } else { });
     scripts = if !(services ? network-setup) && b.all needs_only_ip (b.attrValues scripts) then scripts else { };
   })"""
-"""A nix function of a configuration; `b` stands for nix's builtins. It returns, by interface, the `units` with which
-networkd would do the same, and the `scripts` if they are the whole static network and can run in an installer."""
+"""A nix function that translates a configuration's scripted networking. It returns equivalent networkd `units` by
+interface. It also returns the `scripts`, if they set up the whole static network and can run in an installer. `b`
+stands for nix's builtins."""

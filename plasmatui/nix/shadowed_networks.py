@@ -122,8 +122,8 @@ def _matching_macs(match: Mapping[str, Any], interface: str, *, is_virtual: bool
 
 
 def _is_only_wake_on_lan(options: Mapping[str, Any], network: str, interface: str) -> bool:
-    """Whether a network exists only because of Wake-on-LAN. Wake-on-LAN takes effect through a `.link` file. NixOS
-    writes an empty network beside it."""
+    """Whether `network` is just the empty network that NixOS creates for an interface with Wake-on-LAN. Ignoring it is
+    harmless, because Wake-on-LAN is set in a `.link` file."""
     has_settings = any(_option_by_name(options, option).get(network) for option in _SETTING_OPTIONS)
     return _option_by_name(options, _WAKE_ON_LAN_OPTION).get(interface) is True and not has_settings
 

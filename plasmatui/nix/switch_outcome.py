@@ -24,13 +24,13 @@ class SwitchResult(Enum):
     """The system is active, but not everything in it has started."""
 
     NEEDS_REBOOT = auto()
-    """It can be booted, but not activated live. Nothing that runs was changed."""
+    """The new system can be booted, but not activated live. The running system was not changed."""
 
     BUSY = auto()
     """Another activation holds the lock. Nothing was changed."""
 
     REFUSED = auto()
-    """It ended before its work, as after a failed pre-switch check. Nothing was changed."""
+    """switch-to-configuration exited early, as after a failed pre-switch check. Nothing was changed."""
 
     FAILED = auto()
 
@@ -42,7 +42,7 @@ class SwitchOutcome(msgspec.Struct, frozen=True):
         units: the system units that failed, or whose start, stop or reload job failed.
         unstarted: the subset of `units` where only the job failed. systemd does not show that afterwards.
         other_causes: the lines about failures that belong to no such unit, such as those of an activation script.
-        warning: names the logged-in users whose own units have failed. Those say nothing about the system.
+        warning: names the logged-in users whose own units have failed. Such failures do not count against the system.
     """
 
     result: SwitchResult
@@ -149,8 +149,8 @@ DBUS_CHANGED_OUTCOME: Final = SwitchOutcome(
 
 
 def check_same_dbus_argv(toplevel: str) -> tuple[str, ...]:
-    """Return a command that fails if the running system and `toplevel` differ in whether they use dbus-broker. Systems
-    up to 25.11 do not record their D-Bus implementation, so nothing else prevents replacing it live."""
+    """Return a command that fails if the running system and `toplevel` differ in whether they use dbus-broker. Such a
+    change needs a reboot, but NixOS up to 25.11 does not record its D-Bus implementation, and would replace it live."""
     script = 'test "$(ls -d "$1" "$2" | wc -l)" != 1'
     return (
         "sh",

@@ -1,7 +1,8 @@
 """Tracks the systems that a node has had and which of them ran healthy, and chooses the previous system for a rollback.
 
-The marks are kept on the node, so that every engine sees the same, and below /nix, which also nodes with a volatile
-root keep. The commands run on the node. Sources: the Nix manual ("Profiles", "Garbage Collector Roots").
+A mark says whether a system is good, rejected or untried. Marks are stored on the node, so that every engine sees them,
+and below /nix, which persists even with a volatile root. The commands run on the node. Sources: the Nix manual
+("Profiles", "Garbage Collector Roots").
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from plasmatui.model.system import Mark
 
 PROFILES_DIR: Final = "/nix/var/nix/profiles"
 MARKS_DIR: Final = "/nix/var/plasmatui"
-"""A link for each marked system, named as the system. Its target is the mark, and its time says when that was set."""
+"""The directory on a node that records whether each system is good, rejected or untried. Each system has a symlink with
+its name, whose target is that mark and whose mtime is when the mark was set."""
 
 _GENERATION_LINK_GLOBS: Final = (f"{PROFILES_DIR}/system-*-link", f"{PROFILES_DIR}/system-profiles/*-link")
 _INIT_GLOBS: Final = " ".join(f"{pattern}/init" for pattern in _GENERATION_LINK_GLOBS)
@@ -26,7 +28,8 @@ READ_HISTORY_ARGVS: Final = (
     ("find", PROFILES_DIR, MARKS_DIR, "-maxdepth", "2", "-type", "l", "-printf", r"%p\t%T@\t%l\n"),
     ("sh", "-c", f"real=$(realpath --canonicalize-missing -- {_INIT_GLOBS}); {_PRINT_INITS_SCRIPT}"),
 )
-"""Print the links of profiles and marks; then the `init` of each generation, and after them their real paths."""
+"""Two commands: the first lists the symlinks of generations and of their good/rejected marks. The second prints the
+`init` path of each generation, followed by the resolved paths."""
 
 _GC_ROOT_PREFIX: Final = "/nix/var/nix/gcroots/plasmatui"
 _GENERATION_LINK_RE: Final = re.compile(rf"{PROFILES_DIR}/(?:system|system-profiles/([\w.-]+))-(\d{{1,9}})-link")
@@ -90,8 +93,8 @@ def generation_of(history: Sequence[HistoryEntry], system: str, current: int = 0
 def previous_system(history: Sequence[HistoryEntry], facts: SystemFacts) -> HistoryEntry | None:
     """Return the system that ran last before the present one, skipping those that failed or never finished their trial.
 
-    Systems of other tools have no mark, and count from their creation. If a newer system only waits for the next
-    boot, the running one is the previous.
+    Systems deployed by other tools have no mark, and are ordered by creation time. If a newer system is installed for
+    the next boot but not running yet, return the running system.
     """
     running = generation_of(history, facts.base, facts.generation)
     upcoming = generation_of(history, facts.next, facts.generation)
@@ -109,8 +112,8 @@ def _is_older(one: HistoryEntry, other: HistoryEntry) -> bool:
 
 
 def set_mark_argv(system: str, mark: Mark) -> tuple[str, ...]:
-    """Return the command that sets a system's mark, or removes it for `Mark.NONE`. For `Mark.UNTRIED`, the command
-    fails if the system already has a mark."""
+    """Return the command that marks a system as good, rejected or untried, or removes the mark for `Mark.NONE`. For
+    `Mark.UNTRIED`, the command fails if the system already has a mark."""
     if mark is Mark.NONE:
         return ("rm", "-f", _mark_path(system))
     flags = "-sn" if mark is Mark.UNTRIED else "-sfn"

@@ -10,7 +10,8 @@ import shlex
 from typing import Final
 
 ARM_DELAY: Final = 30
-"""Seconds from arming until the rollback begins to wait for the trial's end. The trial must begin within this time."""
+"""Seconds until the rollback timer starts the rollback service, which then waits for the trial activation to end. The
+trial must start within this time."""
 
 ACTIVATION_TIMEOUT: Final = 900
 """Seconds after which systemd ends an activation on the node."""
@@ -67,8 +68,8 @@ def disarm_rollback_argvs(unit: str) -> tuple[tuple[str, ...], ...]:
 
 
 def check_not_rolling_back_argv(unit: str) -> tuple[str, ...]:
-    """Return a command that fails while the rollback `unit` is activating the old system, when it must not be stopped.
-    It also fails, without output, if systemd does not answer."""
+    """Return a command that fails while the rollback `unit` is activating the old system, because the unit must not be
+    stopped then. The command also fails, without output, if systemd does not answer."""
     script = 'state=$(systemctl show "$1" --property=SubState --value); echo "$state"; test "${state:-start}" != start'
     return ("sh", "-c", script, "sh", unit)
 

@@ -1,7 +1,7 @@
 """Decide whether a disk or a partition is blank.
 
-A missing signature does not show that. LUKS with a detached header has none, and neither has a file system whose
-superblock is damaged. So the start and the end of the device must also read as zeros.
+A device without a signature may still hold data. LUKS with a detached header has none, and neither has a file system
+whose superblock is damaged. So the start and the end of the device must also read as zeros.
 """
 
 from __future__ import annotations

@@ -41,8 +41,8 @@ _STANDARD_ID_PREFIXES: Final = (
 )
 """Prefixes of the names that systemd's 60-persistent-storage.rules makes. Others, such as google-, need more rules."""
 _SCSI_ID_PREFIXES: Final = ("scsi-3", "scsi-2", "scsi-1", "scsi-0", "scsi-")
-"""Prefixes of SCSI disk names. systemd creates a link only for the first kind that a disk offers (scsi_id), but the
-udev rules of sg3_utils create all of them."""
+"""Prefixes of SCSI disk names in /dev/disk/by-id, in order of preference. systemd creates a link only for the first
+kind of id that a disk offers (scsi_id), whereas the udev rules of sg3_utils create all of them."""
 
 MIN_DISK_BYTES: Final = 4_000_000_000
 """Smallest disk in bytes on which NixOS fits."""
@@ -51,8 +51,8 @@ INSTALL_MOUNT_POINT: Final = "/mnt"
 """Mount point at which disko mounts the new system. A disk that is mounted only there is from an earlier attempt."""
 
 _VIRTUAL_MEDIA_WORDS: Final = ("virtual", "idrac", "aten", "lenovo xclarity", "ilo ")
-"""Words in the model names of a BMC's virtual media. They count only for USB devices, because RAID volumes and VM disks
-use them too."""
+"""Words in the model names of a BMC's virtual media. They are checked only for USB devices, because the names of RAID
+volumes and VM disks contain them too."""
 
 _SHARED_FILE_SYSTEMS: Final = {
     **dict.fromkeys(("gfs", "gfs2"), "GFS2"),
@@ -90,14 +90,14 @@ class StorageGroup(msgspec.Struct, frozen=True):
 
 
 class FileSystem(msgspec.Struct, frozen=True):
-    """A partition, array or volume, and its signature as lsblk names it ("vfat")."""
+    """The device path of a partition, array or volume, and its file system type as lsblk names it ("vfat")."""
 
     path: str
     kind: str
 
 
 class BlockDevice(msgspec.Struct, frozen=True):
-    """A whole disk or a partition. `is_recognised` says that it has a signature, a partition table, a holder or a
+    """A whole disk or a partition. `is_recognised` is true if it has a signature, a partition table, a holder or a
     mount."""
 
     path: str
@@ -325,7 +325,8 @@ def _to_bool(value: bool | str | None) -> bool:
 
 
 class DiskProblem(msgspec.Struct, frozen=True):
-    """A reason not to wipe a disk. `finding`: id in the catalogue; `disk`: the name in the inventory or the flake."""
+    """A reason not to wipe a disk. `finding` is an id in the catalogue of findings, and `disk` is the disk's name in
+    the inventory or the flake."""
 
     finding: str
     reason: str  # "missing" "ambiguous" "smaller" "mounted" "virtual" "read-only" "differs"

@@ -18,10 +18,11 @@ ERASE_SCRIPT_PATH: Final = "/run/plasmatui-erase/erase.sh"
 """Path of the erase script in the installer. The script keeps the state of its jobs in the same directory."""
 
 SAMPLE_BLOCK_COUNT: Final = 64
-"""Blocks that the script marks before an erase, and reads back after it."""
+"""Number of blocks to which the script writes a marker before an erase. It reads them back afterwards to verify the
+erase."""
 
 _NETWORK_TRANSPORTS: Final = ("fc", "fcoe", "iscsi", "srp")
-"""Transports of lsblk(8) whose disks are not in the machine."""
+"""The lsblk(8) transports of network storage, whose disks are not inside the machine."""
 
 
 class EraseMethod(StrEnum):
@@ -58,7 +59,7 @@ class EraseSelection(msgspec.Struct, frozen=True):
         named: disks that the inventory names. unsure: named disks whose name may change at a reboot.
         others: disks in the machine that the inventory does not name.
         outside: devices that are never erased, each with the reason.
-        missing: disks that the plan saw, and that are not there now.
+        missing: disks that were present at planning, and are gone now.
         problems: why nothing may be erased.
     """
 
@@ -105,8 +106,9 @@ def select_disks(
 
 
 def _compare_with_plan(there: Sequence[Disk], earlier: Iterable[system.Disk]) -> tuple[list[Disk], tuple[Disk, ...]]:
-    """Return the present disks, and the disks that have disappeared since planning. A present disk keeps the shared
-    file system that the plan found on it, which may be inside a volume that the installer has not opened."""
+    """Return the present disks, and the disks that have disappeared since planning. If the plan found a shared file
+    system on a disk, that information is kept, because the installer cannot see one inside a volume that it has not
+    opened."""
     unmet = [Disk(disk.name, disk.path, (), disk.model, disk.serial, disk.size, shared=disk.shared) for disk in earlier]
     found = []
     for disk in there:
@@ -127,8 +129,8 @@ def can_hold_data(device: Disk) -> bool:
 
 
 def _why_not_erasable(disk: Disk, *, sure: bool) -> str:
-    """Return why a device must not be erased, or "" if it may be. `sure` says that the user has identified it by more
-    than its device path."""
+    """Return why a device must not be erased, or "" if it may be. `sure` is true if the user has identified it by a
+    stable name or its serial number."""
     if disk.transport in _NETWORK_TRANSPORTS:
         return f"is reached over the network ({disk.transport}), where other machines may use it"
     if disk.virtual:
@@ -210,8 +212,8 @@ def ata_erase_methods(identity: bytes) -> tuple[tuple[EraseMethod, ...], str]:
 
 
 class EraseTask(msgspec.Struct, frozen=True):
-    """A disk to erase, with the built-in erase commands to try before falling back to overwriting. `why` is the reason
-    if `methods` is empty."""
+    """A disk to erase, with the built-in erase commands to try before falling back to overwriting. If there are no such
+    `methods`, `why` gives the reason."""
 
     disk: Disk
     methods: tuple[EraseMethod, ...] = ()
@@ -237,12 +239,12 @@ def describe_disk(disk: Disk) -> str:
 
 
 class EraseJob(msgspec.Struct, frozen=True):
-    """The erase of one disk.
+    """The status of erasing one disk.
 
     Attributes:
         state: "running", "erased", "failed", "stopped", or "vanished" if its process ended without a result.
-        method: the last one that was tried, in words; "" for none.
-        remarks: why methods have failed, for people.
+        method: a description of the last erase method tried; "" if none was.
+        remarks: a text for the user on why erase methods have failed.
     """
 
     state: str

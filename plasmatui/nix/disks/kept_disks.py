@@ -45,7 +45,7 @@ def why_data_at_risk(name: str, layout: LayoutPart, disk: Disk) -> str:
 def devices_to_format(name: str, layout: LayoutPart, disk: Disk) -> list[BlockDevice]:
     """Return the disk, or those of its partitions, that disko would format because it finds no signature there.
 
-    A device that is open or mounted counts too: the installer will not have opened it.
+    This includes a device that is now open or mounted, because it will not be open in the installer.
     """
     content = layout.content
     if content is None:

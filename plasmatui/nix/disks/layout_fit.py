@@ -15,7 +15,7 @@ from plasmatui.nix.disks.layout import Layout, LayoutPart
 from plasmatui.text import clean_line
 
 EXTENT_BYTES: Final = 4 << 20
-"""Bytes of an extent of a volume group. The first one begins a megabyte after the start of the device."""
+"""Size in bytes of an LVM extent. The first extent begins a megabyte after the start of the device."""
 PARTITION_TABLE_BYTES: Final = 2 << 20
 """Bytes for a partition table and its copy, including the free space before the first partition."""
 LUKS_HEADER_BYTES: Final = 16 << 20

@@ -1,7 +1,7 @@
 """Finds disks outside a layout that have the same partition labels as the layout.
 
-disko formats and mounts `/dev/disk/by-partlabel/LABEL`, and so does the installed system. Of two partitions with one
-label, udev takes the one that it saw last.
+disko formats and mounts `/dev/disk/by-partlabel/LABEL`, and so does the installed system. If two partitions have the
+same label, the link points to whichever udev saw last.
 """
 
 from __future__ import annotations

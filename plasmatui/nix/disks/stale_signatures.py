@@ -16,9 +16,11 @@ from plasmatui.nix.disks.layout import Layout, LayoutPart
 from plasmatui.nix.disks.layout_fit import sorted_by_priority
 
 EDGE_MARGIN_BYTES: Final = 16 << 20
-"""Bytes around each edge of a partition. libblkid reads up to 4 MiB from one (LUKS2); the rest is for alignment."""
+"""Bytes to zero on both sides of each partition boundary. libblkid looks for signatures up to 4 MiB from a boundary
+(LUKS2); the rest allows for alignment."""
 MAX_MD_DATA_OFFSET_BYTES: Final = 256 << 20
-"""An array's data begins within these bytes of each member: mdadm leaves up to 128 MiB and a bitmap before it."""
+"""Maximum offset in bytes of an md array's data in a member device. mdadm reserves up to 128 MiB and a bitmap before
+the data."""
 
 
 def clear_script_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterator[str]:

@@ -54,8 +54,8 @@ def _group_names_on(layout: Layout, disks: Iterable[LayoutPart]) -> Iterator[tup
 
 
 def disks_in_arguments(layout: Layout, present_disks: Sequence[Disk]) -> list[Disk]:
-    """Return the disks outside the layout that it still passes, whole or as a partition, to a program such as
-    mkfs.btrfs."""
+    """Return the disks that the layout does not list, but names in the arguments of a program such as mkfs.btrfs,
+    either whole or by a partition."""
     words = " ".join(f"{part.device} {part.arguments}" for part in layout.walk())
     return [
         disk

@@ -11,7 +11,7 @@ from plasmatui.knowledge.words import compiled
 
 
 class FailurePlace(StrEnum):
-    """The step at which the output ended."""
+    """The step of an installation or update in which a failure happened."""
 
     HOST = "host"
     """Evaluation, downloads and builds on this host."""

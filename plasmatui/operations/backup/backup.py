@@ -207,6 +207,8 @@ async def _back_up_snapshot(work: NodeWork, data: ServiceData, service: Service,
 async def _restart_service(
     work: NodeWork, service: Service, failure: NodeFailedError | NodeCancelledError | None
 ) -> None:
+    """Start the service again after its data was copied. Then raise the copy's `failure` or a pending cancellation, if
+    there is one."""
     try:
         await service_pause.start_service(work, service)
     except NodeFailedError as error:

@@ -58,8 +58,9 @@ def load_snapshot_step(name: str) -> Step:
 
 
 async def _find_leader(site: SiteAccess, name: str, asked: Iterable[str]) -> str:
-    """Return the node that leads Consul, asking the nodes in `asked`. Only the leader takes snapshots, and a follower
-    that forwards the request hides why it failed. Needs no token. Raises `ServiceError`."""
+    """Return the node that leads Consul, asking the nodes in `asked`. Snapshot requests are sent straight to the
+    leader, because a follower would forward them and hide the reason for a failure. Needs no token. Raises
+    `ServiceError`."""
     from plasmatui.cluster.consul import LEADER
     from plasmatui.cluster.errors import REJECTED, ServiceError
     from plasmatui.cluster.raft import node_of
@@ -130,9 +131,9 @@ async def make_empty_data_directory(work: NodeWork, into: str, old: str, raft: R
 
 
 async def load_snapshot(work: NodeWork, name: str, file: Path) -> None:
-    """Load a snapshot into the new Consul cluster. Its ACLs are empty, so it accepts the inventory's token only if the
-    servers' configuration contains that token. If the token is refused, bootstrap the ACLs to get one. The snapshot
-    restores the old tokens.
+    """Load a snapshot into the new Consul cluster. The cluster has no ACL tokens yet, so the inventory's token works
+    only if the servers' configuration contains it. If the token is refused, bootstrap the ACLs to get a new one. The
+    snapshot restores the old tokens.
 
     Raises:
         NodeFailedError: "restore-failed".

@@ -70,7 +70,8 @@ async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
 
 
 async def _prepare_for_joint_start(work: NodeWork, order: RecoverClusterOrder, items: tuple[RestoreItem, ...]) -> None:
-    """Run all steps until every node has its restored data in place and its services stopped."""
+    """Unpack this node's backup, stop its services, swap in the restored data, and wait until all other nodes have done
+    the same. On a failure, put the old data back."""
     try:
         if any(_was_step_begun(work, "put-back", item) for item in items):
             raise NodeFailedError(

@@ -55,8 +55,8 @@ class RestoreTarget(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class RestoreItem:
-    """One archive to restore, with its target. `timestamp` and `operation_mark` make the names of the staging, old and
-    failed data directories unique."""
+    """One archive to restore, with its target. `timestamp` and the operation's unique id `operation_mark` make the
+    names of the staging, old and failed data directories unique."""
 
     part: Part
     contents: Contents
@@ -103,7 +103,8 @@ async def old_data_cleanup_hint(work: NodeWork, items: tuple[RestoreItem, ...]) 
 async def prepare_restore(
     work: NodeWork, backup: str, services: tuple[str, ...], *, group: bool = False
 ) -> tuple[RestoreItem, ...]:
-    """Run the steps `verify-backup` and `check-node`, which change nothing.
+    """Verify the backup and check that the node can take its data, without changing anything. Return the archives to
+    restore. With `group`, include snapshots of whole raft groups.
 
     Raises:
         NodeFailedError: "backup-damaged", "no-space", "data-missing".

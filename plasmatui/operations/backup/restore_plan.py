@@ -106,8 +106,8 @@ def initial_check_steps(backup: str, node: str) -> tuple[Step, ...]:
 
 
 def _parts_for_plan(backup: str, node: str, services: tuple[str, ...], site: SiteAccess) -> tuple[Part, ...]:
-    """Return the archives that the plan would restore, or none if the backup cannot be read. `complete_plans` reports
-    that error."""
+    """Return the archives that the plan would restore, or an empty tuple if the backup cannot be read. `complete_plans`
+    reports that error."""
     try:
         return parts_to_restore(read_node_manifest(backup, node, site), services)
     except BackupError:
@@ -121,7 +121,8 @@ def is_consul_snapshot(part: Part, site: SiteAccess) -> bool:
 
 
 def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...]:
-    """Return the steps that unpack the archive beside the data."""
+    """Return the steps that unpack the archive beside the current data and verify it. With `loaded`, the archive is a
+    Consul snapshot that is loaded later, so only an empty directory is created."""
     name = part.service
     beside = f"{part.path}.restoring-OPERATION"
     if loaded:

@@ -22,7 +22,7 @@ COMMAND_TIMEOUT: Final = 60.0
 """Seconds for each command on the node."""
 
 _ALLOWED_KEY_MODES: Final = (0o400, 0o440, 0o600, 0o640)
-"""Allowed modes of a private key, readable by a service or its group. Other modes are not kept."""
+"""The file modes that a new private key may inherit from the old one. They let only the owner or the group read it."""
 
 _BACK_UP_SCRIPT: Final = '[ -e "$2" ] || ln -- "$1" "$2"'
 _REMOVE_SCRIPT: Final = 'rm -f -- "$1".new-* "$1".old-* "$2".new-* "$2".old-*'
@@ -39,14 +39,15 @@ class FileOwnership:
 
     @property
     def key_mode(self) -> int:
-        """Return the mode for a new key: that of the old one, unless others could read it."""
+        """The file mode for a new private key: the old key's mode if that is one of `_ALLOWED_KEY_MODES`, or else
+        0600."""
         return self.mode if self.mode in _ALLOWED_KEY_MODES else 0o600
 
 
 @dataclass(frozen=True)
 class CertificatePaths:
     """The paths of a node's TLS key and certificate on the node. The names of their staged and backup copies contain
-    `operation_mark`."""
+    the operation's unique id, `operation_mark`."""
 
     node: str
     operation_mark: str

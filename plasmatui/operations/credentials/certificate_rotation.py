@@ -54,7 +54,8 @@ async def complete_plans(
 
 
 async def _read_raft_leaders(site: SiteAccess) -> dict[str, str]:
-    """Return the nodes that lead raft groups, with their groups. Restarting a leader causes an election."""
+    """Return the names of the raft groups that each leader node leads, by node. Leaders are rotated last, because
+    restarting one causes an election."""
     from plasmatui.cluster.members import read_groups
 
     found: dict[str, list[str]] = {}

@@ -74,8 +74,8 @@ async def load_certificate(
     does, or the reason why the service was skipped.
 
     Args:
-        is_rollback: restore the old certificate after a failure. The guard is not asked, because the node already
-            counts as lost.
+        is_rollback: restore the old certificate after a failure. The quorum guard is skipped, because it already counts
+            this node as down.
 
     Raises:
         NodeFailedError: "service-unhealthy": the service does not recover with it; "refused": by the guard.

@@ -70,8 +70,8 @@ async def read_certificate_state(
     """Read the state of a node's certificate and of the services that use it.
 
     Args:
-        strict: its services must be healthy, except for their certificates. Otherwise the effect of a new
-            certificate could not be judged.
+        strict: fail if a service is unhealthy for a reason other than its certificate, since its health could then not
+            show whether the new certificate works.
 
     Raises:
         NodeFailedError: "secrets", "service-unhealthy".

@@ -23,7 +23,7 @@ def why_login_refused(node: str, inventory: Inventory, configuration: Configurat
     Reads files.
 
     Args:
-        configuration: that of the new system; None while it is unknown.
+        configuration: the new system's configuration; None while it is unknown.
         boots: the node has yet to boot its installer, from the published image.
     """
     public = _public_key(inventory)
@@ -77,15 +77,16 @@ def replace_key_in_flake(inventory: Inventory, old: str, new: str) -> bool:
 
 
 def _image_renewal_commands(inventory: Inventory, node: str) -> str:
-    """Return the commands that the user runs to get a netboot image that accepts the current key. A fetched image is
-    recognised by the keys in its manifest."""
+    """Return the commands that the user runs to get a netboot image that accepts the current key. A downloaded image is
+    fetched again, and any other is rebuilt. Only a downloaded image lists keys in its manifest."""
     image = _active_image(inventory, inventory.nodes[node].profile) or _active_image(inventory, FALLBACK_IMAGE)
     is_fetched = bool(image.authorized_keys) if image is not None else inventory.pxe.builtin
     return "`plasmatui images fetch`" if is_fetched else "`plasmatui images build` and `plasmatui images deploy`"
 
 
 def _public_key(inventory: Inventory) -> str:
-    """Return the public half of the key, or "" if it comes from an agent or is accepted through a certificate."""
+    """Return the public key of `ssh.key`, or "" if the key comes from an agent, logs in with an SSH certificate, or
+    cannot be read."""
     given = inventory.ssh.key
     if not given or Path(os.path.expanduser(f"{given}-cert.pub")).exists():
         return ""

@@ -170,7 +170,7 @@ async def _find_earlier_password_file(work: NodeWork, order: SetBmcPasswordOrder
 
 
 def _unverified_password_file(work: NodeWork, noted: bytes | None, order: SetBmcPasswordOrder) -> str:
-    """Return the file of a password that was sent and never verified, "" for none."""
+    """Return the file of a password that an earlier run sent to the BMC but never verified, or "" if there is none."""
     file = os.fsdecode(noted or b"")
     if noted is None and work.is_retry:  # versions up to 0.3 noted nothing
         name = re.compile(re.escape(f"{work.node}-{work.operation_mark.rstrip(string.digits)}") + "[0-9]+")

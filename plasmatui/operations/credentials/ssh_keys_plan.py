@@ -13,7 +13,8 @@ STEP_TIMEOUT = 120.0
 """Seconds for the steps on one node."""
 
 WAIT_FOR_OTHERS_TIMEOUT = 7 * 86400.0
-"""Seconds that a node waits for the others: another operation may hold one, or a person may have to answer."""
+"""Seconds that a node waits for the other nodes. It is long because another operation may be using one of them, or the
+operator may have to answer a question."""
 
 SWITCH_INVENTORY_TIMEOUT = 600.0
 
@@ -85,5 +86,5 @@ def plan_steps(order: SshKeysRotateOrder, node: str, site: SiteAccess) -> tuple[
 
 
 def plan_waves(order: SshKeysRotateOrder, nodes: tuple[str, ...], site: SiteAccess) -> tuple[tuple[str, ...], ...]:
-    """Put all nodes in one wave: none continues before all are ready."""
+    """Return a single wave with all nodes, because the key is switched only when all of them accept the new one."""
     return (nodes,)

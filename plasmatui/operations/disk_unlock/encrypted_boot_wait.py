@@ -28,8 +28,8 @@ _MAYBE_AT_PROMPT_TEXT: Final = (
 )
 
 PROMPT_GRACE: Final = 30.0
-"""Seconds that a prompt may be shown before the operator is asked. Clevis answers it by itself, once the network is
-up."""
+"""Seconds that a passphrase prompt may be shown before the operator is asked. This gives Clevis time to unlock the disk
+once the network is up."""
 
 UNLOCK_GRACE: Final = 180.0
 """Seconds that a prompt may be shown while we try to unlock the disk. A switch port blocks for 30 s after the link
@@ -213,7 +213,7 @@ class _SystemWaiter:
         operator replies.
 
         Args:
-            error_if_no_prompt: where no prompt was seen, the error to raise if the person finds none either.
+            error_if_no_prompt: if no prompt was detected, the error to raise when the operator sees none either.
             hold_timeout: seconds for which an operation with `--yes` stays held, since somebody may be at the console.
         """
         work, node = self._work, self._work.node

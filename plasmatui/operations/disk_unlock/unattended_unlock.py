@@ -42,7 +42,7 @@ class UnlockKeys:
     """The secrets that are needed to unlock a node's disk over SSH.
 
     Attributes:
-        host_key: the public host key of its initrd. passphrase: as disko gave it to cryptsetup.
+        host_key: the public host key of its initrd. passphrase: the LUKS passphrase, as disko set it.
     """
 
     host_key: str
@@ -125,7 +125,7 @@ class Unlocker:
 
     Attributes:
         is_unlocked: the initrd has confirmed that the disk is open.
-        is_passphrase_rejected: it has refused the passphrase that we hold. That one is not sent again.
+        is_passphrase_rejected: the initrd has refused the stored passphrase, which is then not sent again.
         failure_by_method: why the last attempt of each unlock method failed.
     """
 

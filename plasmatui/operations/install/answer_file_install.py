@@ -49,10 +49,11 @@ from plasmatui.remote.console_fingerprints import MAX_FINGERPRINTS, fingerprint_
 from plasmatui.text import clean_line
 
 FILL_ANSWERS_TIMEOUT: Final = 300.0
-"""Seconds for filling the answers. A command that decrypts a secret may wait for a person."""
+"""Timeout in seconds for rendering the answer files. A command that decrypts a secret may wait for a person."""
 
 REPORT_TIMEOUT: Final = 300.0
-"""Seconds that a system on the disk gets to report. Ignition and cloud-init can only do that at the first boot."""
+"""Seconds to wait for the installer's report after the node has booted from its disk. Ignition and cloud-init can send
+the report only at that first boot."""
 
 _HOST_KEY_RE: Final = re.compile(r"(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d{3}) [A-Za-z0-9+/]+=*")
 _PROGRESS_TEXT_BY_PHASE: Final = {
@@ -153,7 +154,7 @@ async def _fill_with_new_token(work: NodeWork) -> FilledAnswers:
 
 async def install(work: NodeWork, filled: FilledAnswers, uefi: bool | None) -> None:
     """Boot the node into its installer, serve the answer files, and wait for the installer's report and for the new
-    system's SSH. The runner withdraws the boot offer when the node's work ends."""
+    system's SSH. The runner stops the boot service from serving the installer when the node's work ends."""
     device = BootDevice(Device.PXE, uefi=uefi)
     if filled.answers is None:
         for id_ in (*(step.id for step in power_up_steps(device, work.node, work.site)), "wait-request"):
@@ -237,8 +238,9 @@ def _are_answers_released(work: NodeWork) -> bool:
 
 
 async def _update_offer(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
-    """Apply `change` to the node's boot offer, creating one if this operation has none. Cancellation is deferred
-    meanwhile, so that nothing is written after the offer is withdrawn."""
+    """Apply `change` to the node's boot offer, the record that tells the boot service what to serve it. Create the
+    offer if this operation has none. Cancellation is deferred meanwhile, so that nothing is written after the offer is
+    withdrawn."""
 
     def changed(offer: Offer | None) -> Offer:
         return change(
@@ -342,7 +344,8 @@ async def _wait_for_report(work: NodeWork) -> None:
 
 
 def parse_host_keys(report: str) -> list[str]:
-    """Return the public keys in a report: the content of `.pub` files, or a form as cloud-init's `phone_home` posts."""
+    """Return the valid SSH host keys in an installer's `report`, at most `MAX_FINGERPRINTS`. The report may contain
+    `.pub` files as plain text, or be a URL-encoded form, as cloud-init's `phone_home` sends it."""
     found = []
     for key in dict.fromkeys((*_HOST_KEY_RE.findall(report), *_HOST_KEY_RE.findall(unquote_plus(report)))):
         with contextlib.suppress(ValueError):

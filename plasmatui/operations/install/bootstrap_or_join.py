@@ -71,7 +71,8 @@ async def secrets_adapted_for_join(work: NodeWork, source: NodeSecrets) -> dict[
 
 
 async def _read_chainfire_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
-    """Return the groups that `cluster-config.json` configures."""
+    """Read the current state of the Chainfire raft groups, which are the groups that `cluster-config.json`
+    configures."""
     from plasmatui.cluster.members import read_groups
 
     known = site.inventory().services
@@ -87,8 +88,8 @@ def cluster_exists_without(groups: tuple[RaftGroup, ...], node: str) -> bool:
 
 
 def leader_to_join(groups: tuple[RaftGroup, ...], node: str) -> str:
-    """Return the node to join through: the leader of the first group that is led by another node, "" for none.
-    Chainfire comes first, because `leader_url` is its address."""
+    """Return the leader of the first raft group that is not led by `node`, or "" if there is none. Chainfire's group
+    comes first, because `leader_url` must be a Chainfire address."""
     found = (group.leader_node for group in groups if group.leader_node and group.leader_node != node)
     return next(found, "")
 

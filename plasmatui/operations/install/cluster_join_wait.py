@@ -30,12 +30,13 @@ if TYPE_CHECKING:
     from plasmatui.cluster.join import JoinProgress
 
 FIRST_BOOT_TIMEOUT = 900.0
-"""Seconds for the join units. Their own health check gives up after 120."""
+"""Seconds to wait for the systemd units that join the cluster at the first boot. Their own health check gives up after
+120 seconds."""
 
 JOIN_TIMEOUT = 600.0
 COMMAND_TIMEOUT = 30.0
 NON_VOTER_JOIN_RETRIES = 3
-"""Number of retries for a node without a vote."""
+"""Number of times that the failed join units of a non-voting node are restarted."""
 
 POLL_INTERVAL = 1.0
 

@@ -50,8 +50,8 @@ async def read_occupancy(host: Host, device: BlockDevice) -> Occupancy:
 
 
 def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -> dict[str, Disk]:
-    """Check that the data on the disks that the layout keeps would survive. Return these disks by their device paths in
-    the layout.
+    """Check that disko would not destroy data on the disks with `destroy = false`. Return these disks, keyed by their
+    device paths in the layout.
 
     Raises:
         NodeFailedError: "data-disk-differs": data on a disk might be lost.
@@ -72,8 +72,8 @@ def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -
 
 
 async def read_devices_to_format(host: Host, layout: Layout, present_disks: Sequence[Disk]) -> list[DeviceToFormat]:
-    """Return the devices that disko would format on the disks that the layout keeps, and check whether each is blank.
-    Raises CommandError."""
+    """Return the data disks (`destroy = false`) and their partitions that disko would format because they have no
+    signature. Each result says whether the device is blank, which is read on `host`. Raises CommandError."""
 
     async def read(disk: Disk, device: BlockDevice) -> DeviceToFormat:
         is_blank = await read_occupancy(host, device) is Occupancy.BLANK

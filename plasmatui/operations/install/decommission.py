@@ -203,7 +203,8 @@ async def _log_cleanup_tasks(work: NodeWork) -> str:
 
 
 async def _why_no_drain_needed(work: NodeWork) -> str:
-    """Return why the machine's services and VMs are gone and need no drain, or "" if they may run."""
+    """Return "is off" or "is running its installer" if the node therefore needs no drain, or "" if its services and VMs
+    may be running."""
     try:
         off = await work.controller().power() is Power.OFF
     except BmcError as error:

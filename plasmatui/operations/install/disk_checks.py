@@ -261,8 +261,8 @@ def check_label_clashes(node: str, layout: Layout, present_disks: tuple[nix_disk
 
 
 async def clear_disks(host: Host, layout: Layout, confirmed: Sequence[nix_disks.Disk]) -> None:
-    """Zero the old signatures on the confirmed disks before disko runs. This destroys their data. disko then finds no
-    old volume group that it would remove by name."""
+    """Zero the old signatures on the confirmed disks before disko runs. This destroys their data. It also keeps disko
+    from finding an old volume group, which disko would remove by name."""
     argv = ("bash", "-s", "clear", *clear_script_arguments(layout, confirmed))
     ran = await run_with_retries(host, argv, input=erasing.read_erase_script(), timeout=CLEAR_TIMEOUT)
     if ran.status != 0:
@@ -297,7 +297,8 @@ async def _is_confirmed_disk(
     """Whether `disk`, whose kernel name may have changed, is certainly the disk that the user confirmed. `spared` lists
     all disks that are not wiped.
 
-    VMware's disks have no serial numbers. If a spared one looks the same, only their contents tell them apart.
+    VMware's disks have no serial numbers. If a disk in `spared` has the same model and size, only the contents tell the
+    two apart.
     """
     if not confirmed.model:
         return False

@@ -65,7 +65,7 @@ UNREACHABLE_TIMEOUT: Final = 600.0
 POLL_INTERVAL: Final = 2.0
 
 ERASE_ANSWER, KEEP_ANSWER = "erase", "keep"
-"""Answers about disks that the plan could not show."""
+"""The operator's possible answers when asked whether to erase disks that the plan could not show."""
 
 
 class EraseSummary(msgspec.Struct, frozen=True):
@@ -279,7 +279,7 @@ async def start_erasing(host: Host, tasks: Sequence[EraseTask]) -> None:
 
 
 async def read_erase_jobs(host: Host) -> tuple[EraseJob, ...]:
-    """Return the erases that an installer has begun in this boot."""
+    """Return the status of each disk erase that the installer has started since it booted."""
     return erasing.parse_erase_status(
         (await host.run(("bash", ERASE_SCRIPT_PATH, "status"), timeout=COMMAND_TIMEOUT)).out
     )

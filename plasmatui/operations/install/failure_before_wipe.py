@@ -39,8 +39,8 @@ def _has_begun(work: NodeWork, *effects: Effect) -> bool:
 
 
 def _restore_lifecycle(work: NodeWork, earlier_state: NodeState) -> None:
-    """Restore the lifecycle from before the operation, unless the drain has moved or stopped something. A drain that
-    had nothing to move or to stop needs no `undrain`."""
+    """Restore the node's lifecycle state from before the operation. Do nothing if the drain has moved workloads or
+    stopped services, because the node then needs an `undrain`."""
     if not _has_begun(work, Effect.MOVES_WORK, Effect.STOPS_SERVICE):
         flags = (CORDONED_FLAG,) if CORDONED_FLAG in earlier_state.flags else ()
         work.record_event(LifecycleChanged(earlier_state.lifecycle, flags))

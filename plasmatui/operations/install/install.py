@@ -89,7 +89,7 @@ SECRETS_TIMEOUT = 300.0
 """Seconds for reading the secrets. A command that decrypts them may wait for a person to touch a key."""
 
 _InstallerReading = tuple[HardwareReading, tuple[nix_disks.Disk, ...], frozenset[str]]
-"""What an installer shows: the hardware, all disks, and the programs that it lacks."""
+"""The data that planning reads from an installer: the hardware, all disks, and the missing programs."""
 
 
 def plan_steps(order: InstallOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
@@ -268,7 +268,7 @@ async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) ->
     """Run everything that can fail before a machine is changed: programs, flake, build, secrets.
 
     Args:
-        boots: the node has yet to boot its installer. kexec: its running system has yet to start it.
+        boots: the node has yet to boot its installer. kexec: the installer has yet to be started by kexec.
     """
     tools = await find_tools(work)
     configuration = await work.run_read_step(
@@ -322,8 +322,8 @@ async def install_prepared(work: NodeWork, prepared: PreparedInstall, confirmed:
     the installed system.
 
     Args:
-        confirmed: the disks that a person confirmed. If only names are known, a name that may change needs an
-            answer.
+        confirmed: the disks that a person confirmed. If they have only names, the operator is asked about each name
+            that may change at a reboot.
     """
     unchanged_disks: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
     if work.history.was_started_earlier("reboot"):
@@ -369,8 +369,8 @@ async def _check_installer(work: NodeWork) -> None:
 async def _adapt_to_hardware(
     work: NodeWork, prepared: PreparedInstall, disks: tuple[nix_disks.Disk, ...]
 ) -> PreparedInstall:
-    """Write the detected hardware, and the facts learned during the boot, into the node's configuration. Check that the
-    system can boot, and rebuild it if the configuration has changed."""
+    """Write the detected hardware, and what else was learned about the machine during the boot, into the node's
+    configuration. Check that the system can boot, and rebuild it if the configuration has changed."""
     # Begun by 0.1.0.
     without = work.history.was_started_earlier("install") and not work.history.was_started_earlier("check-hardware")
     if work.history.was_done_earlier("install") or without:

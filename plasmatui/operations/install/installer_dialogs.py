@@ -34,8 +34,8 @@ class Screen:
     """The end of a console's output.
 
     Attributes:
-        dialog_title: the title of the dialog that it ends with; "" for none.
-        lines_without_digits: its lines without digits, so that a clock in a status line is no change.
+        dialog_title: the title of the dialog at the end of the output; "" if there is none.
+        lines_without_digits: its lines without digits, so that a ticking clock does not count as a change.
     """
 
     dialog_title: str = ""

@@ -32,7 +32,7 @@ async def missing_programs(host: Host) -> frozenset[str]:
 
 
 def check_programs(node: str, missing: frozenset[str], configuration: Configuration, *, uefi: bool | None) -> list[str]:
-    """Return a warning for each thing that cannot be done without these programs.
+    """Return a warning for each feature that will not work because the installer lacks the `missing` programs.
 
     Raises:
         NodeFailedError: "install-failed": the installation would break off after the wipe.

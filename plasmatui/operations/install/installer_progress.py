@@ -20,11 +20,12 @@ from plasmatui.operations.runner.polling import PollLoop
 DIALOG_IDLE_TIMEOUT: Final = 45.0
 """Seconds after which an unchanged dialog counts as waiting for input. The longest prompt known to continue by itself
 is GRUB's menu after a failed boot: 30 s (GRUB_RECORDFAIL_TIMEOUT in Debian's and Ubuntu's /etc/grub.d/00_header). The
-rest is for the readings of the console. A hold that comes too early ends when the console changes."""
+margin allows for polling the console. If the operator is asked too early, the question is withdrawn when the console
+changes."""
 
 DEAD_INSTALLER_TIMEOUT: Final = 2 * DIALOG_IDLE_TIMEOUT
-"""Seconds without output after which an installer that has stopped or lost power counts as dead. A dialog is detected
-sooner, because a person can still answer it."""
+"""Seconds without output after which an installer that has stopped or lost power counts as dead. It is longer than
+`DIALOG_IDLE_TIMEOUT`, so that a dialog, which a person can still answer, is detected first."""
 
 CONSOLE_READ_INTERVAL: Final = 5.0
 """Seconds between two readings of the console."""
@@ -68,8 +69,8 @@ class InstallerMonitor:
 
         Args:
             doing: a progress text to show before the boot stage.
-            installing: errors of the boot count only if they halt it, since an installer prints and overcomes many.
-            is_done: whether the step's goal is reached, which ends a hold.
+            installing: ignore errors that do not halt the boot, since installers print many harmless ones.
+            is_done: whether the step's goal is reached, which ends the wait for the operator.
 
         Raises:
             NodeFailedError: the boot has stopped, or the machine is off.

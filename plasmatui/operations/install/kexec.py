@@ -1,7 +1,7 @@
 """Starts the installer from a running Linux by kexec, for machines without BMC or network boot.
 
 The image of nix-community/nixos-images keeps the addresses, the authorized keys and the host keys in /etc/ssh
-(kexec-run.sh). So the installer is trusted by the key that the running system has proved.
+(kexec-run.sh). So the installer can be verified with the running system's host key.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ _STATE_IF_INTERRUPTED = "no disk was changed. If the node is running the install
 
 @dataclass(frozen=True)
 class RunningSystem:
-    """The connection and disks of a node's running system, read during planning. `disks` is filled only for a node
-    outside our networks, such as a rented server, whose rescue system may have assembled old arrays."""
+    """The connection and disks of a node's running system, read during planning. `disks` is read only for an SSH-only
+    node such as a rented server, whose rescue system may have assembled old RAID arrays."""
 
     connection: CurrentConnection
     disks: tuple[Disk, ...]

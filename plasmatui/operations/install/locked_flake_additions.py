@@ -1,5 +1,5 @@
-"""Makes an installation use the source that was confirmed: the locked flake, plus the files that plasmatui has written
-for the node since."""
+"""Makes an installation build from the flake as it was locked for the confirmed plan, plus the node's files that
+plasmatui has generated since. Also records the installed layout and system."""
 
 from __future__ import annotations
 

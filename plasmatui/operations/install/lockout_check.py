@@ -1,8 +1,9 @@
 """Checks that a new system would accept the login that works now, before a machine without a console is changed.
 
-These are predictions. A doubt about a network that will be tried in the installer is only a warning. A generated system
-of a rented server is refused in any other doubt, since its `interfaces` can simply say what works now. For any other
-system, a certain obstacle needs a person's answer, and a doubt is a warning in the plan.
+These are predictions. A possible network problem is only a warning if the network will be tested in the installer. A
+rented server with a generated configuration is refused for any other possible problem, since its `interfaces` can
+simply copy what works now. For other nodes, the operator is asked about a certain problem, and a possible one is a
+warning in the plan.
 """
 
 from __future__ import annotations
@@ -41,9 +42,9 @@ class CurrentConnection:
 
     Attributes:
         network: None if it cannot be read, and then `network_problem` says why.
-        user, public_keys: of the login to the new system. No key is known if they all come from an agent.
+        user, public_keys: the login for the new system. `public_keys` is empty if only an SSH agent has the keys.
         uses_host_name: a host name leads to the node, so the new system may be found at another of its addresses.
-        refuses_on_doubt: the node is a rented server with a generated system.
+        refuses_on_doubt: even a possible obstacle blocks the install. Set for a rented server with a generated system.
     """
 
     network: RunningNetwork | None
@@ -108,8 +109,9 @@ def kexec_notes(connection: CurrentConnection) -> tuple[str, ...]:
 
 
 def _kexec_installer_risks(network: RunningNetwork) -> Iterator[str]:
-    """Yield the reasons why the kexec installer may not answer. The installer sets addresses only on NICs, each from
-    the first interface by name that had its MAC address (nixos-images, restore_routes.py)."""
+    """Yield the reasons why the kexec installer may not answer. The installer restores addresses only on NICs. Each NIC
+    gets those of the first interface, in name order, that had the same MAC address (nixos-images,
+    restore_routes.py)."""
     if network.memory_bytes is not None and network.memory_bytes < MIN_MEMORY_BYTES:
         yield f"it has {units.size(network.memory_bytes)} of memory, and the installer of nixos-images needs 1.5 GB"
     found = network.find_address(network.login.server_address)

@@ -39,9 +39,11 @@ if TYPE_CHECKING:
 COMMAND_TIMEOUT: Final = 30.0
 POLL_INTERVAL: Final = 1.0
 SECOND_LOGIN_DELAY: Final = 5.0
-"""Seconds between two logins that must both succeed. A lease may still bring a route that breaks the first one."""
+"""Seconds between the two SSH logins that must both succeed during the trial. The second one is needed because a late
+DHCP lease may add a route that breaks SSH."""
 RESTORE_TIMEOUT: Final = 2.0 * TRIAL_SECONDS
-"""Seconds for the timer to end, and for the installer's own network to come up, which may be as slow as the new one."""
+"""Seconds to wait for the installer's own network to return. This covers the trial's timer, plus as long again for the
+network to come up."""
 
 TRY_NETWORK_STEP: Final = Step(
     "try-network",
@@ -63,7 +65,7 @@ class TrialOutcome(msgspec.Struct, frozen=True):
 
     Attributes:
         untried: why there was no trial. is_aborted: the trial started, but gave no result.
-        is_overruled: it has failed, and a person has chosen to install.
+        is_overruled: the trial failed, and the operator chose to install anyway.
     """
 
     untried: str = ""

@@ -47,7 +47,8 @@ _IMPURE_OPTION_PREFIXES: Final = (
     "--no-pure-eval",
     "pure-eval",
 )
-"""Beginnings of nix's options with which the same locked flake may give another result."""
+"""Prefixes of the nix options that make an evaluation impure, so that the same locked flake may give a different
+result."""
 
 ArgvBuilder = Callable[[str, ConfigurationLocation], tuple[str, ...]]
 """Returns a command for the path of nix and the location of a configuration."""
@@ -156,7 +157,8 @@ class NixRunner:
         return self.gc_roots_dir / "result"
 
     def _cached_build(self, command: tuple[str, ...]) -> BuildResult | None:
-        """Return the result of an earlier build that evaluated the flake, if this host's store still has it."""
+        """Return the cached result of the build `command`, or None if there is none or its paths are no longer in this
+        host's store."""
         if self.build_host or (output := self._cached_output(command)) is None:
             return None
         built = self.parse_output(flake.parse_build_result, output)
@@ -175,8 +177,8 @@ class NixRunner:
         """Return the output of an evaluation. For a locked flake, it is cached.
 
         Args:
-            essential: the command without the options that only give advice. It is run if the evaluation aborts, as the
-                reading of some renamed options makes it do; Nix cannot catch that.
+            essential: a fallback command that does not read the optional NixOS options. It runs if the evaluation
+                aborts, which reading a renamed option can cause, and which Nix cannot catch.
         """
         at = self._location()
         command = argv(self._nix_path(), at)

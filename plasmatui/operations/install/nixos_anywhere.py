@@ -205,9 +205,9 @@ class NixosAnywhereRunner:
         return parse_root_mount(ran.out.decode(errors="replace"))
 
     async def _uses_caches(self) -> bool:
-        """Whether the node should fetch from binary caches. It should not if it booted from our boot server, since this
-        host is then nearby and has the whole system. Nor should it if it cannot reach them, since nix would wait for
-        them at each path."""
+        """Whether the node should download from binary caches. Return False if it booted from the PXE server, since
+        this host is then nearby and has the whole system. Also return False if the caches are unreachable, since nix
+        would wait for them at each store path."""
         host, boot = running_installer_host(self.work), self.work.site.boots.current_boot(self.work.node)
         served = boot is not None and any(span.stage is Stage.HTTP_INITRD and not span.inferred for span in boot.stages)
         if served and not host.target.jump and not self.built.from_flake:

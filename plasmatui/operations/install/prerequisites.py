@@ -36,7 +36,8 @@ if TYPE_CHECKING:  # it imports cryptography, which is slow
 
 MAX_SCRIPT_CHARS = 1 << 20
 PLAN_TIMEOUT, WATCHED_PLAN_TIMEOUT = 20.0, 180.0
-"""Seconds that a plan waits for the configurations of all nodes together; longer if somebody sees its progress."""
+"""Seconds that planning waits for the configurations of all nodes to be evaluated. `WATCHED_PLAN_TIMEOUT` applies if
+the progress is shown to a user."""
 
 
 ExtraNotes = Callable[[NodePlan, Configuration], tuple[str, ...]]
@@ -198,7 +199,7 @@ async def check_login(node: str, site: SiteAccess, configuration: Configuration 
     that the disks are encrypted if the profile requires it.
 
     Args:
-        configuration: None while it is unknown.
+        configuration: the node's NixOS configuration; None if it is not evaluated yet.
 
     Raises:
         NodeFailedError: "ssh-refused": the login would be refused; "install-failed": disko would ask for a
@@ -222,11 +223,12 @@ async def check_login(node: str, site: SiteAccess, configuration: Configuration 
 async def read_secrets(
     node: str, site: SiteAccess, configuration: Configuration | None, script: str = "", *, planning: bool = False
 ) -> NodeSecrets:
-    """Return the node's secrets, with the keys that disko reads.
+    """Read and check the node's secret files, including the disk encryption keys that disko needs in the installer.
 
     Args:
-        configuration: None while it is unknown. script: the path of disko's script, once it is built.
-        planning: the command of `install.files` is not run, since it may ask a person; its keys are checked later.
+        configuration: the node's NixOS configuration; None if it is not evaluated yet. script: the path of disko's
+            script, once it is built.
+        planning: skip the `install.files` command, which may prompt the user, and postpone the checks of its keys.
 
     Raises:
         NodeFailedError: "secrets": a file is missing or readable by others.

@@ -121,8 +121,9 @@ async def _check_plans(
 
 
 def _with_disk_question(plan: NodePlan) -> NodePlan:
-    """Return the plan with a notice that the operator will be asked about its disks, if none of them has a stable name.
-    If one has, nothing is announced, since the others may be data disks that the layout keeps."""
+    """Return the plan with a notice that the operator will be asked about its disks, if none of them has a
+    /dev/disk/by-id name. If at least one has, no notice is added, since the others may be data disks that are not
+    wiped."""
     names = [disk.name for disk in plan.disks]
     lasting = any(name.startswith(BY_ID_PREFIX) for name in names)
     return plan if lasting or plan.asks else msgspec.structs.replace(plan, asks=unstable_names_question(names))

@@ -15,7 +15,8 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 
 ACCEPT_TIMEOUT = 120.0
-"""Seconds to read BMC and system again: twice the timeout of the slower one, SSH (`remote/facts.py`)."""
+"""Timeout in seconds for reading the machine's identity from its BMC and over SSH. It is twice the SSH timeout in
+`remote/facts.py`, which is the longer of the two."""
 
 
 def plan_steps(order: AcceptOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:

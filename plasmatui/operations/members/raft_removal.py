@@ -20,8 +20,8 @@ POLL_INTERVAL = 1.0
 
 
 def leave_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return a removal step for each raft group that may list the node. The last step is marked `settles`, so that a
-    retry does not drain a node that was already removed."""
+    """Return a removal step for each raft group that may list the node. The last step has `settles` set, so that a
+    retry does not go back and drain a node that was already removed."""
     steps = tuple(
         Step(
             f"leave-{group}",
