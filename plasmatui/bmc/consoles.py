@@ -70,7 +70,7 @@ class BmcConsoleSource:
         return await self._fleet.controller(self._node).open_console(on_data, on_down, takeover=takeover)
 
 
-class PowerDependentSource:
+class PowerDependentConsoleSource:
     """Wraps a console source that may exist only while its machine is on, such as a virtual machine's. While the
     machine is off, the missing console is not reported as a problem. It is opened as soon as the power is on."""
 
@@ -99,7 +99,7 @@ class PowerDependentSource:
             raise BmcError(_MACHINE_OFF_ERROR_ID, self._power_off_reason) from error
 
 
-class ConsoleKeeper:
+class ConsoleSupervisor:
     """Keeps consoles open. `source_of(node)` returns a console's source each time it is opened. `on_data(node, bytes)`
     receives the output, and `emit` receives `ConsoleChanged`."""
 
@@ -117,23 +117,23 @@ class ConsoleKeeper:
         self._on_data = on_data
         self._backoff = backoff or Backoff(max_delay=30.0)
         self._wall_clock = wall_clock
-        self._keeper_by_node: dict[str, _SingleConsoleKeeper] = {}
+        self._supervisor_by_node: dict[str, _SingleConsoleSupervisor] = {}
         self._closing_tasks: set[asyncio.Task[None]] = set()
 
-    def set_wanted(self, nodes: frozenset[str]) -> None:
+    def set_consoles_to_keep_open(self, nodes: frozenset[str]) -> None:
         """Keep the consoles of `nodes` open from now on, and close all others in the background."""
-        for node in [node for node in self._keeper_by_node if node not in nodes]:
-            keeper = self._keeper_by_node.pop(node)
+        for node in [node for node in self._supervisor_by_node if node not in nodes]:
+            keeper = self._supervisor_by_node.pop(node)
             task = asyncio.create_task(keeper.stop(), name=f"close console {node}")
             self._closing_tasks.add(task)
             task.add_done_callback(self._closing_tasks.discard)
-        for node in sorted(nodes - self._keeper_by_node.keys()):
-            self._keeper_by_node[node] = _SingleConsoleKeeper(
+        for node in sorted(nodes - self._supervisor_by_node.keys()):
+            self._supervisor_by_node[node] = _SingleConsoleSupervisor(
                 node, self._source_of, self._emit_state, self._on_data, self._backoff, self._wall_clock
             )
 
     def state(self, node: str) -> ConsoleState:
-        keeper = self._keeper_by_node.get(node)
+        keeper = self._supervisor_by_node.get(node)
         return ConsoleState() if keeper is None else keeper.state
 
     def write(self, node: str, data: bytes) -> None:
@@ -142,43 +142,43 @@ class ConsoleKeeper:
         Raises:
             BmcError: the console is not open, or its queue is full.
         """
-        self._require_keeper(node).require_open_console().write(data)
+        self._require_supervisor(node).require_open_console().write(data)
 
     def send_break(self, node: str) -> None:
         """Send a serial break. Raises the same errors as `write`."""
-        self._require_keeper(node).require_open_console().send_break()
+        self._require_supervisor(node).require_open_console().send_break()
 
     async def reopen(self, node: str, *, takeover: bool) -> None:
         """Start closing and reopening the node's console. With `takeover`, end another client's session. The result is
         reported later as a `ConsoleChanged` event.
 
         Raises:
-            BmcError: the node was not requested with `set_wanted`.
+            BmcError: the node was not requested with `set_consoles_to_keep_open`.
         """
-        self._require_keeper(node).reopen(takeover)
+        self._require_supervisor(node).reopen(takeover)
 
     def on_powered_on(self, node: str) -> None:
         """Retry the node's console at once if it is not open. Some BMCs, such as pyghmi's virtual BMC, have no console
         while the machine is off."""
-        keeper = self._keeper_by_node.get(node)
+        keeper = self._supervisor_by_node.get(node)
         if keeper is not None and keeper.state.status in (ConsoleStatus.UNAVAILABLE, ConsoleStatus.WAITING):
             keeper.retry_now()
 
     def on_source_changed(self, node: str) -> None:
         """Reopen the console because its source has changed, and cancel any attempt in progress."""
-        if (keeper := self._keeper_by_node.get(node)) is not None:
+        if (keeper := self._supervisor_by_node.get(node)) is not None:
             keeper.restart()
 
     async def close(self) -> None:
         """Close all consoles at once, within a time limit."""
-        self.set_wanted(frozenset())
+        self.set_consoles_to_keep_open(frozenset())
         if self._closing_tasks:
             _, late = await asyncio.wait(set(self._closing_tasks), timeout=CLOSE_TIMEOUT)
             for task in late:
                 task.cancel()
 
-    def _require_keeper(self, node: str) -> _SingleConsoleKeeper:
-        keeper = self._keeper_by_node.get(node)
+    def _require_supervisor(self, node: str) -> _SingleConsoleSupervisor:
+        keeper = self._supervisor_by_node.get(node)
         if keeper is None:
             raise BmcError("console-silent", f"{node}: its console is not open")
         return keeper
@@ -187,7 +187,7 @@ class ConsoleKeeper:
         self._emit(Event(node, "sol", ConsoleChanged(state), self._wall_clock(), time.monotonic()))
 
 
-class _SingleConsoleKeeper:
+class _SingleConsoleSupervisor:
     """Keeps one console open."""
 
     def __init__(
@@ -248,7 +248,7 @@ class _SingleConsoleKeeper:
         while True:
             self._retry_requested.clear()
             try:
-                pause = await self._open_until_ended()
+                pause = await self._open_and_wait_for_end()
             except BmcError as error:
                 pause = self._report_failure(error)
             # A bug in a driver must not end this task.
@@ -258,7 +258,7 @@ class _SingleConsoleKeeper:
                 pause = self._report_failure(BmcError("console-silent", why))
             await self._wait_before_retry(pause)
 
-    async def _open_until_ended(self) -> float:
+    async def _open_and_wait_for_end(self) -> float:
         """Open the console and wait until it ends. Return the seconds until the next attempt."""
         source = self._source_of(self._node)
         await source.wait_until_ready(lambda why: self._set_state(ConsoleStatus.WAITING, message=why))

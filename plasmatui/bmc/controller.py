@@ -96,11 +96,11 @@ class InPostError(BmcError):
     POST, or while the machine is off."""
 
 
-class NoDriveError(BmcError):
+class NoVirtualCdError(BmcError):
     """The BMC's API lists no virtual CD drive. The BMC's web console may still offer one."""
 
 
-class PasswordChangeError(BmcError):
+class PasswordChangeRequiredError(BmcError):
     """The password is correct, but the BMC requires a password change before it opens a session."""
 
 
@@ -137,7 +137,7 @@ class Controller(Protocol):
 
     async def power(self) -> Power: ...
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         """Send a power command. Do not wait for its effect, unless a cycle or reset has to be emulated by switching off
         and on.
 

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Final, TypeVar
 
-from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller, PasswordChangeError
+from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller, PasswordChangeRequiredError
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
@@ -35,7 +35,7 @@ class TwoDriverController:
         self._active_driver: Controller | None = None  # the driver that logged in last
         self._login_lock = asyncio.Lock()
         self._fallback_lock = asyncio.Lock()
-        self._other_refused_password = False  # then it is not tried again before the next login
+        self._fallback_refused_password = False  # then it is not tried again before the next login
 
     async def connect(self) -> None:
         async with self._login_lock:
@@ -52,7 +52,7 @@ class TwoDriverController:
                 failed.append(error)
                 await driver.close()  # it may have logged in before it failed, and BMCs have few sessions
             else:
-                former, self._active_driver, self._other_refused_password = self._active_driver, driver, False
+                former, self._active_driver, self._fallback_refused_password = self._active_driver, driver, False
                 if former is not None and former is not driver:
                     await former.close()
                 return
@@ -78,7 +78,7 @@ class TwoDriverController:
             lacks = error
         other = self._drivers[serving is self._drivers[0]]
         async with self._fallback_lock:
-            if self._other_refused_password:
+            if self._fallback_refused_password:
                 raise lacks
             asked = False
             try:
@@ -86,7 +86,7 @@ class TwoDriverController:
                 asked = True
                 return await call(other)
             except BmcError as error:
-                self._other_refused_password = error.id == "bmc-auth"
+                self._fallback_refused_password = error.id == "bmc-auth"
                 # "unsupported" promises that nothing was done, so it must not hide a lost answer or a "not now".
                 if asked and (error.is_answer_lost or error.temporary or error.id == "left-off"):
                     raise
@@ -98,8 +98,8 @@ class TwoDriverController:
     async def power(self) -> Power:
         return await (await self._connected_driver()).power()
 
-    async def order_power(self, action: PowerAction) -> str:
-        return await self._call_with_fallback(lambda bmc: bmc.order_power(action))
+    async def request_power_action(self, action: PowerAction) -> str:
+        return await self._call_with_fallback(lambda bmc: bmc.request_power_action(action))
 
     async def boot_device(self) -> BootDevice | None:
         return await (await self._connected_driver()).boot_device()
@@ -122,7 +122,7 @@ class TwoDriverController:
     async def set_password(self, password: str) -> None:
         try:
             await self._call_with_fallback(lambda bmc: bmc.set_password(password))
-        except PasswordChangeError:
+        except PasswordChangeRequiredError:
             await next(bmc for bmc in self._drivers if bmc.target.driver == "redfish").set_password(password)
 
     async def restart(self) -> None:

@@ -24,8 +24,8 @@ from plasmatui.model.words import BmcStatus, Power, PowerAction
 
 log = logging.getLogger(__name__)
 
-_Listing = tuple[SensorReading, ...] | tuple[SelEntry, ...] | tuple[FruField, ...]
-QueryResult = Bios | Power | BootDevice | RestorePolicy | _Listing | None
+_HardwareListing = tuple[SensorReading, ...] | tuple[SelEntry, ...] | tuple[FruField, ...]
+QueryResult = Bios | Power | BootDevice | RestorePolicy | _HardwareListing | None
 
 MAX_BMCS_AT_FULL_RATE: Final = 250
 """Largest number of BMCs that is polled at the configured interval. Beyond it, the interval grows in proportion."""
@@ -182,7 +182,7 @@ class Fleet:
             if (error := member.why_unusable()) is not None:
                 raise error
             await member.wait_for_change()
-            self._require_still_member(member)
+            self._raise_if_bmc_removed(member)
         return member.power_reading.power
 
     # --- waiting -------------------------------------------------------------------------------------------------
@@ -205,7 +205,7 @@ class Fleet:
                 if member.state.status is BmcStatus.REFUSED and (error := member.why_unusable()) is not None:
                     raise error
                 await member.wait_for_change()
-                self._require_still_member(member)
+                self._raise_if_bmc_removed(member)
         finally:
             member.power_waiter_count -= 1
 
@@ -237,7 +237,7 @@ class Fleet:
         """
         member = self._require_member(node)
         await member.wait_for_change()
-        self._require_still_member(member)
+        self._raise_if_bmc_removed(member)
 
     # --- inside --------------------------------------------------------------------------------------------------
 
@@ -247,7 +247,7 @@ class Fleet:
             raise _no_bmc_error(node)
         return member
 
-    def _require_still_member(self, member: FleetMember) -> None:
+    def _raise_if_bmc_removed(self, member: FleetMember) -> None:
         """Raise an error if the BMC was removed or changed in the inventory during a wait."""
         if self._members.get(member.node) is not member:
             raise BmcError("bmc-unreachable", f"{member.node}: its BMC was taken out of the inventory, or changed")

@@ -58,7 +58,7 @@ class FleetController:
                     raise
                 self._member.record_failure(error)
                 answer = await retries.retry_while_busy(query)
-                self._member.record_answer()
+                self._member.mark_up_after_answer()
                 return answer
 
     async def connect(self) -> None:
@@ -74,7 +74,7 @@ class FleetController:
 
         return await self._run_query(ask)
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         async with self._tracked_call():
             self._member.record_power_command(action, self._operator)
             sent.note(self.describe(action))

@@ -26,7 +26,7 @@ log = logging.getLogger(__name__)
 LOGIN_REFUSED_ERRORS = frozenset({"bmc-auth", "bmc-login", "bmc-old-tls", "certificate-untrusted"})
 """Error ids after which an automatic retry would be useless, or could lock the account. Only a password that has worked
 before is retried, at long intervals."""
-_UNUSABLE_BMC_ERRORS = frozenset({"rejected", "unsupported"})
+_LOGIN_UNSUPPORTED_ERRORS = frozenset({"rejected", "unsupported"})
 """Errors of a BMC that answers but does not support what a login needs."""
 BROKEN_BMC_ERRORS = LOGIN_REFUSED_ERRORS | {"bmc-unreachable", "bmc-session-limit", "bmc-reset"}
 """Error ids that mark the whole BMC as not working, whatever the request was. "timeout" is not among them, because one
@@ -59,13 +59,13 @@ class FleetOptions:
         max_parallel_logins: number of BMCs to log in to at once. slow_login_seconds: after this time, a login no longer
             counts towards that limit, so that slow BMCs do not delay the others.
         login_spacing: between the initial logins to two BMCs.
-        attribution_window: how long after a power command a power change counts as its effect.
+        power_attribution_window: how long after a power command a power change counts as its effect.
         close_timeout: for closing all sessions.
         min_stable_seconds: how long a BMC must have answered before its failures are forgotten. So an unstable BMC is
             retried less and less often, and does not fill the journal.
-        max_retry_delay_in_boot: longest pause between two logins within `attribution_window` of a power command. A BMC
-            that shares the machine's network port is unreachable while the machine starts, and its console is needed
-            most then.
+        max_retry_delay_in_boot: longest pause between two logins within `power_attribution_window` of a power command.
+            A BMC that shares the machine's network port is unreachable while the machine starts, and its console is
+            needed most then.
         busy_retry_seconds: how long a poll is repeated while the BMC reports that it is busy.
     """
 
@@ -77,7 +77,7 @@ class FleetOptions:
     max_parallel_logins: int = 256
     slow_login_seconds: float = 1.0
     login_spacing: float = 0.0015
-    attribution_window: float = 300.0
+    power_attribution_window: float = 300.0
     close_timeout: float = 5.0
     min_stable_seconds: float = 60.0
     max_retry_delay_in_boot: float = 2.0
@@ -111,7 +111,7 @@ class _PowerCommand:
 def _finding_id_of(id_: str) -> str:
     if id_ in FINDINGS:
         return id_
-    return "bmc-unusable" if id_ in _UNUSABLE_BMC_ERRORS else "bmc-unreachable"
+    return "bmc-unusable" if id_ in _LOGIN_UNSUPPORTED_ERRORS else "bmc-unreachable"
 
 
 class FleetMember:
@@ -236,7 +236,7 @@ class FleetMember:
         booting = error.is_answer_lost and self._clock.monotonic() < self._booting_until
         return min(pause, self._options.max_retry_delay_in_boot) if booting else pause
 
-    def record_answer(self) -> None:
+    def mark_up_after_answer(self) -> None:
         """Mark the BMC as up again, because it answered a call after a failure."""
         if not self._closed and not self.is_up:
             self._mark_up(self._latency_ms)
@@ -246,7 +246,7 @@ class FleetMember:
     def record_power_command(self, action: PowerAction, by: str) -> None:
         """Record that a power command is about to be sent, so that the power changes it causes are attributed to
         `by`."""
-        self._booting_until = self._clock.monotonic() + self._options.attribution_window
+        self._booting_until = self._clock.monotonic() + self._options.power_attribution_window
         self._pending_power_command = _PowerCommand(by, _EXPECTED_POWER_STATES[action], self._booting_until)
 
     def forget_power_command(self) -> None:

@@ -17,7 +17,7 @@ class WhichPassword(enum.Enum):
     OLD = "old"
 
 
-class ChangeReply(enum.Enum):
+class PasswordChangeReply(enum.Enum):
     """How the BMC replied to the password change. It only selects the schedule of trial logins."""
 
     ACCEPTED = enum.auto()
@@ -25,22 +25,22 @@ class ChangeReply(enum.Enum):
     UNKNOWN = enum.auto()
 
 
-_LOGIN_SCHEDULES: Final = {
-    ChangeReply.ACCEPTED: (
+_TRIAL_LOGIN_SCHEDULES: Final = {
+    PasswordChangeReply.ACCEPTED: (
         (2, WhichPassword.NEW),
         (18, WhichPassword.NEW),
         (65, WhichPassword.NEW),
         (20, WhichPassword.OLD),
         (75, WhichPassword.NEW),
     ),
-    ChangeReply.REFUSED: (
+    PasswordChangeReply.REFUSED: (
         (2, WhichPassword.NEW),
         (2, WhichPassword.OLD),
         (65, WhichPassword.NEW),
         (20, WhichPassword.OLD),
         (90, WhichPassword.NEW),
     ),
-    ChangeReply.UNKNOWN: (
+    PasswordChangeReply.UNKNOWN: (
         (2, WhichPassword.NEW),
         (18, WhichPassword.OLD),
         (65, WhichPassword.NEW),
@@ -62,7 +62,7 @@ UNREACHABLE_RETRY_INTERVAL: Final = 5.0
 """Seconds between login attempts while the BMC is unreachable."""
 
 MAX_CHECK_SECONDS: Final = UNREACHABLE_TIMEOUT + max(
-    sum(pause for pause, _ in logins) for logins in _LOGIN_SCHEDULES.values()
+    sum(pause for pause, _ in logins) for logins in _TRIAL_LOGIN_SCHEDULES.values()
 )
 
 TryLogin = Callable[[WhichPassword], Awaitable[BmcError | None]]
@@ -70,14 +70,14 @@ TryLogin = Callable[[WhichPassword], Awaitable[BmcError | None]]
 
 
 async def find_working_password(
-    login: TryLogin, answer: ChangeReply, progress: Callable[[str], None]
+    login: TryLogin, answer: PasswordChangeReply, progress: Callable[[str], None]
 ) -> WhichPassword | BmcError:
     """Try the new and the old password on a schedule that avoids a lockout, and return the one that works. If neither
     does, return the last login error."""
     now = asyncio.get_running_loop().time
     begin, away = now(), 0.0
     error: BmcError | None = None
-    for pause, which in _LOGIN_SCHEDULES[answer]:
+    for pause, which in _TRIAL_LOGIN_SCHEDULES[answer]:
         if error is not None:
             progress(f"refused; the {which.value} password is tried after {pause} s, so that the account is not locked")
         await asyncio.sleep(pause)
@@ -89,7 +89,9 @@ async def find_working_password(
             await asyncio.sleep(UNREACHABLE_RETRY_INTERVAL)
         away += now() - asked
         if failure is None and (
-            which is WhichPassword.NEW or answer is ChangeReply.REFUSED or now() - begin >= CHANGE_SETTLE_SECONDS
+            which is WhichPassword.NEW
+            or answer is PasswordChangeReply.REFUSED
+            or now() - begin >= CHANGE_SETTLE_SECONDS
         ):
             return which
         error = failure or error

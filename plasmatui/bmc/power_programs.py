@@ -60,7 +60,7 @@ class ProgramPowerController:
             )
         return found
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         command = getattr(self._commands, action)
         if not command and action is PowerAction.SOFT:
             raise self._error(
@@ -87,7 +87,7 @@ class ProgramPowerController:
 
     async def set_boot_device(self, boot: BootDevice) -> None:
         if self._commands.bootdev:
-            await self._run_checked(_with_device(self._commands.bootdev, boot))
+            await self._run_checked(_fill_in_boot_device(self._commands.bootdev, boot))
         else:
             await self._require_bmc("`power` has no bootdev that sets its boot device").set_boot_device(boot)
 
@@ -144,7 +144,7 @@ class ProgramPowerController:
                 return private.command(command) or "(no command for soft)"
             return f"{private.command(commands.off)}, wait until it is off, {private.command(commands.on)}"
         if isinstance(action, BootDevice) and commands.bootdev:
-            return private.command(_with_device(commands.bootdev, action))
+            return private.command(_fill_in_boot_device(commands.bootdev, action))
         if action == "power":
             return private.command(commands.status)
         return self._bmc.describe(action) if self._bmc is not None else "(there is none to ask)"
@@ -207,7 +207,7 @@ def parse_power_state(commands: PowerCommands, code: int, output: str) -> Power:
     return Power.UNKNOWN if on == off else Power.ON if on else Power.OFF
 
 
-def _with_device(command: tuple[str, ...], boot: BootDevice) -> tuple[str, ...]:
+def _fill_in_boot_device(command: tuple[str, ...], boot: BootDevice) -> tuple[str, ...]:
     return tuple(word.replace("{device}", boot.device) for word in command)
 
 

@@ -38,7 +38,7 @@ _IDEMPOTENT_ACTIONS: Final = (PowerAction.ON, PowerAction.OFF)
 class PowerSwitch(Protocol):
     async def power(self) -> Power: ...
 
-    async def order_power(self, action: PowerAction) -> str: ...
+    async def request_power_action(self, action: PowerAction) -> str: ...
 
 
 def attempt_timeout(target: BmcTarget) -> float:
@@ -122,7 +122,7 @@ async def send_power_command(switch: PowerSwitch, action: PowerAction) -> str:
     state = ""
     while True:
         try:
-            return await switch.order_power(action)
+            return await switch.request_power_action(action)
         except BmcError as error:
             if not (error.temporary or (error.is_answer_lost and action in _IDEMPOTENT_ACTIONS)):
                 raise

@@ -26,7 +26,7 @@ class ShortSessionController:
         self.target = controller.target
         self._controller = controller
         self._active_uses = 0
-        self._keep_until = 0.0
+        self._keep_session_until = 0.0
         self._logout_timer: asyncio.TimerHandle | None = None
         self._logout_task: asyncio.Task[None] | None = None
 
@@ -39,16 +39,18 @@ class ShortSessionController:
                 await asyncio.wait({self._logout_task})
             yield self._controller
         finally:
-            self._keep_until = max(self._keep_until, asyncio.get_running_loop().time() + seconds)
-            self._end_use()
+            self._keep_session_until = max(self._keep_session_until, asyncio.get_running_loop().time() + seconds)
+            self._release_session()
 
-    def _end_use(self) -> None:
+    def _release_session(self) -> None:
         """Count one use of the session as finished, and schedule the logout if it was the last."""
         self._active_uses -= 1
         if self._logout_timer is not None:
             self._logout_timer.cancel()
         self._logout_timer = (
-            asyncio.get_running_loop().call_at(self._keep_until, self._log_out) if not self._active_uses else None
+            asyncio.get_running_loop().call_at(self._keep_session_until, self._log_out)
+            if not self._active_uses
+            else None
         )
 
     def _log_out(self) -> None:
@@ -64,9 +66,9 @@ class ShortSessionController:
         async with self._use_session() as bmc:
             return await bmc.power()
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         async with self._use_session() as bmc:
-            return await bmc.order_power(action)
+            return await bmc.request_power_action(action)
 
     async def boot_device(self) -> BootDevice | None:
         async with self._use_session() as bmc:
@@ -124,7 +126,7 @@ class ShortSessionController:
     async def open_console(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
     ) -> Console:
-        tracked = _TrackedConsole(self._end_use)
+        tracked = _TrackedConsole(self._release_session)
 
         def down(id: str, message: str) -> None:  # noqa: A002 - as in `Console`
             tracked.report_end()

@@ -18,7 +18,7 @@ from plasmatui.model.facts import SystemKind
 from plasmatui.model.messages import group_messages
 from plasmatui.model.power_report import RestorePolicy
 from plasmatui.remote.facts import read_facts
-from plasmatui.remote.panic_watchdog_settings import SelfRestartSettings, Watchdog, read_self_restart
+from plasmatui.remote.panic_watchdog_settings import AutoRebootSettings, Watchdog, read_auto_reboot_settings
 from plasmatui.storage.unlock_method import UnlockMethod, read_unlock_method
 
 SUGGESTED_WATCHDOG_TIMEOUT: Final = 300
@@ -47,10 +47,10 @@ class AutoRestartAssessment:
 
 
 @dataclass(frozen=True)
-class RestartFacts:
+class AutoRestartSettings:
     """The settings of a running node that decide whether it restarts automatically."""
 
-    kernel_settings: SelfRestartSettings
+    kernel_settings: AutoRebootSettings
     disk_unlocking: UnlockMethod
     is_nixos: bool
 
@@ -58,7 +58,7 @@ class RestartFacts:
 _YES_VERDICT: Final = AutoRestartAssessment(WillRestart.YES)
 _UNREADABLE_VERDICT: Final = AutoRestartAssessment(WillRestart.NOT_KNOWN, "its system could not be read")
 
-_VERDICT_BY_UNLOCKING: Final = {
+_VERDICT_BY_UNLOCK_METHOD: Final = {
     UnlockMethod.LUKS_PASSPHRASE: AutoRestartAssessment(
         WillRestart.NO,
         "its disk needs a passphrase",
@@ -86,7 +86,7 @@ _VERDICT_BY_RESTORE_POLICY: Final = {
 }
 
 
-def verdict_on_panic(system: RestartFacts) -> AutoRestartAssessment:
+def restart_verdict_after_panic(system: AutoRestartSettings) -> AutoRestartAssessment:
     if system.kernel_settings.has_crash_kernel:
         return AutoRestartAssessment(WillRestart.NOT_KNOWN, "a crash kernel takes over, and decides what happens next")
     # Nothing feeds it after a panic.
@@ -104,7 +104,7 @@ def verdict_on_panic(system: RestartFacts) -> AutoRestartAssessment:
     return AutoRestartAssessment(WillRestart.NO, "kernel.panic is 0", fix)
 
 
-def verdict_on_hang(system: RestartFacts) -> AutoRestartAssessment:
+def restart_verdict_after_hang(system: AutoRestartSettings) -> AutoRestartAssessment:
     watchdogs = system.kernel_settings.watchdogs
     if any(each.is_armed for each in watchdogs):
         return _YES_VERDICT
@@ -113,10 +113,12 @@ def verdict_on_hang(system: RestartFacts) -> AutoRestartAssessment:
     if not watchdogs:
         fix = "enable the watchdog in the firmware's setup, or give a virtual machine one"
         return AutoRestartAssessment(WillRestart.NO, "Linux finds no hardware watchdog that can reset it", fix)
-    return AutoRestartAssessment(WillRestart.NO, "its watchdog is not armed", _how_to_arm(watchdogs[0], system))
+    return AutoRestartAssessment(
+        WillRestart.NO, "its watchdog is not armed", _advice_to_arm_watchdog(watchdogs[0], system)
+    )
 
 
-def _how_to_arm(watchdog: Watchdog, system: RestartFacts) -> str:
+def _advice_to_arm_watchdog(watchdog: Watchdog, system: AutoRestartSettings) -> str:
     # systemd takes the first device by default, and leaves it off if it refuses the time (src/shared/watchdog.c).
     seconds = min(SUGGESTED_WATCHDOG_TIMEOUT, watchdog.max_timeout or SUGGESTED_WATCHDOG_TIMEOUT)
     settings = {"RuntimeWatchdogSec": f"{seconds}s"}
@@ -137,37 +139,37 @@ def _how_to_arm(watchdog: Watchdog, system: RestartFacts) -> str:
 
 
 async def check_after_panic(context: CheckContext) -> CheckResult:
-    return await _check_after_crash(context, verdict_on_panic)
+    return await _check_after_crash(context, restart_verdict_after_panic)
 
 
 async def check_after_hang(context: CheckContext) -> CheckResult:
-    return await _check_after_crash(context, verdict_on_hang)
+    return await _check_after_crash(context, restart_verdict_after_hang)
 
 
 async def check_after_power_cut(context: CheckContext) -> CheckResult:
     async def one(node: str) -> tuple[AutoRestartAssessment, ...]:
         policy = await _restore_policy_verdict(context, node)
-        system = await _read_restart_facts(context, node)
-        return policy, _UNREADABLE_VERDICT if system is None else _VERDICT_BY_UNLOCKING[system.disk_unlocking]
+        system = await _read_auto_restart_settings(context, node)
+        return policy, _UNREADABLE_VERDICT if system is None else _VERDICT_BY_UNLOCK_METHOD[system.disk_unlocking]
 
-    return summarize_verdicts(await context.run_for_each(_nodes_with_a_system(context), one))
+    return summarize_verdicts(await context.run_for_each(_installed_or_running_nodes(context), one))
 
 
 async def _check_after_crash(
-    context: CheckContext, verdict_of: Callable[[RestartFacts], AutoRestartAssessment]
+    context: CheckContext, verdict_of: Callable[[AutoRestartSettings], AutoRestartAssessment]
 ) -> CheckResult:
     async def one(node: str) -> tuple[AutoRestartAssessment, ...]:
-        system = await _read_restart_facts(context, node)
+        system = await _read_auto_restart_settings(context, node)
         return (
             (_UNREADABLE_VERDICT,)
             if system is None
-            else (verdict_of(system), _VERDICT_BY_UNLOCKING[system.disk_unlocking])
+            else (verdict_of(system), _VERDICT_BY_UNLOCK_METHOD[system.disk_unlocking])
         )
 
-    return summarize_verdicts(await context.run_for_each(_nodes_with_a_system(context), one))
+    return summarize_verdicts(await context.run_for_each(_installed_or_running_nodes(context), one))
 
 
-def _nodes_with_a_system(context: CheckContext) -> tuple[str, ...]:
+def _installed_or_running_nodes(context: CheckContext) -> tuple[str, ...]:
     """Return the nodes that are installed or running, since a blank machine has nothing to restart. Running nodes are
     included because they may have a system that has not been detected over SSH yet."""
     return tuple(node for node in context.inventory.nodes if context.is_installed(node) or context.is_running(node))
@@ -182,19 +184,19 @@ async def _restore_policy_verdict(context: CheckContext, node: str) -> AutoResta
     return _VERDICT_BY_RESTORE_POLICY[answer.restore_policy]
 
 
-async def _read_restart_facts(context: CheckContext, node: str) -> RestartFacts | None:
+async def _read_auto_restart_settings(context: CheckContext, node: str) -> AutoRestartSettings | None:
     """Read the node's panic, watchdog and disk unlock settings over SSH. Return None if no installed system answers;
     the `ssh-login` check reports why."""
 
-    async def read() -> RestartFacts | None:
+    async def read() -> AutoRestartSettings | None:
         inventory = context.inventory
         in_initrd = LUKS_LAYOUT_DEVICES if layout_of(inventory, inventory.nodes[node]) == "luks" else {}
         try:
             host = context.hosts().system(node)
             _, facts = await read_facts(host)
-            if facts.kind is SystemKind.INSTALLER or (kernel := await read_self_restart(host)) is None:
+            if facts.kind is SystemKind.INSTALLER or (kernel := await read_auto_reboot_settings(host)) is None:
                 return None
-            return RestartFacts(
+            return AutoRestartSettings(
                 kernel, await read_unlock_method(host, in_initrd), is_nixos=facts.kind is SystemKind.NIXOS
             )
         except CommandError:

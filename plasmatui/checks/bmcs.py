@@ -20,10 +20,10 @@ _NO_BMC_REASON = "the inventory names no BMC"
 _NO_CONSOLE_REASON = "the inventory names neither a BMC nor a console"
 _NO_FIRMWARE_MODE_REASON = "its firmware mode is unknown, so a network boot over IPMI uses BIOS mode"
 _FINGERPRINT_RE = re.compile(r"sha256:[0-9a-f]{64}")
-_FIRST_ANSWER_TIMEOUT = 15.0
+_FIRST_CONNECTION_TIMEOUT = 15.0
 """Seconds to wait for BMCs that the engine has not queried yet."""
 _STATE_POLL_INTERVAL = 0.2
-_FINDINGS_FOR_OTHER_DRIVER = frozenset({"bmc-unreachable", "bmc-unusable", "bmc-old-tls"})
+_FINDINGS_SUGGESTING_OTHER_DRIVER = frozenset({"bmc-unreachable", "bmc-unusable", "bmc-old-tls"})
 """Ids of the BMC problems that switching to another driver or protocol may fix."""
 
 
@@ -34,7 +34,7 @@ def _nodes_with_bmc(context: CheckContext) -> tuple[str, ...]:
 async def _wait_for_bmc_state(context: CheckContext, node: str) -> None:
     """Wait until the first connection attempt to the node's BMC has finished, since the engine may have just started.
     Raises `TimeoutError`."""
-    async with asyncio.timeout(_FIRST_ANSWER_TIMEOUT):
+    async with asyncio.timeout(_FIRST_CONNECTION_TIMEOUT):
         while context.node_states[node].bmc.status in (BmcStatus.UNKNOWN, BmcStatus.CONNECTING):  # noqa: ASYNC110
             await asyncio.sleep(_STATE_POLL_INTERVAL)  # poll: states are plain values without events
 
@@ -52,7 +52,7 @@ async def check_reachable(context: CheckContext) -> CheckResult:
         entry = context.inventory.bmcs.get(node)
         keys = (
             await suggest_driver_settings(target_of(node, entry))
-            if entry is not None and bmc.finding in _FINDINGS_FOR_OTHER_DRIVER
+            if entry is not None and bmc.finding in _FINDINGS_SUGGESTING_OTHER_DRIVER
             else ""
         )
         if shown := _FINGERPRINT_RE.search(reason):
@@ -176,7 +176,7 @@ async def check_console_open(context: CheckContext) -> CheckResult:
                 await _wait_for_bmc_state(context, node)
                 if context.node_states[node].bmc.status is not BmcStatus.UP:
                     return CheckResult(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
-            async with asyncio.timeout(_FIRST_ANSWER_TIMEOUT):
+            async with asyncio.timeout(_FIRST_CONNECTION_TIMEOUT):
                 while _is_still_opening(context.node_states[node].console):  # noqa: ASYNC110
                     await asyncio.sleep(_STATE_POLL_INTERVAL)
         except TimeoutError:

@@ -60,7 +60,9 @@ async def check_services(context: CheckContext) -> tuple[PxeService, ...]:
         except TimeoutError:
             found = CheckResult(UNKNOWN, f"no answer within {SERVICE_CHECK_TIMEOUT:g} s")
         if name in units:
-            found = _combine_sources(found, units[name], states.get(units[name], ""), _result_from_log(context, name))
+            found = _merge_probe_unit_and_log(
+                found, units[name], states.get(units[name], ""), _result_from_log(context, name)
+            )
         return PxeService(name, software, found.state, clean_line(found.reason, 600), clean_line(found.fix, 400))
 
     absent = {"boot-service": not pxe.boot_service, "dhcp": pxe.http_only, "tftp": pxe.http_only}
@@ -115,7 +117,7 @@ def _result_from_log(context: CheckContext, name: str) -> CheckResult:
     return CheckResult(found.state if last else UNKNOWN, f"log {broken.name}: {broken.message or broken.status}")
 
 
-def _combine_sources(found: CheckResult, unit: str, state: str, from_log: CheckResult) -> CheckResult:
+def _merge_probe_unit_and_log(found: CheckResult, unit: str, state: str, from_log: CheckResult) -> CheckResult:
     """Merge a service's probe result `found`, its systemd unit `state` and its log result. A failed unit takes
     precedence, then the probe. The log decides only if the probe was skipped."""
     reasons = [found.reason] if found.reason and found.state is not SKIPPED else []

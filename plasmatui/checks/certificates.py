@@ -30,7 +30,7 @@ async def fetch_certificate(context: CheckContext, node: str, service: Service) 
     place = (route.address, service.health_port, clients.host_name(node))
     problem = ""
     try:
-        trust = await context.run_once("trust", lambda: _load_trust(context))
+        trust = await context.run_once("trust", lambda: _load_ca_trust(context))
         data = await shown_certificate(*place, await trust.get(service.verify_tls), route.socket)
     except TrustError as error:
         problem, data = f"the CA cannot be used: {error}", b""
@@ -55,11 +55,11 @@ async def fetch_certificate(context: CheckContext, node: str, service: Service) 
         return None, str(error), True
 
 
-async def _load_trust(context: CheckContext) -> Trust:
+async def _load_ca_trust(context: CheckContext) -> Trust:
     return Trust(context.inventory.ca)
 
 
-async def _fetch_all(
+async def _fetch_service_certificates(
     context: CheckContext, nodes: tuple[str, ...]
 ) -> dict[tuple[str, Service], tuple[Certificate | None, str, bool]]:
     clients = context.cluster()
@@ -76,14 +76,16 @@ async def _fetch_all(
     return {wanted[key]: seen for key, seen in (await context.run_for_each(tuple(wanted), one)).items()}
 
 
-async def _fetch_all_once(context: CheckContext) -> dict[tuple[str, Service], tuple[Certificate | None, str, bool]]:
-    return await context.run_once("certificates", lambda: _fetch_all(context, context.running_nodes))
+async def _fetch_certificates_once(
+    context: CheckContext,
+) -> dict[tuple[str, Service], tuple[Certificate | None, str, bool]]:
+    return await context.run_once("certificates", lambda: _fetch_service_certificates(context, context.running_nodes))
 
 
 async def describe_live_certificates(context: CheckContext, nodes: tuple[str, ...]) -> tuple[CertificateSeen, ...]:
     """Fetch the certificate of every TLS service on `nodes`, and return a summary of each."""
     found = []
-    for (node, service), (certificate, problem, _) in (await _fetch_all(context, nodes)).items():
+    for (node, service), (certificate, problem, _) in (await _fetch_service_certificates(context, nodes)).items():
         found.append(describe_certificate(f"{node} {service.name}:{service.health_port}", node, certificate, problem))
     return tuple(found)
 
@@ -116,7 +118,7 @@ def _combine_service_results(found: dict[str, list[tuple[str, CheckResult]]], ok
 
 async def check_chain(context: CheckContext) -> CheckResult:
     found: dict[str, list[tuple[str, CheckResult]]] = {}
-    for (node, service), (_, problem, answered) in (await _fetch_all_once(context)).items():
+    for (node, service), (_, problem, answered) in (await _fetch_certificates_once(context)).items():
         if service.verify_tls is False:
             one = CheckResult(
                 WARNING, "the inventory disables its verification", f"remove services.{service.name}.verify_tls"
@@ -136,7 +138,7 @@ async def check_chain(context: CheckContext) -> CheckResult:
 async def check_expiry(context: CheckContext) -> CheckResult:
     now = time.time()
     found: dict[str, list[tuple[str, CheckResult]]] = {}
-    for (node, service), (certificate, _, _) in (await _fetch_all_once(context)).items():
+    for (node, service), (certificate, _, _) in (await _fetch_certificates_once(context)).items():
         if certificate is not None:
             fix = f"plasmatui certs rotate {node}"
             found.setdefault(node, []).append((service.name, check_validity_period(certificate, now, fix)))
@@ -160,7 +162,7 @@ def check_validity_period(certificate: Certificate, now: float, fix: str) -> Che
 async def check_names(context: CheckContext) -> CheckResult:
     clients = context.cluster()
     found: dict[str, list[tuple[str, CheckResult]]] = {}
-    for (node, service), (certificate, _, _) in (await _fetch_all_once(context)).items():
+    for (node, service), (certificate, _, _) in (await _fetch_certificates_once(context)).items():
         if certificate is None:
             continue
         missing = missing_names(certificate, (clients.host_name(node),))
@@ -177,7 +179,7 @@ async def check_names(context: CheckContext) -> CheckResult:
     return _combine_service_results(found, "{} nodes")
 
 
-async def check_ca(context: CheckContext) -> CheckResult:
+async def check_cluster_ca(context: CheckContext) -> CheckResult:
     if not context.inventory.ca:
         if context.inventory.uses_tls:
             return CheckResult(

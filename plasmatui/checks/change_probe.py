@@ -108,7 +108,7 @@ class _RestartDetector:
 
     def __init__(self) -> None:
         self._waiting_to_restart: set[str] = set()
-        self._in_first_wait: set[str] = set()
+        self._units_before_first_restart: set[str] = set()
         self._last_waited_at: dict[str, float] = {}  # monotonic seconds
 
     def update(self, waiting: set[str]) -> bool:
@@ -119,10 +119,12 @@ class _RestartDetector:
         self._last_waited_at |= dict.fromkeys(self._waiting_to_restart, now)
         recent = [(name, at) for name, at in self._last_waited_at.items() if now - at < STABLE_RUN_SECONDS]
         self._last_waited_at = dict(recent[:MAX_RESTARTING_UNITS])
-        before = self._in_first_wait
-        self._in_first_wait = {name for name in waiting if name in before or name not in self._last_waited_at}
+        before = self._units_before_first_restart
+        self._units_before_first_restart = {
+            name for name in waiting if name in before or name not in self._last_waited_at
+        }
         self._waiting_to_restart = waiting
-        return self._in_first_wait != before
+        return self._units_before_first_restart != before
 
 
 class ProbeSnapshot:

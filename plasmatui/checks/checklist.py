@@ -79,7 +79,7 @@ CHECK_FUNCTIONS: Final[dict[str, Callable[[CheckContext], Awaitable[CheckResult]
     "after-power-cut": automatic_restart.check_after_power_cut,
     "dns-forward": dns.check_forward,
     "dns-reverse": dns.check_reverse,
-    "cluster-ca": certificates.check_ca,
+    "cluster-ca": certificates.check_cluster_ca,
     "service-chain": certificates.check_chain,
     "service-expiry": certificates.check_expiry,
     "service-names": certificates.check_names,

@@ -40,20 +40,20 @@ async def _read_raft_groups(context: CheckContext) -> dict[str, object]:
     return {group.name: group for group in await read_groups(context.cluster())}
 
 
-def _why_no_cluster(context: CheckContext) -> str:
+def _why_skip_raft_checks(context: CheckContext) -> str:
     """Return the reason for skipping the raft checks if no voter is running, else ""."""
     voting = {node.name for node in context.nodes if node.voter}
     return "" if voting & set(context.running_nodes) else "no voter is on"
 
 
-def _inspection_hint(context: CheckContext, service: str, command: str, where: str) -> str:
+def _troubleshooting_hint(context: CheckContext, service: str, command: str, where: str) -> str:
     return f"look at {context.inventory.services[service].hint(command)} on {where}"
 
 
 async def check_members(context: CheckContext) -> CheckResult:
     from plasmatui.cluster.raft import RaftGroup
 
-    nothing = _why_no_cluster(context)
+    nothing = _why_skip_raft_checks(context)
     if nothing:
         return skipped(nothing)
     voting = {node.name for node in context.nodes if node.voter}
@@ -62,7 +62,7 @@ async def check_members(context: CheckContext) -> CheckResult:
         assert isinstance(group, RaftGroup)
         if not group.readable:
             causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.unknown.items())[:2])
-            fix = _inspection_hint(context, name, "systemctl status", "the voters")
+            fix = _troubleshooting_hint(context, name, "systemctl status", "the voters")
             found[name] = CheckResult(UNKNOWN, f"no member answers ({causes})", fix)
             continue
         expected = {node for node in context.cluster().nodes_of(name) if node in voting}
@@ -76,7 +76,7 @@ async def check_members(context: CheckContext) -> CheckResult:
             *([f"the members disagree on {group.disagreement}"] if group.disagreement else []),
             *(["no leader that a majority agrees on"] if not group.leader else []),
         ]
-        fix = _inspection_hint(context, name, "journalctl -u", "the nodes named")
+        fix = _troubleshooting_hint(context, name, "journalctl -u", "the nodes named")
         found[name] = CheckResult(FAILED, "; ".join(problems), fix) if problems else CheckResult(OK)
     return combine_results(found, "{} groups", _NO_RAFT_GROUP_REASON)
 
@@ -84,7 +84,7 @@ async def check_members(context: CheckContext) -> CheckResult:
 async def check_quorum_margin(context: CheckContext) -> CheckResult:
     from plasmatui.cluster.raft import RaftGroup
 
-    nothing = _why_no_cluster(context)
+    nothing = _why_skip_raft_checks(context)
     if nothing:
         return skipped(nothing)
     found = {}
@@ -95,10 +95,10 @@ async def check_quorum_margin(context: CheckContext) -> CheckResult:
         why = ", ".join(
             f"{member.node or member.id} {member.condition}" for member in group.voters if not member.healthy
         )
-        fix = f"bring back the voters that are down: {_inspection_hint(context, name, 'journalctl -u', 'them')}"
+        fix = f"bring back the voters that are down: {_troubleshooting_hint(context, name, 'journalctl -u', 'them')}"
         if not group.readable:
             found[name] = CheckResult(
-                UNKNOWN, "no member answers", _inspection_hint(context, name, "systemctl status", "the voters")
+                UNKNOWN, "no member answers", _troubleshooting_hint(context, name, "systemctl status", "the voters")
             )
         elif healthy < needed:
             found[name] = CheckResult(FAILED, f"it has lost quorum: {healthy} of {count} voters healthy ({why})", fix)
@@ -136,7 +136,7 @@ async def check_service_health(context: CheckContext) -> CheckResult:
         if all(each.status is Health.UNKNOWN for each in wrong):
             state = FAILED if context.was_put_into_service(node) else UNKNOWN
         text = "; ".join(f"{each.service} {each.status.value}: {each.message}" for each in wrong[:3])
-        usual = _inspection_hint(context, wrong[0].service, "journalctl -u", node)
+        usual = _troubleshooting_hint(context, wrong[0].service, "journalctl -u", node)
         found[node] = CheckResult(state, text, next((each.remedy for each in wrong if each.remedy), usual))
     return combine_results(found, "{} nodes", "no node with services is on")
 

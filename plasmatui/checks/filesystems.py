@@ -230,9 +230,9 @@ def evaluate_file_systems(
                 problems.append(f"{pool[0].display_name}: {why_failed('df', done)}")
             continue
         for mount, row in zip(pool, rows, strict=True):
-            space = _DfRow.parse(mount, row)
+            space = _DfSpaceAndInodes.parse(mount, row)
             if mount.device in mounts.system_devices and space.usage.size:
-                usages.append(_tighter_usage(space.usage, pools.writable.get(name)))
+                usages.append(_fuller_of_dataset_and_pool(space.usage, pools.writable.get(name)))
             shortages = space.shortage_lines()
             # A dataset's quota can be told from its pool's shortage only while the pool has free space.
             if shortages and name not in full_pools and name not in pools.unknown:
@@ -271,7 +271,7 @@ def describe_free_space(usage: DiskUsage) -> str:
 
 
 @dataclass(frozen=True)
-class _DfRow:
+class _DfSpaceAndInodes:
     """The space and inode counts of one file system, from a line of `df` output."""
 
     usage: DiskUsage
@@ -279,7 +279,7 @@ class _DfRow:
     free_inodes: int
 
     @classmethod
-    def parse(cls, mount: Mount, row: Sequence[str]) -> _DfRow:
+    def parse(cls, mount: Mount, row: Sequence[str]) -> _DfSpaceAndInodes:
         size, free, inodes, free_inodes = row
         usage = DiskUsage(mount.display_name, int(size), max(0, int(free)))
         if mount.fs_type == "zfs":  # it only computes its inodes from its free bytes
@@ -311,7 +311,7 @@ def _full_pool_fault(name: str, space: PoolSpace, mounts: Sequence[Mount], ignor
     return PartFault(DISK_FULL, part, text)
 
 
-def _tighter_usage(usage: DiskUsage, pool: PoolSpace | None) -> DiskUsage:
+def _fuller_of_dataset_and_pool(usage: DiskUsage, pool: PoolSpace | None) -> DiskUsage:
     """Return the usage of the dataset or of its ZFS pool, whichever has the smaller fraction free. With a quota, a
     dataset can be fuller than its pool."""
     if pool is None or not pool.size_bytes or usage.free / usage.size < pool.free_bytes / pool.size_bytes:

@@ -230,14 +230,14 @@ async def check_dhcp_port_after_scan(context: CheckContext) -> CheckResult:
     """Check the DHCP port as `check_dhcp_port` does. With the built-in servers, first scan the network again for other
     DHCP servers."""
     if context.inventory.pxe.builtin:
-        return _builtin_servers_result(await surveyed_status(context.inventory.pxe, 0.0))
+        return _check_builtin_boot_servers(await surveyed_status(context.inventory.pxe, 0.0))
     return await check_dhcp_port(context)
 
 
 async def check_dhcp_port(context: CheckContext) -> CheckResult:
     """Check that something listens on UDP port 67, if this host is the PXE server."""
     if context.inventory.pxe.builtin:
-        return _builtin_servers_result(await asyncio.to_thread(read_status, context.inventory.pxe))
+        return _check_builtin_boot_servers(await asyncio.to_thread(read_status, context.inventory.pxe))
     server = context.inventory.pxe.server
     if server is None:
         return skipped("the inventory names no PXE server (pxe.server)")
@@ -257,7 +257,7 @@ async def check_dhcp_port(context: CheckContext) -> CheckResult:
     )
 
 
-def _builtin_servers_result(status: Status) -> CheckResult:
+def _check_builtin_boot_servers(status: Status) -> CheckResult:
     if (fault := status.error or next(iter(status.faults), None)) is not None:
         return CheckResult(WARNING if fault.warning else FAILED, fault.cause, fault.remedy)
     return (

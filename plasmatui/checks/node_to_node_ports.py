@@ -97,7 +97,7 @@ def running_voters(inventory: Inventory, running: Collection[str]) -> list[str]:
     return list(voters)[:MAX_VOTERS]
 
 
-def needed_ports(inventory: Inventory, node: str, voters: Iterable[str]) -> list[PeerPort]:
+def required_peer_ports(inventory: Inventory, node: str, voters: Iterable[str]) -> list[PeerPort]:
     """Return the ports on the `voters` that `node` must be able to reach. These are the ports of the services that both
     nodes run, with the raft ports if `node` is a voter too, and the port of Chainfire, which every node joins."""
 
@@ -125,7 +125,7 @@ async def check_reachability(context: CheckContext) -> CheckResult:
     voters = running_voters(context.inventory, set(context.running_nodes))
 
     async def one(node: str) -> CheckResult:
-        if not (ports := needed_ports(context.inventory, node, voters)):
+        if not (ports := required_peer_ports(context.inventory, node, voters)):
             return skipped("")
         try:
             found = await probe_ports(context.hosts().system(node), ports)

@@ -24,7 +24,7 @@ _NO_RUNNING_NODE_REASON = "no node with an installed system is on"
 
 
 @dataclass(frozen=True)
-class SystemReading:
+class ClockAndStoreSpace:
     """A node's clock offset and free Nix store space, read over SSH. `clock_skew` is the seconds by which its clock is
     ahead, and `skew_uncertainty` the possible measurement error."""
 
@@ -33,11 +33,11 @@ class SystemReading:
     free_store_bytes: int | None
 
 
-async def _read_system_once(context: CheckContext, node: str) -> SystemReading | CheckResult:
+async def _read_clock_and_space_once(context: CheckContext, node: str) -> ClockAndStoreSpace | CheckResult:
     return await context.run_once(f"system {node}", lambda: _read_system(context, node))
 
 
-async def _read_system(context: CheckContext, node: str) -> SystemReading | CheckResult:
+async def _read_system(context: CheckContext, node: str) -> ClockAndStoreSpace | CheckResult:
     try:
         host = context.hosts().system(node)
         # Connect first, so that connecting does not delay the clock's answer.
@@ -58,12 +58,12 @@ async def _read_system(context: CheckContext, node: str) -> SystemReading | Chec
         return CheckResult(UNKNOWN, "it does not report its time", f"ssh {node} date")
     lines = room.out.split()
     free = int(lines[-1]) if room.status == 0 and lines and lines[-1].isdigit() else None
-    return SystemReading(clock - (begin + end) / 2, (end - begin) / 2, free)
+    return ClockAndStoreSpace(clock - (begin + end) / 2, (end - begin) / 2, free)
 
 
 async def check_login(context: CheckContext) -> CheckResult:
     async def one(node: str) -> CheckResult:
-        seen = await _read_system_once(context, node)
+        seen = await _read_clock_and_space_once(context, node)
         return seen if isinstance(seen, CheckResult) else CheckResult(OK)
 
     return combine_results(await context.run_for_each(context.running_nodes, one), "{} nodes", _NO_RUNNING_NODE_REASON)
@@ -71,7 +71,7 @@ async def check_login(context: CheckContext) -> CheckResult:
 
 async def check_clock(context: CheckContext) -> CheckResult:
     async def one(node: str) -> CheckResult:
-        seen = await _read_system_once(context, node)
+        seen = await _read_clock_and_space_once(context, node)
         if isinstance(seen, CheckResult):
             return skipped("no login is possible")
         return check_clock_skew(
@@ -83,7 +83,7 @@ async def check_clock(context: CheckContext) -> CheckResult:
 
 async def check_store_space(context: CheckContext) -> CheckResult:
     async def one(node: str) -> CheckResult:
-        seen = await _read_system_once(context, node)
+        seen = await _read_clock_and_space_once(context, node)
         if isinstance(seen, CheckResult):
             return skipped("no login is possible")
         if seen.free_store_bytes is None:
@@ -104,7 +104,7 @@ async def check_ssh_key(context: CheckContext) -> CheckResult:
     if not given:
         if agents.answers(os.environ.get(agents.VARIABLE, "")):
             return CheckResult(OK, "the engine has an SSH agent")
-        if await _all_have_keys(context):
+        if await _all_nodes_have_key_files(context):
             return CheckResult(OK, "the nodes' own settings, or those of ssh, name keys")
         return CheckResult(
             WARNING, "ssh.key is not set, and the engine has no SSH agent", "set ssh.key in the inventory"
@@ -112,7 +112,7 @@ async def check_ssh_key(context: CheckContext) -> CheckResult:
     return await asyncio.to_thread(_check_key_file, given)
 
 
-async def _all_have_keys(context: CheckContext) -> bool:
+async def _all_nodes_have_key_files(context: CheckContext) -> bool:
     from plasmatui.remote.target import Role
 
     try:

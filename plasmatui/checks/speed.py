@@ -65,7 +65,7 @@ def _node_pairs(context: CheckContext) -> list[tuple[str, str]]:
     return [(other, first) for other in others[:MAX_NODE_PAIRS]]
 
 
-def _combine_with_figures(found: dict[str, CheckResult], skip_reason: str) -> CheckResult:
+def _combine_with_measurements(found: dict[str, CheckResult], skip_reason: str) -> CheckResult:
     """Combine check results into one with the worst state. Unlike `combine_results`, also list the measurements of the
     results that passed."""
     if not found:
@@ -99,7 +99,9 @@ async def check_latency(context: CheckContext) -> CheckResult:
             WARNING if slow else OK, f"{best * 1000:.2f} ms", "raft groups need a latency below 5 ms" * slow
         )
 
-    return _combine_with_figures({f"{a} to {b}": await one(a, b) for a, b in _node_pairs(context)}, _NO_PAIR_REASON)
+    return _combine_with_measurements(
+        {f"{a} to {b}": await one(a, b) for a, b in _node_pairs(context)}, _NO_PAIR_REASON
+    )
 
 
 async def check_bandwidth(context: CheckContext) -> CheckResult:
@@ -110,7 +112,9 @@ async def check_bandwidth(context: CheckContext) -> CheckResult:
         except CommandError as error:
             return CheckResult(UNKNOWN, error.message)
 
-    return _combine_with_figures({f"{a} to {b}": await one(a, b) for a, b in _node_pairs(context)}, _NO_PAIR_REASON)
+    return _combine_with_measurements(
+        {f"{a} to {b}": await one(a, b) for a, b in _node_pairs(context)}, _NO_PAIR_REASON
+    )
 
 
 async def _run_iperf(source: Host, target: Host, address: str) -> CheckResult:
@@ -167,4 +171,4 @@ async def check_write_speed(context: CheckContext) -> CheckResult:
             if speed.problem
             else CheckResult(WARNING if slow else OK, text, fix * slow)
         )
-    return _combine_with_figures(found, "no profile runs a raft group")
+    return _combine_with_measurements(found, "no profile runs a raft group")

@@ -109,11 +109,11 @@ async def check_loader_architecture(context: CheckContext) -> CheckResult:
         if made_for != arch:
             found[arch] = CheckResult(FAILED, f"{name} is {described}", fix)
         else:
-            found[arch] = CheckResult(OK) if arch == "bios" else await _check_returns_to_firmware(context, arch, name)
+            found[arch] = CheckResult(OK) if arch == "bios" else await _check_ipxe_exit_hang(context, arch, name)
     return combine_results(found, "{} loaders match", "the inventory names no loader (pxe.loaders)")
 
 
-async def _check_returns_to_firmware(context: CheckContext, arch: str, name: str) -> CheckResult:
+async def _check_ipxe_exit_hang(context: CheckContext, arch: str, name: str) -> CheckResult:
     """Warn if the UEFI loader is an iPXE version that can hang when it hands the boot back to the firmware."""
     got = await _fetch_loader(context, name, whole=True)
     if isinstance(got, CheckResult):

@@ -98,7 +98,7 @@ def replay(
 
 def _as_text(boot: BootTimeline, write: Callable[[Iterable[TextLine]], str], *, last: bool) -> str:
     """Return a boot with all its evidence: there is no other view that would show the rest."""
-    lines = [text_line(*report.recorded_boot_headline(boot, last=last))]
+    lines = [text_line(*report.replayed_boot_headline(boot, last=last))]
     for finding in boot.findings:
         width = label_column_width(
             (f"{finding.id}:", *(log_name_and_message(line)[0] for line in finding.evidence[:SHORT_EVIDENCE_LINES]))

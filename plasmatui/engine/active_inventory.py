@@ -51,8 +51,8 @@ class ActiveInventory:
     ) -> None:
         self.current = self.latest = inventory
         self._current_path = path
-        self._loaded_version = self._current_version()
-        self._invalid_version: tuple[object, str] | None = None  # a version of the file, and its errors
+        self._loaded_version = self._inventory_version()
+        self._invalid_version_and_errors: tuple[object, str] | None = None  # a version of the file, and its errors
         self._shared_policy_at_start = inventory.policy.shared
         self._store = store
         self._frozen_entries = frozen_entries
@@ -72,35 +72,35 @@ class ActiveInventory:
         async with self.reload_lock:
             states = self._store.states
             refused = [] if changed else [node for node, state in states.items() if state.bmc.finding == "bmc-auth"]
-            await self._load_and_apply("the old inventory stays in use", changed)
+            await self._load_and_apply_inventory("the old inventory stays in use", changed)
             for node in sorted(set(refused).intersection(self.current.with_power)):
                 self._retry_bmc_login(node)
 
     async def reload_if_changed(self) -> bool:
         """Reload the inventory if its file has changed, and return whether it had changed. Raises the same error as
         `reload`."""
-        if self._current_version() == self._loaded_version:
+        if self._inventory_version() == self._loaded_version:
             return False
         # A cancelled plan or node must not leave it half applied.
         return await asyncio.shield(self._reload_changed_file())
 
     async def _reload_changed_file(self) -> bool:
         async with self.reload_lock:
-            version = self._current_version()
+            version = self._inventory_version()
             if version == self._loaded_version:
                 return True
-            if self._invalid_version is not None and self._invalid_version[0] == version:
-                raise ProblemError("inventory", self._invalid_version[1])
+            if self._invalid_version_and_errors is not None and self._invalid_version_and_errors[0] == version:
+                raise ProblemError("inventory", self._invalid_version_and_errors[1])
             try:
-                await self._load_and_apply(
+                await self._load_and_apply_inventory(
                     "the inventory was changed and is not valid, so nothing is planned or started"
                 )
             except ProblemError as error:
-                self._invalid_version = version, str(error)
+                self._invalid_version_and_errors = version, str(error)
                 raise
             return True
 
-    def _current_version(self) -> tuple[object, ...]:
+    def _inventory_version(self) -> tuple[object, ...]:
         """Return a value that changes whenever the inventory file changes. With the built-in boot servers, it also
         changes with the address or gateway of their NIC."""
         nic = read_card(self.latest.pxe.interface) if self.latest.pxe.builtin else None
@@ -111,8 +111,8 @@ class ActiveInventory:
         with contextlib.suppress(ProblemError):
             await self.reload_if_changed()
 
-    async def _load_and_apply(self, error_prefix: str, changed: frozenset[str] = frozenset()) -> None:
-        version = self._current_version()
+    async def _load_and_apply_inventory(self, error_prefix: str, changed: frozenset[str] = frozenset()) -> None:
+        version = self._inventory_version()
         try:
             self.latest = await asyncio.to_thread(load, self._current_path())
         except (InventoryError, OSError) as error:

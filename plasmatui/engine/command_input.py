@@ -17,7 +17,7 @@ KEEPALIVE_INTERVAL: Final = 0.5
 timeout, one second."""
 
 
-class SharedInput:
+class SharedStdinBuffer:
     """Buffers a command's standard input until every node has read it. The client must wait while the slowest node is
     about `MAX_COMMAND_INPUT` bytes behind.
 
@@ -31,7 +31,7 @@ class SharedInput:
         self._on_full = on_full
         self._has_ended = False
         self._data_arrived = asyncio.Event()
-        self._more_wanted = asyncio.Event()
+        self._more_input_wanted = asyncio.Event()
 
     def add(self, data: bytes, *, is_last: bool) -> None:
         if self._has_ended:
@@ -41,22 +41,22 @@ class SharedInput:
             unread.extend(pieces)
             self._unread_bytes[node] += len(data)
         self._has_ended = is_last
-        self._more_wanted.clear()
+        self._more_input_wanted.clear()
         self._data_arrived.set()
         self._data_arrived = asyncio.Event()
-        self._check_demand()
+        self._request_input_if_needed()
 
-    async def wait_for_demand(self) -> None:
+    async def wait_until_input_is_needed(self) -> None:
         """Wait until a node has read all its input and the buffer has room for more, or until no more input is
         needed."""
-        await self._more_wanted.wait()
+        await self._more_input_wanted.wait()
 
     def remove_node(self, node: str) -> None:
         """Drop a node's unread input, because its command has ended."""
         if node in self._unread_chunks:
             self._unread_chunks.pop(node).clear()
         self._unread_bytes.pop(node, None)
-        self._check_demand()
+        self._request_input_if_needed()
 
     def close(self) -> None:
         for node in list(self._unread_chunks):
@@ -71,7 +71,7 @@ class SharedInput:
                 piece = unread.popleft()
                 self._unread_bytes[node] -= len(piece)
                 if not unread or self._unread_bytes[node] + len(piece) >= MAX_COMMAND_INPUT:
-                    self._check_demand()
+                    self._request_input_if_needed()
                 yield piece
             elif self._has_ended:
                 return
@@ -85,11 +85,11 @@ class SharedInput:
     def _is_full(self) -> bool:
         return max(self._unread_bytes.values(), default=0) >= MAX_COMMAND_INPUT
 
-    def _check_demand(self) -> None:
+    def _request_input_if_needed(self) -> None:
         if self._has_ended or not self._unread_bytes:
-            self._more_wanted.set()
+            self._more_input_wanted.set()
         elif 0 in self._unread_bytes.values():
             if self._is_full():
                 self._on_full()
             else:
-                self._more_wanted.set()
+                self._more_input_wanted.set()

@@ -25,7 +25,7 @@ from plasmatui.engine.health.connections import NodeConnections
 from plasmatui.engine.health.hardware_monitor import HardwareMonitor
 from plasmatui.engine.health.ignored_sensors import IgnoredSensorRequests
 from plasmatui.engine.health.monitoring_for_operations import MonitoringForOperations
-from plasmatui.engine.health.possible_raft_members import UndeclaredMembers
+from plasmatui.engine.health.possible_raft_members import PossibleRaftMemberFinder
 from plasmatui.engine.health.quorum_guard import QuorumGuard
 from plasmatui.engine.health.service_monitor import ServiceMonitor
 from plasmatui.engine.health.system_monitor import SystemMonitor
@@ -33,7 +33,7 @@ from plasmatui.engine.health.why_off import WhyOffMonitor
 from plasmatui.engine.health.workload_monitor import WorkloadMonitor
 from plasmatui.engine.identity.identity_reader import IdentityReader
 from plasmatui.engine.identity.known_machines import KnownMachines
-from plasmatui.engine.identity.node_folder_mover import NodeFiles
+from plasmatui.engine.identity.node_folder_mover import NodeFolderMover
 from plasmatui.engine.identity.rename_tracker import RenameTracker
 from plasmatui.engine.operations.failed_operations import FailedOperations
 from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries
@@ -70,7 +70,7 @@ from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.engine.state.past_state_requests import PastRequests
 from plasmatui.engine.state.store import Store
-from plasmatui.engine.team.console_takeover import TeamConsoles
+from plasmatui.engine.team.console_takeover import ConsoleTakeover
 from plasmatui.engine.team.shared_facts import SharedFacts
 from plasmatui.engine.team.shared_store import open_shared_store
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges
@@ -89,7 +89,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
 from plasmatui.model.rows import KEPT_OPERATIONS
 from plasmatui.model.words import Lifecycle, Power
-from plasmatui.operations.runner.node_in_use import TIMES_SERVED_KEY_PREFIX, times_served
+from plasmatui.operations.runner.node_in_use import SERVICE_COUNT_KEY_PREFIX, times_entered_service
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError
@@ -172,18 +172,22 @@ class Engine:
         self._backend: Backend = backend(inventory, self._on_hardware_event, self._consoles.on_data)
         self._boot_watch.boots.event_logs.read_sel = lambda node: self._backend.controller(node).sel()
         self._memory = Memory(journal)
-        self._monitored_time = MonitoredTime(self._memory, self._has_listeners)
+        self._monitored_time = MonitoredTime(self._memory, self._has_client_or_alert_channel)
         self.lost_journal = LostJournalNotice(paths, self._store)
         self._previous_engine = PreviousEngine(self._memory, self._consoles, self._store, journal, self._tasks.spawn)
         self._notes_and_locks = NotesAndLocks(self._store, self._memory)
         self._step_logs = StepLogs(paths.operations)
         self._recent_exchanges = RecentExchanges(paths, self._step_logs.add)
         self._recorder = JournalRecorder(
-            self._store, journal, self._step_logs, self._on_busy_nodes_changed, self._recent_exchanges.on_row
+            self._store,
+            journal,
+            self._step_logs,
+            self._on_busy_nodes_changed,
+            self._recent_exchanges.on_node_record_changed,
         )
         self._connections = NodeConnections(inventory, paths, self._runs_installer)
         self._rename_tracker = RenameTracker(self._store, self._memory, self._connections.host_keys)
-        self.node_files = NodeFiles(
+        self.node_files = NodeFolderMover(
             self._store,
             self._memory,
             self._connections.host_keys,
@@ -194,7 +198,7 @@ class Engine:
         self._known_machines = KnownMachines(self._store, in_use, self._memory)
         self._identity_reader = IdentityReader(self._store, self._known_machines, self._backend, self._connections)
         self._store.on_identity, self._boot_watch.boots.on_signal = self._identity_reader.on_facts, self._on_boot_signal
-        self._suspension_detector = SuspensionDetector(self._on_suspension)
+        self._suspension_detector = SuspensionDetector(self._on_host_suspended)
         id_ = load_or_create_engine_id(paths.engine_id)
         locks = MemoryLocks()
         self._shared_facts = SharedFacts(self._store, self._memory, self._rename_tracker)
@@ -208,11 +212,11 @@ class Engine:
             in_use,
             lambda: self._connections.cluster,
             self._memory,
-            self._undeclared_members(),
+            self._possible_raft_member_finder(),
             self._store.cordoned_nodes,
             self._coordinator,
             WorkloadGuard(
-                workloads, lambda: self._store.states, self._undeclared_members().nodes_without_running_system
+                workloads, lambda: self._store.states, self._possible_raft_member_finder().nodes_without_running_system
             ),
             lambda: self._connections.hosts,
             self._store.drained_nodes,
@@ -252,8 +256,8 @@ class Engine:
                 lambda node: self._service_monitor.check_node(node),
             ),
         )
-        self._runner = Runner(site, locks, pace=self._pace_from_policy, first_number=numbers.operation + 1)
-        self._team_consoles = TeamConsoles(
+        self._runner = Runner(site, locks, pace=self._rollout_pace_from_policy, first_number=numbers.operation + 1)
+        self._team_consoles = ConsoleTakeover(
             self._store,
             self._consoles,
             self._coordinator,
@@ -268,7 +272,7 @@ class Engine:
             self._store,
             self._memory,
             lambda node: bool(self._known_machines.contradictions(node)),
-            self._share_installed_system,
+            self._share_holds_system_flag,
         )
         self._failed_operations = FailedOperations(self._store, self._memory)
         self._pending_plans = PendingPlans(self._store)
@@ -294,7 +298,7 @@ class Engine:
             journal,
             self._runner.find_refusals,
             lambda: in_use().cluster,
-            self._has_listeners,
+            self._has_client_or_alert_channel,
             self._runner.possible_effects,
             self._runner.read_blockers,
         )
@@ -455,7 +459,7 @@ class Engine:
         self._boot_watch.restore_console_lines(self._consoles)
         with contextlib.suppress(CoordinationError):  # the coordinator reports its `problem` and tries again
             await self._coordinator.refresh()
-            self._shared_facts.share_unknown_facts(self._coordinator.facts)
+            self._shared_facts.upload_facts_missing_from_store(self._coordinator.facts)
         self._has_restored_state = True
         kept = (self._paths.operations, self._paths.jobs)
         await self._previous_engine.resume_operations(self._runner, self._incompatible_operations, self._recorder, kept)
@@ -467,8 +471,8 @@ class Engine:
         self._tasks.spawn(self._suspension_detector.run(), "clocks")
         self._tasks.spawn(self._service_monitor.run(), "health")
         self._tasks.spawn(self._workload_monitor.run(), "workloads")
-        self._tasks.spawn(self._system_monitor.run(self._has_listeners), "looks at systems")
-        self._tasks.spawn(self._hardware_monitor.periodic_checks.run(self._has_listeners), "sensors")
+        self._tasks.spawn(self._system_monitor.run(self._has_client_or_alert_channel), "looks at systems")
+        self._tasks.spawn(self._hardware_monitor.periodic_checks.run(self._has_client_or_alert_channel), "sensors")
         self._tasks.spawn(self._monitored_time.run(), "monitored time")
         self._tasks.spawn(self._why_off_monitor.run(), "why machines are off")
         self._tasks.spawn(self._plan_checks.run(), "plan checks")
@@ -614,7 +618,7 @@ class Engine:
         self._known_machines.on_signal(node, signal, received_at)
         self._service_monitor.machine_monitor.life_signs.on_signal(node, signal)
 
-    def _has_listeners(self) -> bool:
+    def _has_client_or_alert_channel(self) -> bool:
         return bool(self._server.clients) or self._has_alert_channel()
 
     def _make_coordinator(self, client: EtcdClient | None, locks: MemoryLocks, id_: str) -> Coordinator:
@@ -642,14 +646,14 @@ class Engine:
     def _on_lifecycle_changed(self, node: str, payload: LifecycleChanged) -> None:
         self._previous_engine.save_lifecycle(node, payload)
         if self._has_restored_state and payload.lifecycle is Lifecycle.ACTIVE:
-            self._memory.put(TIMES_SERVED_KEY_PREFIX + node, b"%d" % (times_served(node, self._memory) + 1))
+            self._memory.put(SERVICE_COUNT_KEY_PREFIX + node, b"%d" % (times_entered_service(node, self._memory) + 1))
         if self._has_restored_state and not self._shared_facts.is_applying_remote_fact:
             self._coordinator.facts.tell(f"lifecycle/{node}", msgspec.msgpack.encode(payload))
 
     def _runs_installer(self, node: str) -> bool:
         return node in self._store.states and self._store.states[node].runs_installer
 
-    def _share_installed_system(self, node: str, fact: bytes) -> None:
+    def _share_holds_system_flag(self, node: str, fact: bytes) -> None:
         if self._has_restored_state and not self._shared_facts.is_applying_remote_fact:
             self._coordinator.facts.tell(f"system/{node}", fact)
 
@@ -678,13 +682,13 @@ class Engine:
             return ""
         return detect_other_engine(self._store.states.values(), self._previous_engine.leftover_consoles)
 
-    def _on_suspension(self, seconds: float) -> None:
+    def _on_host_suspended(self, seconds: float) -> None:
         self._store.publish_note(f"this host was frozen for {seconds:.0f} s (suspended, paused, or its clock was set)")
         self._runner.on_host_resumed(seconds)
 
     def _on_busy_nodes_changed(self) -> None:
         """Update the consoles and the inventory after an operation took or released a node."""
-        self._consoles.update_wanted_soon()
+        self._consoles.schedule_open_consoles_update()
         if self._active_inventory.has_deferred_changes:
             self._tasks.spawn(self._active_inventory.apply_deferred_changes(), "nodes as they are now")
 
@@ -698,20 +702,20 @@ class Engine:
             self._consoles.on_state(event.node, event.payload.state)
             self._previous_engine.on_console_state(event.node, event.payload.state)
         elif isinstance(event.payload, RunningFlagsSeen):
-            self._why_off_monitor.record_running_flags(event.node, event.payload.flags)
+            self._why_off_monitor.record_chassis_flags_while_on(event.node, event.payload.flags)
         else:
             before = self._store.states.get(event.node)
             self._store.apply(event)
             if before is not None and before.power != self._store.states[event.node].power:
                 self._why_off_monitor.on_power_changed(event.node)
 
-    def _undeclared_members(self) -> UndeclaredMembers:
+    def _possible_raft_member_finder(self) -> PossibleRaftMemberFinder:
         async def power(node: str) -> Power:
             return (await self._backend.query(node, "power")).power or Power.UNKNOWN
 
-        return UndeclaredMembers(lambda node: self._store.states.get(node) or NodeState(node), power)
+        return PossibleRaftMemberFinder(lambda node: self._store.states.get(node) or NodeState(node), power)
 
-    def _pace_from_policy(self) -> Pace:
+    def _rollout_pace_from_policy(self) -> Pace:
         policy = self._active_inventory.current.policy
         return Pace(policy.parallel, policy.stagger, policy.per_rack, policy.bandwidth)
 
@@ -725,7 +729,7 @@ class Engine:
     def _on_heartbeat(self) -> None:
         self._team_consoles.take_needed_consoles()
         self._previous_engine.save_heartbeat()
-        self._notes_and_locks.clear_unshared_markers()
+        self._notes_and_locks.clear_unshared_lock_markers()
         self._store.set_notice("journal behind", self._journal.late)
         self._store.set_notice("another engine", self._other_engine_warning())
         self._store.set_notice("boot servers", boot_servers_notice(self._active_inventory.current))

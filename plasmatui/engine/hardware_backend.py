@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from plasmatui.bmc.consoles import BmcConsoleSource, ConsoleKeeper, ConsoleSource, PowerDependentSource
+from plasmatui.bmc.consoles import BmcConsoleSource, ConsoleSource, ConsoleSupervisor, PowerDependentConsoleSource
 from plasmatui.bmc.controller import BmcError, BmcTarget, ChassisFlagsCallback, Controller, target_of
 from plasmatui.bmc.fleet import Fleet, QueryResult
 from plasmatui.engine.backend import Backend
@@ -58,7 +58,7 @@ class ControllerFactory:
         tunnel: OpenTunnel | None = None,
         on_running_flags: ChassisFlagsCallback | None = None,
     ) -> None:
-        self._on_running_flags = on_running_flags
+        self._on_chassis_flags_while_on = on_running_flags
         self._on_progress, self._tunnel = on_progress, tunnel
         self._make_redfish: Callable[[BmcTarget], Controller] | None = None
 
@@ -80,10 +80,10 @@ class ControllerFactory:
             from plasmatui.bmc.ipmi.pyghmi_driver import PyghmiController
 
             pyghmi = PyghmiController(target)
-            pyghmi.on_chassis_flags = self._on_running_flags
+            pyghmi.on_chassis_flags = self._on_chassis_flags_while_on
             return pyghmi
         if target.driver != "redfish":
-            return _make_ipmi_controller(target, self._on_running_flags)
+            return _make_ipmi_controller(target, self._on_chassis_flags_while_on)
         if self._make_redfish is None:
             from plasmatui.bmc.redfish.controller import RedfishController
             from plasmatui.bmc.redfish.shared_sessions import SharedSessions
@@ -97,7 +97,7 @@ class ControllerFactory:
                 ipmi=_make_ipmi_controller,
                 on_progress=self._on_progress,
                 tunnel=self._tunnel,
-                on_chassis_flags=self._on_running_flags,
+                on_chassis_flags=self._on_chassis_flags_while_on,
             )
         return self._make_redfish(target)
 
@@ -128,7 +128,7 @@ class Devices:
         self._fleet = Fleet(_bmc_targets(inventory), make, self._on_fleet_event)
         self._console_sources: dict[str, ConsoleSource] = {}
         self._on_console = on_console
-        self._console_keeper = ConsoleKeeper(self._console_source_of, emit, self._on_console_data)
+        self._console_keeper = ConsoleSupervisor(self._console_source_of, emit, self._on_console_data)
         self.open_consoles: OpenConsoles = self._console_keeper
 
     async def start(self) -> None:
@@ -172,7 +172,7 @@ class Devices:
         if console is None:
             return BmcConsoleSource(self._fleet, node)
         if node not in self._console_sources:
-            self._console_sources[node] = PowerDependentSource(
+            self._console_sources[node] = PowerDependentConsoleSource(
                 make_console_source(node, console, self._ssh_settings), self._fleet, node
             )
         return self._console_sources[node]

@@ -37,7 +37,7 @@ def require_known_nodes(wanted: tuple[str, ...], names: Collection[str]) -> tupl
 class OpenConsoles(Protocol):
     """Keeps the requested serial consoles open. Bytes and state changes arrive by callback."""
 
-    def set_wanted(self, nodes: frozenset[str]) -> None:
+    def set_consoles_to_keep_open(self, nodes: frozenset[str]) -> None:
         """Set which consoles must be open. Others are closed."""
 
     def write(self, node: str, data: bytes) -> None:

@@ -57,13 +57,13 @@ class PxeRequests:
         self._checklist = checks
         self._inventory = inventory
         self._verified_by_version: dict[str, Verified] = {}
-        self._services_answer = CachedAnswer("PXE services", self._check_services, SERVICES_MAX_AGE, CHECK_TIMEOUT)
-        self._images_answer = CachedAnswer("images", self._list_images, IMAGES_MAX_AGE, CHECK_TIMEOUT)
-        self._drift_answer = CachedAnswer("drift", self._check_drift, DRIFT_MAX_AGE, CHECK_TIMEOUT)
+        self._cached_pxe_services = CachedAnswer("PXE services", self._check_services, SERVICES_MAX_AGE, CHECK_TIMEOUT)
+        self._cached_images = CachedAnswer("images", self._list_images, IMAGES_MAX_AGE, CHECK_TIMEOUT)
+        self._cached_drift = CachedAnswer("drift", self._check_drift, DRIFT_MAX_AGE, CHECK_TIMEOUT)
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
-            wire.AskPxeServices: lambda _, __, body: self._services_answer.get(fresh=body.fresh),
-            wire.AskImages: lambda _, __, body: self._images_answer.get(fresh=body.fresh),
-            wire.AskDrift: lambda _, __, body: self._drift_answer.get(fresh=body.fresh),
+            wire.AskPxeServices: lambda _, __, body: self._cached_pxe_services.get(fresh=body.fresh),
+            wire.AskImages: lambda _, __, body: self._cached_images.get(fresh=body.fresh),
+            wire.AskDrift: lambda _, __, body: self._cached_drift.get(fresh=body.fresh),
             wire.AskDriftDiff: self._answer_drift_diff,
             wire.VerifyImage: self._verify_image,
             wire.ActivateImage: self._activate_image,
@@ -73,7 +73,7 @@ class PxeRequests:
     async def close(self) -> None:
         """Stop running checks."""
         await asyncio.gather(
-            *(each.close() for each in (self._services_answer, self._images_answer, self._drift_answer))
+            *(each.close() for each in (self._cached_pxe_services, self._cached_images, self._cached_drift))
         )
 
     # --- services -------------------------------------------------------------------------------------------------
@@ -121,7 +121,7 @@ class PxeRequests:
             reading.over.set()
             task.cancel()
         self._verified_by_version[body.version] = seen
-        self._images_answer.invalidate()
+        self._cached_images.invalidate()
         verified = wire.ImageVerified(body.version, told_checks(seen.checks))
         await session.outbound.wait_for_room()
         session.send_item(number, verified)
@@ -165,7 +165,7 @@ class PxeRequests:
             self._store.audit(by, "", text, f"failed: {message}", origin=origin)
             raise ProblemError("refused", message) from None
         finally:
-            self._images_answer.invalidate()
+            self._cached_images.invalidate()
         self._store.audit(by, "", text, "done", origin=origin, before=before, after=after)
         self._store.publish_note(f"{by}: machines of {profile} now boot {after} instead of {before or 'nothing'}")
         return wire.ImageSwitched(profile, before, after, await asyncio.to_thread(_script_warnings, images))

@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.engine.command_audit import MAX_COMMAND_CHARS, CommandAudit, as_one_line
-from plasmatui.engine.command_input import SharedInput
+from plasmatui.engine.command_input import SharedStdinBuffer
 from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
@@ -53,12 +53,12 @@ class RemoteCommands:
         self._store = store
         self._notes_and_locks = notes_and_locks
         self._hosts = hosts
-        self._session_by_input: dict[SharedInput, Session] = {}
+        self._session_by_input: dict[SharedStdinBuffer, Session] = {}
 
     async def run(self, session: Session, number: int, body: wire.RunCommand) -> wire.ReplyBody:
         limiter = _FanoutLimiter(len(body.nodes))
         # The input is not stored, so nodes that wait for their turn must begin before more of it can pass.
-        piped = SharedInput(body.nodes, on_full=limiter.admit_all)
+        piped = SharedStdinBuffer(body.nodes, on_full=limiter.admit_all)
         if body.input is not None:
             piped.add(body.input, is_last=True)
         self._session_by_input[piped] = session
@@ -74,11 +74,11 @@ class RemoteCommands:
         for piped in waiting:
             piped.add(body.data, is_last=not body.more)
         for piped in waiting:
-            await piped.wait_for_demand()
+            await piped.wait_until_input_is_needed()
         return wire.Done()
 
     async def _run_on_all(
-        self, session: Session, number: int, body: wire.RunCommand, piped: SharedInput, limiter: _FanoutLimiter
+        self, session: Session, number: int, body: wire.RunCommand, piped: SharedStdinBuffer, limiter: _FanoutLimiter
     ) -> None:
         nodes = require_known_nodes(body.nodes, self._store.nodes)
         if len(as_one_line(body.command)) > MAX_COMMAND_CHARS:
@@ -99,7 +99,7 @@ class RemoteCommands:
                 group.create_task(answer(node), name=f"command on {node}")
 
     async def _run_on_node(
-        self, node: str, session: Session, number: int, body: wire.RunCommand, piped: SharedInput
+        self, node: str, session: Session, number: int, body: wire.RunCommand, piped: SharedStdinBuffer
     ) -> wire.CommandResult:
         from plasmatui.engine.command_output import CommandOutput
         from plasmatui.remote.channel import LiveInput

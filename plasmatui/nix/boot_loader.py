@@ -55,7 +55,7 @@ class BootLoader:
         return next((each for each in self.entries if each.default), None)
 
     @property
-    def newest_generations_sum(self) -> int:
+    def sum_of_newest_generations(self) -> int:
         """The sum of the newest generation numbers of all profiles. If a node has menus of two boot loaders, the one
         with the larger sum was written later."""
         newest: dict[str, int] = {}
@@ -111,7 +111,7 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> BootLoader:
         return (
             each.entry_for(system) is not None,
             bool(each.entries),
-            each.newest_generations_sum,
+            each.sum_of_newest_generations,
             each.boots_by_default(0, system),
         )
 
@@ -125,7 +125,7 @@ def count_generations_in_menu(loader: BootLoader, history: Sequence[HistoryEntry
     return sum(1 for each in history if not each.profile and each.number in numbers)
 
 
-def would_lose_entry(
+def would_drop_boot_entry(
     loader: BootLoader, history: Sequence[HistoryEntry], system: str, limit: int | None, keep: int = 0
 ) -> bool:
     """Whether the boot entry of `system` would disappear when one more generation is added and the menu is rewritten.
@@ -146,7 +146,7 @@ def would_lose_entry(
     return min(newer, keep or newer) >= limit
 
 
-def systems_to_add(
+def systems_to_add_as_generations(
     loader: BootLoader, history: Sequence[HistoryEntry], old: str, new: str, *, is_new: bool
 ) -> tuple[str, ...]:
     """Return the systems to add as the newest generations, so that `old` and `new` both have a boot entry despite
@@ -165,7 +165,7 @@ def systems_to_add(
 
 
 @dataclass(frozen=True)
-class TrialBoot:
+class TrialBootRollbackTarget:
     """The rollback target for a trial boot of a new system. `old_systems` is the old system, plus its specialisation if
     one was running, and `old_generation` is its generation number. `is_loader_written` is true if the old system has
     already rewritten the boot menu for the trial."""
@@ -176,7 +176,7 @@ class TrialBoot:
 
 
 def why_no_rollback(
-    loader: BootLoader, trial: TrialBoot, history: Sequence[HistoryEntry] = (), limit: int | None = None
+    loader: BootLoader, trial: TrialBootRollbackTarget, history: Sequence[HistoryEntry] = (), limit: int | None = None
 ) -> str:
     """Return why a node cannot boot a new system once and then roll back to the old system, or "" if it can.
 

@@ -63,7 +63,7 @@ class BootEntries:
         return [number for number, text in self.entries.items() if partition.uuid in text.lower()]
 
 
-def from_new_system_argv(argv: Sequence[str]) -> tuple[str, ...]:
+def run_from_new_system_argv(argv: Sequence[str]) -> tuple[str, ...]:
     """Wrap a command so that its program is taken from the new system below /mnt. The new system's store is mounted for
     that process only."""
     return ("unshare", "--mount", "sh", "-c", _RUN_FROM_NEW_SYSTEM_SCRIPT, *argv)

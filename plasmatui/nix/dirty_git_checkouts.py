@@ -13,7 +13,7 @@ from plasmatui.base import process
 
 GIT_TIMEOUT: Final = 120.0
 
-MAX_UNUSED_AGE: Final = 14 * 86400.0
+MAX_UNUSED_CHECKOUT_AGE: Final = 14 * 86400.0
 """Seconds for which a checkout is kept after a plan last used it. This is twice as long as a node may stay queued."""
 
 # The clone borrows the original's objects, and --intent-to-add neither stores a file nor runs a filter on it.
@@ -33,5 +33,5 @@ async def make_checkout(copy: Path, original: Path, revision: str) -> bool:
 def prune_checkouts(directory: Path) -> None:
     """Remove the checkouts that no plan has used for a long time."""
     for each in directory.iterdir():
-        if each.stat().st_mtime < time.time() - MAX_UNUSED_AGE:
+        if each.stat().st_mtime < time.time() - MAX_UNUSED_CHECKOUT_AGE:
             shutil.rmtree(each, ignore_errors=True)

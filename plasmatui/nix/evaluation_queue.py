@@ -20,8 +20,8 @@ INITIAL_HEAP_BYTES: Final = 1 << 30
 """Initial size of nix's heap in bytes. It is large enough to evaluate a plain system without garbage collection, which
 saves a quarter of the CPU time."""
 
-EVALUATION_BYTES: Final = 1 << 30
-EVALUATION_BYTES_WITH_HEAP: Final = INITIAL_HEAP_BYTES + (1 << 28)
+EVALUATION_MEMORY_BYTES: Final = 1 << 30
+LARGE_HEAP_EVALUATION_BYTES: Final = INITIAL_HEAP_BYTES + (1 << 28)
 """Bytes of memory to reserve for one evaluation with the large initial heap. With nix 2.26, evaluating a plain NixOS
 26.11 system peaks at 1.1 GB with `INITIAL_HEAP_BYTES`, and at 0.8 GB without."""
 
@@ -48,10 +48,10 @@ def free_memory(root: Path = Path("/")) -> int:
     return min(found)
 
 
-def has_memory_for_heap(memory: int) -> bool:
+def has_memory_for_large_heap(memory: int) -> bool:
     """Whether `memory` free bytes are enough to give evaluations `INITIAL_HEAP_BYTES`. That requires room for two such
     evaluations."""
-    return memory >= 2 * EVALUATION_BYTES_WITH_HEAP
+    return memory >= 2 * LARGE_HEAP_EVALUATION_BYTES
 
 
 def _read_number(path: Path, pattern: str) -> int:
@@ -147,7 +147,9 @@ class EvaluationQueue:
             # Measured while none runs, since an evaluation takes its memory only little by little.
             memory = self._read_free_memory()
             self._max_running = min(
-                self._cores, memory // (EVALUATION_BYTES_WITH_HEAP if has_memory_for_heap(memory) else EVALUATION_BYTES)
+                self._cores,
+                memory
+                // (LARGE_HEAP_EVALUATION_BYTES if has_memory_for_large_heap(memory) else EVALUATION_MEMORY_BYTES),
             )
         while self._waiting and (not self._running or self._can_admit_another()):
             first = next(iter(self._waiting))
@@ -162,7 +164,7 @@ class EvaluationQueue:
     def _can_admit_another(self) -> bool:
         return (
             len(self._running) < min(self._max_running, self._concurrency_limit())
-            and self._read_free_memory() >= EVALUATION_BYTES
+            and self._read_free_memory() >= EVALUATION_MEMORY_BYTES
         )
 
     def _format_progress(self) -> str:

@@ -151,7 +151,7 @@ def inspect_secrets(
             each for each in places.decryptors if placed.keys().isdisjoint(map(places.storage_path_of, each.key_paths))
         )
         if create_key and (tools := {each.tool for each in keyless if _host_key_path(places) in each.key_paths}):
-            advice = _offer_host_key(source, inventory, key_name, tools) or advice
+            advice = _create_host_key_with_advice(source, inventory, key_name, tools) or advice
         found = [*key_placement.key_problems(placed, places, advice)]
         if reads and places.is_volatile(f"/{NODE_SECRETS_SUBDIR}"):
             found.append(
@@ -167,7 +167,7 @@ def inspect_secrets(
     return _with_files(source, placed, known)
 
 
-def _offer_host_key(source: NodeSecrets, inventory: Inventory, name: str, tools: set[str]) -> str:
+def _create_host_key_with_advice(source: NodeSecrets, inventory: Inventory, name: str, tools: set[str]) -> str:
     """Create and store a node's SSH host key, and return advice on how to encrypt the secrets for it. Return "" without
     creating a key if it would be stored inside the flake."""
     if not source.key_directory and inventory.flake_directory in (private_folder(inventory.path) / name).parents:
@@ -244,7 +244,7 @@ def _read_secrets_directory(
             f"{directory} holds more than {MAX_FILES} files or {MAX_TOTAL_BYTES >> 20} MiB, too large for a secret"
         )
     names = {str(path.relative_to(directory)): info for path, info in files}
-    wanted = {key: _name_in_secrets(key) for key in keys}
+    wanted = {key: _secret_name_for_disk_key(key) for key in keys}
     problems += [problem for key, name in wanted.items() for problem in _disk_key_problems(key, directory / name)]
     missing = [name for name in reads if name not in names]
     if missing:
@@ -277,7 +277,7 @@ def require_secrets(inventory: Inventory) -> None:
         raise SecretsError((f"{_display_path(top)} is not there, although this site has installed nodes. {way}",))
 
 
-def _name_in_secrets(key: str) -> str:
+def _secret_name_for_disk_key(key: str) -> str:
     """Map the installer path of a disko key file to its name in the node's secrets directory."""
     return (
         key.removeprefix(f"/{NODE_SECRETS_SUBDIR}/")

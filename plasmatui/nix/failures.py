@@ -20,7 +20,7 @@ from plasmatui.model.words import Stage
 from plasmatui.nix import output_tail
 from plasmatui.nix.failure_rules import all_rules, rules_by_file
 from plasmatui.nix.local_programs import KILLED_EXIT_CODES
-from plasmatui.nix.output_tail import ERROR_RE, NEXT_STEP_RE, SOFT_ERROR_RE, OutputTail
+from plasmatui.nix.output_tail import ERROR_LIKE_WORD_RE, ERROR_RE, NEXT_STEP_RE, OutputTail
 from plasmatui.nix.plain_output import JOURNAL_STAMP_PATTERN, plain_text_lines
 from plasmatui.nix.rules.rule import FailurePlace, LineSource, Rule
 
@@ -31,7 +31,7 @@ MAX_EVIDENCE_LINES_BEFORE: Final = 4
 """Maximum number of evidence lines before the error line. Programs often print the reason before they stop."""
 MAX_SUSPECT_LINES: Final = 3
 """Number of suspicious lines that are shown where no rule knows the cause."""
-_BUILD_PLACES: Final = (FailurePlace.HOST, FailurePlace.NODE_BUILD, FailurePlace.ROOT_BUILD)
+_NIX_BUILD_PLACES: Final = (FailurePlace.HOST, FailurePlace.NODE_BUILD, FailurePlace.ROOT_BUILD)
 _NEAR_DISTANCE_LINES: Final = 3
 _MAX_BUILD_LOG_LINES: Final = 40
 """Number of lines after the error line that may contain a build log."""
@@ -116,7 +116,7 @@ def _explain_tail(end: OutputTail, code: int | None, stage: Stage | FailurePlace
 def find_failure(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     """Explain the failure in an output whose exit code is unknown. Return None if the program may still be running, or
     succeeded."""
-    end = output_tail.analyse_foreign_tail(lines, stage)
+    end = output_tail.analyse_unknown_program_tail(lines, stage)
     found = _explain_by_rules(end)
     if found is not None:
         return _with_rollback_note(end, found)
@@ -128,7 +128,7 @@ def find_failure(lines: Sequence[str], stage: Stage | None) -> Failure | None:
         return _with_rollback_note(
             end, _explain_tail(end, 1, stage) if at is None else _unexplained_failure(end, at, "failed")
         )
-    if at is not None and not SOFT_ERROR_RE.search(lines[at]) and at not in end.suspect_lines():
+    if at is not None and not ERROR_LIKE_WORD_RE.search(lines[at]) and at not in end.suspect_lines():
         return None
     if at is None or end.continued_after(at):
         return None
@@ -190,7 +190,7 @@ def _default_finding_and_step(end: OutputTail) -> tuple[str, str]:
     """Return the finding for a failure that no rule explains, and the step that failed."""
     if end.failed_in_boot_loader:
         return "bootloader-failed", "installing the boot loader"
-    return ("cause-unknown", "the run") if end.is_place_assumed else _DEFAULT_FINDING_BY_PLACE[end.place]
+    return ("cause-unknown", "the run") if end.is_failure_place_guessed else _DEFAULT_FINDING_BY_PLACE[end.place]
 
 
 def _default_remedy(end: OutputTail, finding: str) -> str:
@@ -222,7 +222,7 @@ def _with_guessed_cause(end: OutputTail, failure: Failure) -> Failure:
     failure = msgspec.structs.replace(failure, evidence=tuple(end.lines[at] for at in places), places=places)
     kind = kind_of(end.lines[suspects[0]]) if suspects else None
     # Options and source code may be named after anything, so there only a reason counts.
-    if kind is None or (end.place in _BUILD_PLACES and not kind.reason):
+    if kind is None or (end.place in _NIX_BUILD_PLACES and not kind.reason):
         return failure
     words = _text_without_prefix(end, suspects[0])
     quoted = "" if words[-40:] in failure.message else f": {words}"
@@ -253,12 +253,12 @@ def _first_match(end: OutputTail, rules: Sequence[Rule], lines: Sequence[int]) -
             continue
         for at in by_source[rule.source]:
             found = rule.pattern.search(end.lines[at])
-            if found is None or (rule.near and not _is_near(end, at, rule.near)):
+            if found is None or (rule.near and not _has_match_nearby(end, at, rule.near)):
                 continue
             if rule.retried and end.was_ssh_error_resolved(at):
                 continue
             if (
-                end.is_place_assumed
+                end.is_failure_place_guessed
                 and rule.places
                 and rule.id == "build-failed"
                 and not end.lines[at].startswith("error:")
@@ -269,7 +269,7 @@ def _first_match(end: OutputTail, rules: Sequence[Rule], lines: Sequence[int]) -
     return None
 
 
-def _is_near(end: OutputTail, at: int, pattern: str) -> bool:
+def _has_match_nearby(end: OutputTail, at: int, pattern: str) -> bool:
     around = range(max(end.phase_start, at - _NEAR_DISTANCE_LINES), min(len(end.lines), at + _NEAR_DISTANCE_LINES + 1))
     return any(compiled(pattern).search(end.lines[each]) for each in around)
 
@@ -317,7 +317,7 @@ def _select_evidence(end: OutputTail, at: int, more: Sequence[int] = ()) -> tupl
         for each in end.relevant_lines
         if at - 2 * MAX_EVIDENCE_LINES_BEFORE <= each < at and _is_useful_context(end.lines[each])
     ]
-    errors = [each for each in before if SOFT_ERROR_RE.search(end.lines[each])]
+    errors = [each for each in before if ERROR_LIKE_WORD_RE.search(end.lines[each])]
     after = more or [each for each in end.relevant_lines if at < each <= at + 2 and _is_useful_context(end.lines[each])]
     command = () if end.last_command_line is None else (end.last_command_line,)
     chosen = (at, *command, *(errors or before[-2:])[-MAX_EVIDENCE_LINES_BEFORE:], *after)
@@ -335,7 +335,12 @@ def _find_reason_line(end: OutputTail, at: int) -> int | None:
     before = [each for each in end.relevant_lines if at - 2 * MAX_EVIDENCE_LINES_BEFORE <= each < at]
     after = [each for each in end.relevant_lines if at < each <= at + MAX_EVIDENCE_LINES_BEFORE]
     earlier = next((each for each in end.suspect_lines() if each < at and end.place is FailurePlace.KEXEC), None)
-    found = (_find_error_in_log(end, at), earlier, _first_soft_error(end, before), _first_soft_error(end, after))
+    found = (
+        _find_error_in_log(end, at),
+        earlier,
+        _first_error_like_line(end, before),
+        _first_error_like_line(end, after),
+    )
     return next((each for each in found if each is not None), None)
 
 
@@ -354,12 +359,12 @@ def _find_error_in_log(end: OutputTail, at: int) -> int | None:
         for each in after
         if end.source_of(each) is LineSource.BUILDER or (old and end.lines[each].startswith("  "))
     ]
-    found = _first_soft_error(end, log or unit or [each for each in after if ERROR_RE.match(end.lines[each])])
+    found = _first_error_like_line(end, log or unit or [each for each in after if ERROR_RE.match(end.lines[each])])
     return found if found is not None or not unit else unit[-1]
 
 
-def _first_soft_error(end: OutputTail, places: Sequence[int]) -> int | None:
-    found = [at for at in places if SOFT_ERROR_RE.search(end.lines[at]) and _is_useful_context(end.lines[at])]
+def _first_error_like_line(end: OutputTail, places: Sequence[int]) -> int | None:
+    found = [at for at in places if ERROR_LIKE_WORD_RE.search(end.lines[at]) and _is_useful_context(end.lines[at])]
     return found[0] if found else None
 
 
@@ -372,7 +377,7 @@ def _most_useful_line(end: OutputTail, places: Sequence[int]) -> int | None:
         return inner[-1] if inner else errors[0]
     found = next(
         (at for at in end.suspect_lines() if at in places and _is_useful_context(end.lines[at])),
-        _first_soft_error(end, places),
+        _first_error_like_line(end, places),
     )
     return found if found is not None else places[-1] if places else None
 

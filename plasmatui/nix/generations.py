@@ -175,7 +175,7 @@ def unit_state_argv(unit: str) -> tuple[str, ...]:
     )
 
 
-_UNIT_MAY_RUN_SCRIPT: Final = (
+_UNIT_MAYBE_RUNNING_SCRIPT: Final = (
     'state=$(systemctl show "$1" --property=ActiveState,Job); '
     """test -z "$state" || echo "$state" | grep -qE '^(ActiveState=activating|Job=[1-9])'"""
 )
@@ -190,7 +190,7 @@ def wait_for_unit_argv(unit: str, seconds: int) -> tuple[str, ...]:
         str(seconds),
         "sh",
         "-c",
-        f"while {_UNIT_MAY_RUN_SCRIPT}; do sleep 1; done",
+        f"while {_UNIT_MAYBE_RUNNING_SCRIPT}; do sleep 1; done",
         "sh",
         _checked_unit_name(unit),
     )
@@ -205,7 +205,7 @@ def unit_log_argv(unit: str) -> tuple[str, ...]:
 def remove_unit_argv(unit: str) -> tuple[str, ...]:
     """Return the command that removes an activation's systemd unit, unless the unit is still running. The command fails
     if systemd does not answer."""
-    script = f'{_UNIT_MAY_RUN_SCRIPT} || systemctl stop "$1" && systemctl reset-failed "$1" && test -n "$state"'
+    script = f'{_UNIT_MAYBE_RUNNING_SCRIPT} || systemctl stop "$1" && systemctl reset-failed "$1" && test -n "$state"'
     return ("sh", "-c", script, "sh", _checked_unit_name(unit))
 
 

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.zfs_import_check import pool_obstacles
+from plasmatui.nix.disks.zfs_import_check import pool_import_problems
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.text import clean_line
 
@@ -162,12 +162,12 @@ def boot_obstacles(
     Args:
         disks: kernel names of the disks to install on. present_disks: the machine's disks, as far as they are known.
     """
-    yield from pool_obstacles(configuration.pool_folders, configuration.layout, present_disks)
+    yield from pool_import_problems(configuration.pool_folders, configuration.layout, present_disks)
     if hardware.uefi is False and configuration.loader in ("systemd-boot", "grub-efi"):
         yield f"it boots by BIOS, and the configuration's boot loader ({configuration.loader}) needs UEFI"
     if hardware.uefi and configuration.loader == "grub-bios":
         yield "it boots by UEFI, and the configuration's GRUB has no efiSupport"
-    if _cannot_read_arrays(configuration, hardware):
+    if _is_kernel_too_old_for_md(configuration, hardware):
         yield (
             f"the installer's Linux {hardware.kernel} creates md arrays that need Linux 6.19 or newer, and the system "
             f"has {clean_line(configuration.kernel, 40)}. Set boot.kernelPackages = pkgs.linuxPackages_latest, or use "
@@ -183,7 +183,7 @@ def boot_obstacles(
             )
 
 
-def _cannot_read_arrays(configuration: Configuration, hardware: Hardware) -> bool:
+def _is_kernel_too_old_for_md(configuration: Configuration, hardware: Hardware) -> bool:
     installer = _linux_version(hardware.kernel)
     system = _linux_version(configuration.kernel)
     if not configuration.layout.mdadm or installer is None or system is None:

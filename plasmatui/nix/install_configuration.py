@@ -154,7 +154,7 @@ def configuration_argv(
     apply = (
         _CONFIGURATION_NIX_FUNCTION.replace("LAYOUT", layout.LAYOUT_NIX_FUNCTION)
         .replace("NAMES", names)
-        .replace("POOLS", zfs_import_check.POOL_FOLDERS_NIX_FUNCTION)
+        .replace("POOLS", zfs_import_check.POOL_DEV_NODES_NIX_FUNCTION)
     )
     apply = apply.replace("OPTIONS", options_nix_function((*key_paths.KEY_OPTIONS, *shadowed_networks.NETWORK_OPTIONS)))
     apply = apply.replace("NETWORKS", nix_networks.NETWORKS_NIX_FUNCTION).replace(

@@ -30,8 +30,8 @@ from plasmatui.base.files import write_atomic
 from plasmatui.base.pidfd import open_process
 from plasmatui.decoding import prepare_decoding
 from plasmatui.model.command import CommandError
-from plasmatui.nix.jobscope import scope_commands
-from plasmatui.nix.jobstarter import KeeperStarter, StarterGoneError
+from plasmatui.nix.jobscope import systemd_scope_prefixes
+from plasmatui.nix.jobstarter import ForkServerGoneError, JobKeeperForkServer
 
 JOB_INFO_FILE: Final = "job.json"
 LOG_FILE: Final = "log"
@@ -40,8 +40,8 @@ RESULT_FILE: Final = "result"
 POLL_INTERVAL: Final = 0.1
 """Seconds between two checks of a job's files."""
 _READ_CHUNK_BYTES: Final = 1 << 16
-_SHARED_STARTER: Final = KeeperStarter()
-atexit.register(_SHARED_STARTER.close)
+_SHARED_FORK_SERVER: Final = JobKeeperForkServer()
+atexit.register(_SHARED_FORK_SERVER.close)
 
 
 class ProcessIdentity(msgspec.Struct, frozen=True):
@@ -283,16 +283,16 @@ def _start_blocking(directory: Path, request: bytes, *, may_share_scope: bool) -
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     if (directory / JOB_INFO_FILE).exists():
         raise CommandError("job-exists", f"{directory} holds a job already; attach to it", lasting=True)
-    starter = _SHARED_STARTER if may_share_scope or not scope_commands() else KeeperStarter()
+    fork_server = _SHARED_FORK_SERVER if may_share_scope or not systemd_scope_prefixes() else JobKeeperForkServer()
     try:
-        starter.start(request)
-    except StarterGoneError:
-        # An idle starter may have ended just then. A keeper that has written no job.json has started no program.
+        fork_server.start(request)
+    except ForkServerGoneError:
+        # An idle server may have ended just then. A keeper that has written no job.json has started no program.
         if not (directory / JOB_INFO_FILE).exists():
-            starter.start(request)
+            fork_server.start(request)
     finally:
-        if starter is not _SHARED_STARTER:
-            starter.close()
+        if fork_server is not _SHARED_FORK_SERVER:
+            fork_server.close()
     return Job(directory, _read_job_info(directory))
 
 

@@ -41,7 +41,7 @@ MAX_READS_PER_ROUND: Final = 16
 MAX_READS_AFTER_EXIT: Final = 1024
 """Maximum number of output reads after the program has exited. `MAX_READS_PER_ROUND` is the limit between two checks
 for signals."""
-STARTER_IDLE_TIMEOUT: Final = 30.0
+FORK_SERVER_IDLE_TIMEOUT: Final = 30.0
 """Seconds without a new job after which the fork server exits."""
 NOT_STARTED_EXIT_CODE: Final = 127
 """Exit code for a program that could not be started, as in shells."""
@@ -195,7 +195,7 @@ def _finish_job(directory: Path, log: JobLog, remove: Sequence[str], ending: Job
     return ending.code or 0
 
 
-def _become_keeper(link: socket.socket) -> None:
+def _run_as_job_keeper(link: socket.socket) -> None:
     """Read a job request from `link`, and run and supervise that job in a new session."""
     os.setsid()
 
@@ -228,17 +228,19 @@ def _reap(*_: object) -> None:
             pass
 
 
-def _fork_keepers(engine: socket.socket) -> None:
-    """Fork a keeper for each socket that the engine sends, until the engine disconnects or `STARTER_IDLE_TIMEOUT`
+def _fork_job_keepers(engine: socket.socket) -> None:
+    """Fork a keeper for each socket that the engine sends, until the engine disconnects or `FORK_SERVER_IDLE_TIMEOUT`
     passes without a job."""
     signal.signal(signal.SIGCHLD, _reap)
     gc.freeze()  # a collection in a keeper would copy the pages that it shares
-    while select.select([engine], [], [], STARTER_IDLE_TIMEOUT)[0] and (handles := socket.recv_fds(engine, 1, 1)[1]):
+    while select.select([engine], [], [], FORK_SERVER_IDLE_TIMEOUT)[0] and (
+        handles := socket.recv_fds(engine, 1, 1)[1]
+    ):
         with socket.socket(fileno=handles[0]) as link:
             if not os.fork():
                 try:
                     engine.close()
-                    _become_keeper(link)
+                    _run_as_job_keeper(link)
                 finally:
                     os._exit(0)
 
@@ -253,7 +255,7 @@ def main() -> None:
     for handle in (0, 1, 2):
         os.dup2(nowhere, handle)
     os.close(nowhere)
-    _fork_keepers(engine)
+    _fork_job_keepers(engine)
 
 
 if __name__ == "__main__":

@@ -17,19 +17,19 @@ from plasmatui.base.logouts import CGROUP as CGROUP  # released under this modul
 SYSTEM_MANAGER_SOCKET: Final = Path("/run/systemd/private")
 
 
-def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
+def systemd_scope_prefixes() -> list[tuple[tuple[str, ...], dict[str, str]]]:
     """Return the command prefixes that run a program in a new systemd scope, each with its environment, in the order in
     which to try them.
 
     Empty if the engine is not in a service, if systemd-run is missing, or if no lasting service manager can be reached.
     The last is the case in a system service of a user other than root who has no lingering enabled.
     """
-    if not _in_service() or shutil.which("systemd-run") is None:
+    if not _runs_as_systemd_service() or shutil.which("systemd-run") is None:
         return []
     argv = ["systemd-run", "--scope", "--collect", "--quiet", "--no-ask-password", "--description=plasmatui job"]
     environment = dict(os.environ)
     runtime = os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}"
-    if Path(runtime, "systemd", "private").exists() and _user_manager_lasts():
+    if Path(runtime, "systemd", "private").exists() and _will_user_manager_outlast_engine():
         environment["XDG_RUNTIME_DIR"] = runtime
         argv.append("--user")
     elif os.getuid() != 0 or not SYSTEM_MANAGER_SOCKET.exists():
@@ -38,13 +38,13 @@ def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
     return [((*argv, *more, "--"), environment) for more in (("--property=OOMPolicy=continue",), ())]
 
 
-def _in_service() -> bool:
+def _runs_as_systemd_service() -> bool:
     """Whether systemd runs this process as a service. Only then do jobs need a scope of their own: stopping a service
     kills its processes, whereas a login session outlives the engine."""
     return logouts.own_cgroup().endswith(".service")
 
 
-def _user_manager_lasts() -> bool:
+def _will_user_manager_outlast_engine() -> bool:
     """Whether the user's systemd manager will run at least as long as the engine. Otherwise a logout would kill the
     jobs in its scopes while the engine keeps running."""
     return logouts.in_user_manager() or not logouts.logout_stops_user_manager()

@@ -13,7 +13,7 @@ import threading
 from typing import Final
 
 from plasmatui.base.launch import own_command
-from plasmatui.nix.jobscope import scope_commands
+from plasmatui.nix.jobscope import systemd_scope_prefixes
 from plasmatui.text import clean_line, decode
 
 START_TIMEOUT: Final = 20.0
@@ -22,11 +22,11 @@ STARTED_REPLY: Final = b"!"
 """The reply of a keeper process once its job has started and can be attached. Any other reply is an error message."""
 
 
-class StarterGoneError(OSError):
+class ForkServerGoneError(OSError):
     """The fork server, or the keeper process that it forked, exited without a reply."""
 
 
-class KeeperStarter:
+class JobKeeperForkServer:
     """Controls the fork server, which forks a supervising process (a keeper) for each job. The server is launched on
     demand, and exits when it is idle or `close` is called. The jobs keep running."""
 
@@ -48,7 +48,7 @@ class KeeperStarter:
             except ConnectionError:
                 answer = b""
         if not answer:
-            raise StarterGoneError("its keeper ended at once")
+            raise ForkServerGoneError("its keeper ended at once")
         if answer != STARTED_REPLY:
             raise OSError(clean_line(decode(answer), 200))
 
@@ -65,15 +65,15 @@ class KeeperStarter:
                 except OSError:
                     self.close()
             if self._socket is None:
-                self._socket = _launch_starter()
+                self._socket = _launch_fork_server()
                 socket.send_fds(self._socket, [b"+"], [end.fileno()])
 
 
-def _launch_starter() -> socket.socket:
+def _launch_fork_server() -> socket.socket:
     """Launch a fork server for job keepers, and return the socket to it. If systemd refuses to create a scope, the
     server runs in the engine's unit."""
     why = ""
-    for prefix, environment in (*scope_commands(), ((), None)):
+    for prefix, environment in (*systemd_scope_prefixes(), ((), None)):
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         try:
             with theirs:

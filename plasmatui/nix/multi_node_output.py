@@ -49,7 +49,7 @@ _NODE_LOG_LINE_RE: Final = re.compile(rf"^(?:{JOURNAL_STAMP_PATTERN}|\d{{4}}-\d\
 """Log lines of a node, which may also contain /nix/store."""
 _MAX_SEARCHED_LINES: Final = 10_000
 """Number of lines that are searched for NixOS output, since the search is slow."""
-_MIN_LINES_FOR_LOG: Final = 50
+_MIN_LINES_TO_COUNT_AS_LOG: Final = 50
 """Minimum number of journal-style lines for a text to count as a node's log rather than a deployment tool's output.
 Deployment tools print a few such lines too, for failed units."""
 
@@ -72,7 +72,7 @@ def detect_tool(lines: Iterable[str]) -> str:
             logged += 1
         elif not nixos:
             nixos = _NIXOS_OUTPUT_RE.search(text) is not None
-    nixos = nixos and (logged < _MIN_LINES_FOR_LOG or logged < min(number, _MAX_SEARCHED_LINES) / 2)
+    nixos = nixos and (logged < _MIN_LINES_TO_COUNT_AS_LOG or logged < min(number, _MAX_SEARCHED_LINES) / 2)
     return next((name for name, _ in _TOOL_SIGNATURES if name in seen), "nixos-rebuild" if nixos else "")
 
 

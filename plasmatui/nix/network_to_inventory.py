@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui.inventory.interfaces import DhcpIdentity, Interface, IpAddress, IpInterface, IpNetwork, Route
 from plasmatui.inventory.sections.links import MODES
-from plasmatui.nix.running_network import Address, KernelRoute, Link, RunningNetwork, is_made_from_mac
+from plasmatui.nix.running_network import Address, KernelRoute, Link, RunningNetwork, is_eui64_address_of
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
@@ -49,7 +49,7 @@ class _NetworkConverter:
         self._network = network
         self._omissions: list[str] = []
         self._interfaces: dict[str, Interface] = {}
-        self._lost_routes: list[str] = []
+        self._omitted_routes: list[str] = []
 
     def build(self) -> ConvertedNetwork:
         for link in self._network.links:
@@ -57,8 +57,8 @@ class _NetworkConverter:
                 self._add_link(link, addresses)
         for version in (4, 6):
             self._add_routes(version)
-        if self._lost_routes:
-            self._omissions.append(f"These routes are not reproduced: {first_few(self._lost_routes)}.")
+        if self._omitted_routes:
+            self._omissions.append(f"These routes are not reproduced: {first_few(self._omitted_routes)}.")
         self._add_name_servers()
         omissions = dict.fromkeys(clean_line(text, 300) for text in self._omissions)
         return ConvertedNetwork(tuple(self._interfaces.values()), tuple(omissions))
@@ -77,12 +77,12 @@ class _NetworkConverter:
             dhcp_client_id=self._dhcp_identity(link, addresses) if 4 in dynamic else None,
             accept_ra=6 in dynamic or self._has_route_from(link.ifname, "ra", 6),
             addresses=tuple(
-                self._without_subnet_if_routed(_static_address(each), link)
+                self._host_address_if_subnet_routed(_static_address(each), link)
                 for each in addresses
                 if _must_be_static(each, link)
             ),
             routes=tuple(
-                Route(_peer_address(each).network) for each in addresses if each.address and _has_many_peers(each)
+                Route(_peer_address(each).network) for each in addresses if each.address and _is_peer_a_subnet(each)
             ),
         )
 
@@ -99,7 +99,7 @@ class _NetworkConverter:
             )
         return DhcpIdentity.from_bytes(client_id or b"")
 
-    def _without_subnet_if_routed(self, address: IpInterface, link: Link) -> IpInterface:
+    def _host_address_if_subnet_routed(self, address: IpInterface, link: Link) -> IpInterface:
         """Return `address` as a host address (/32 or /128) if its own subnet is routed through a gateway, as at
         providers that isolate their servers. With the subnet, the kernel's direct route would take priority over the
         route that networkd adds."""
@@ -221,7 +221,7 @@ class _NetworkConverter:
                 f"The IPv{version} route to {route.dst} has several gateways, and is not reproduced."
             )
         elif route.type != "unicast" or route.dev not in self._interfaces:
-            self._lost_routes.append(f"{route.dst} ({route.dev or route.type})")
+            self._omitted_routes.append(f"{route.dst} ({route.dev or route.type})")
         else:
             return True
         return False
@@ -238,7 +238,7 @@ class _NetworkConverter:
             return
         kept = []
         for server in self._network.name_servers:
-            if tunnel := self._unreproduced_link_to(server):
+            if tunnel := self._omitted_interface_towards(server):
                 self._omissions.append(f"The name server {server} is not kept, because it is behind {tunnel}.")
             else:
                 kept.append(server)
@@ -246,7 +246,7 @@ class _NetworkConverter:
         if not kept:
             self._omissions.append("No name server was found that the new system can reach. Add one as `dns`.")
 
-    def _unreproduced_link_to(self, address: IpAddress) -> str:
+    def _omitted_interface_towards(self, address: IpAddress) -> str:
         """Return the name of the interface through which `address` is routed, if the new system will lack that
         interface, or else "". Default routes do not count, since the new system has its own."""
         routes = [route for route in self._network.routes[address.version] if route.dev and route.dst != "default"]
@@ -265,7 +265,7 @@ def _must_be_static(address: Address, link: Link) -> bool:
     if not address.dynamic:
         return True
     own = ip_address(address.local)
-    return own.version == 6 and not address.temporary and not is_made_from_mac(own, link.address)
+    return own.version == 6 and not address.temporary and not is_eui64_address_of(own, link.address)
 
 
 def _static_address(address: Address) -> IpInterface:
@@ -277,7 +277,7 @@ def _peer_address(address: Address) -> IpInterface:
     return ip_interface(f"{address.address}/{address.prefixlen}")
 
 
-def _has_many_peers(address: Address) -> bool:
+def _is_peer_a_subnet(address: Address) -> bool:
     return _peer_address(address).network.num_addresses > 1
 
 

@@ -16,7 +16,7 @@ from plasmatui.model.words import Stage
 from plasmatui.nix.output_lines import is_noise
 from plasmatui.nix.rules.rule import FailurePlace, LineSource
 
-_SUCCESS_MARK_RE: Final = re.compile(
+_STEP_SUCCEEDED_LINE_RE: Final = re.compile(
     r"^### (.+) ###$|^Done\. The new configuration is|^(?:Activation successful|All done!|Deployment confirmed)"
     r"|^Success activating.*done!"
 )
@@ -73,10 +73,10 @@ _WARNING_RE: Final = re.compile(
     r"|do not know how to make this configuration bootable)",
     re.IGNORECASE,
 )
-_PASTE_FENCE_RE: Final = re.compile(r"^\s*(?:```.*|\.\.\.|\[\.\.\.\]|\[SNIP\])$")
+_CODE_FENCE_OR_ELLIPSIS_RE: Final = re.compile(r"^\s*(?:```.*|\.\.\.|\[\.\.\.\]|\[SNIP\])$")
 """Quotes and separators that people add around pasted lines."""
 _PYTHON_TRACEBACK_RE: Final = re.compile(r"^Traceback |^  File \"|^\s+[~^]+$|CalledProcessError")
-_CONSEQUENCE_RE: Final = re.compile(
+_FOLLOW_UP_ERROR_RE: Final = re.compile(
     "|".join(
         (
             r"Reason: \d+ dependenc(?:y|ies) failed",
@@ -113,7 +113,7 @@ NEXT_STEP_RE: Final = re.compile(
 )
 """Messages at the start of a step. They show that the steps before were successful."""
 
-_SSH_TOPIC_RE: Final = re.compile(
+_SSH_RELATED_RE: Final = re.compile(
     r"ssh|SSH|Permission denied|Host key|HOST IDENTIFICATION|authentication|^@|known_hosts|host key|^Offending|"
     r"man-in-the-middle|eavesdropping|fingerprint|^SHA256:|system administrator"
 )
@@ -121,7 +121,7 @@ _NO_CONNECTION_RE: Final = re.compile(r"ssh: |kex_exchange_identification: |Conn
 ERROR_RE: Final = re.compile(r"^\s*(?:\S+: )?(?:error|fatal|fatal error|aborted):\s*\S", re.IGNORECASE)
 """A line that clearly reports a failure."""
 
-SOFT_ERROR_RE: Final = re.compile(
+ERROR_LIKE_WORD_RE: Final = re.compile(
     r"\b(?:error|fail(?:ed|ure)?|fatal|cannot|can't|could not|couldn't|unable|denied|refused|invalid|missing|unknown"
     r"|malformed|corrupt(?:ed)?|aborted|not (?:found|allowed|permitted|supported|valid)|no such|does not|doesn't|died"
     r"|in the way|timed? ?out|mismatch|busy)\b",
@@ -154,7 +154,7 @@ class OutputTail:
             phase that may show the cause.
         last_command_line: index of the last command that a script traced, None for none.
         was_rolled_back: the program rolled back to the old system. `lines` end before the rollback.
-        is_place_assumed: no line shows where it failed, so `place` is a default.
+        is_failure_place_guessed: no line shows where it failed, so `place` is a default.
     """
 
     lines: Sequence[str]
@@ -163,7 +163,7 @@ class OutputTail:
     relevant_lines: tuple[int, ...]
     last_command_line: int | None = None
     was_rolled_back: bool = False
-    is_place_assumed: bool = False
+    is_failure_place_guessed: bool = False
 
     @property
     def ends_in_failure(self) -> bool:
@@ -208,9 +208,9 @@ class OutputTail:
     def was_ssh_error_resolved(self, at: int) -> bool:
         """Whether an SSH error was resolved: a later step succeeded, or failed for an unrelated reason."""
         return any(
-            NEXT_STEP_RE.match(line) or (ERROR_RE.match(line) and not _SSH_TOPIC_RE.search(line))
+            NEXT_STEP_RE.match(line) or (ERROR_RE.match(line) and not _SSH_RELATED_RE.search(line))
             for line in (self.lines[each] for each in range(at + 1, len(self.lines)))
-            if not _CONSEQUENCE_RE.search(line) and not _CLEANUP_COMMAND_RE.match(line)
+            if not _FOLLOW_UP_ERROR_RE.search(line) and not _CLEANUP_COMMAND_RE.match(line)
         )
 
 
@@ -222,13 +222,13 @@ def analyse_tail(lines: Sequence[str], where: Stage | FailurePlace | None) -> Ou
     if undone is not None:  # the activation that follows is that of the old system
         return replace(analyse_tail(lines[:undone], where or FailurePlace.SWITCH), was_rolled_back=True)
     never_ran = next((at for at, line in enumerate(lines) if _SWITCH_NEVER_RAN_RE.search(line)), len(lines))
-    marks = [at for at, line in enumerate(lines[:never_ran]) if _SUCCESS_MARK_RE.match(line)]
+    marks = [at for at, line in enumerate(lines[:never_ran]) if _STEP_SUCCEEDED_LINE_RE.match(line)]
     # nixos-anywhere notices that kexec did not take only when it has gathered the facts again.
     if len(marks) > 1 and "into kexec" in lines[marks[-2]] and any(map(_KEXEC_FAILED_RE.search, lines[marks[-1] :])):
         marks, where = marks[:-1], FailurePlace.KEXEC
     begin = marks[-1] + 1 if marks else 0
     mark = lines[begin - 1] if marks else ""
-    place = where if isinstance(where, FailurePlace) else _detect_place(where, mark, lines[begin:])
+    place = where if isinstance(where, FailurePlace) else _detect_failure_place(where, mark, lines[begin:])
     if place is FailurePlace.SWITCH:
         begin = next((at for at in range(begin, len(lines)) if _SWITCH_STARTED_RE.match(lines[at])), begin)
         begin = next((at for at in range(len(lines) - 1, begin, -1) if _ACTIVATION_STARTED_RE.match(lines[at])), begin)
@@ -242,13 +242,13 @@ def analyse_tail(lines: Sequence[str], where: Stage | FailurePlace | None) -> Ou
     return OutputTail(lines, begin, place, _find_relevant_lines(lines, begin))
 
 
-def analyse_foreign_tail(lines: Sequence[str], stage: Stage | None) -> OutputTail:
+def analyse_unknown_program_tail(lines: Sequence[str], stage: Stage | None) -> OutputTail:
     """Like `analyse_tail`, but for output that may come from any program or host. The place is marked as assumed if no
     line shows it."""
     end = analyse_tail(lines, stage)
     return replace(
         end,
-        is_place_assumed=end.place is FailurePlace.HOST
+        is_failure_place_guessed=end.place is FailurePlace.HOST
         and not any(map(_BUILD_OUTPUT_RE.search, end.lines[end.phase_start :])),
     )
 
@@ -269,7 +269,7 @@ def is_finished(lines: Sequence[str]) -> bool:
     for line in map(str.strip, reversed(lines)):
         if _RUN_FINISHED_RE.match(line):
             return True
-        if _SUCCESS_MARK_RE.match(line) or NEXT_STEP_RE.match(line):
+        if _STEP_SUCCEEDED_LINE_RE.match(line) or NEXT_STEP_RE.match(line):
             return False
     return False
 
@@ -282,13 +282,13 @@ def _without_indentation(lines: Sequence[str]) -> Sequence[str]:
 
 def boot_loader_section(lines: Sequence[str]) -> OutputTail:
     """Return the part of an installation that installs the boot loader, regardless of what follows."""
-    marks = [at for at, line in enumerate(lines) if _SUCCESS_MARK_RE.match(line)]
+    marks = [at for at, line in enumerate(lines) if _STEP_SUCCEEDED_LINE_RE.match(line)]
     begin = next((at for at in marks if "Installing NixOS" in lines[at]), 0)
     end = next((at for at in marks if at > begin), len(lines))
     return OutputTail(lines[:end], begin, FailurePlace.INSTALL, _find_relevant_lines(lines[:end], begin))
 
 
-def _detect_place(stage: Stage | None, mark: str, lines: Sequence[str]) -> FailurePlace:
+def _detect_failure_place(stage: Stage | None, mark: str, lines: Sequence[str]) -> FailurePlace:
     if mark.startswith("### Building"):
         return FailurePlace.NODE_BUILD if "disko" in mark else FailurePlace.ROOT_BUILD
     copied = any(_COPY_STARTED_RE.match(line) or _COPY_TO_NODE_RE.match(line) for line in lines)
@@ -333,13 +333,13 @@ def _find_relevant_lines(lines: Sequence[str], begin: int) -> tuple[int, ...]:
             warned
             or (traced and line.startswith("    "))
             or _SHELL_TRACE_RE.match(line)
-            or _PASTE_FENCE_RE.match(line)
+            or _CODE_FENCE_OR_ELLIPSIS_RE.match(line)
             or is_noise(line)
         ):
             continue
-        (following if _is_only_consequence(lines, at) else found).append(at)
-    if not any(SOFT_ERROR_RE.search(lines[at]) for at in found):
-        found = sorted((*found, *(at for at in following if SOFT_ERROR_RE.search(lines[at]))))
+        (following if _is_follow_up_error(lines, at) else found).append(at)
+    if not any(ERROR_LIKE_WORD_RE.search(lines[at]) for at in found):
+        found = sorted((*found, *(at for at in following if ERROR_LIKE_WORD_RE.search(lines[at]))))
     return tuple(found[-_MAX_SEARCHED_LINES:])
 
 
@@ -352,10 +352,10 @@ def _reboot_wait_lines(lines: Sequence[str]) -> range:
     return range(begin, len(lines) if failed else end)
 
 
-def _is_only_consequence(lines: Sequence[str], at: int) -> bool:
+def _is_follow_up_error(lines: Sequence[str], at: int) -> bool:
     """Whether line `at` only reports a consequence of another failure. The next line is checked too, because nix prints
     such a message on two lines."""
-    if _CONSEQUENCE_RE.search(lines[at]):
+    if _FOLLOW_UP_ERROR_RE.search(lines[at]):
         return True
     after = lines[at + 1] if at + 1 < len(lines) else ""
-    return "Cannot build '" in lines[at] and _CONSEQUENCE_RE.search(after) is not None
+    return "Cannot build '" in lines[at] and _FOLLOW_UP_ERROR_RE.search(after) is not None

@@ -168,7 +168,7 @@ def parse_array_members(output: str, names: DiskNames) -> dict[str, tuple[str, .
 
 
 @dataclass(frozen=True)
-class ArrayWithoutMember:
+class MemberRemovalEffect:
     """The effect of removing one member from an md array. `survives` says that the remaining members still hold all the
     data."""
 
@@ -176,7 +176,7 @@ class ArrayWithoutMember:
     survives: bool
 
 
-def md_array_without(output: str, member: str) -> ArrayWithoutMember | None:
+def md_member_removal_effect(output: str, member: str) -> MemberRemovalEffect | None:
     """Return the md array that contains `member`, and whether it would survive without that member. Return None if no
     array contains it. `output` is that of `MDSTAT_ARGV`."""
     lines = output.splitlines()
@@ -187,13 +187,13 @@ def md_array_without(output: str, member: str) -> ArrayWithoutMember | None:
             continue
         count = _MD_DISK_COUNT_RE.search(" ".join(lines[number + 1 : number + 2]))
         if count is None:
-            return ArrayWithoutMember(array[1], survives=False)
+            return MemberRemovalEffect(array[1], survives=False)
         total = int(count[1])
         left = int(count[2])
         if "(F)" not in marks and "(S)" not in marks:
             left -= 1
         may_lose = total - 1 if array[3] == "raid1" else _TOLERATED_FAILURES_BY_LEVEL.get(array[3], 0)
-        return ArrayWithoutMember(array[1], survives=total - left <= may_lose)
+        return MemberRemovalEffect(array[1], survives=total - left <= may_lose)
     return None
 
 

@@ -23,7 +23,7 @@ from plasmatui.nix.network_units import (
     Route,
     parse_networkd_unit,
 )
-from plasmatui.nix.running_network import Address, Link, RunningNetwork, is_made_from_mac
+from plasmatui.nix.running_network import Address, Link, RunningNetwork, is_eui64_address_of
 
 ACCESS_NIX_FUNCTION: Final = r"""(config: let
     net = config.networking;
@@ -125,7 +125,7 @@ def why_trial_unrepresentative(access: AccessSettings, network: RunningNetwork) 
         return "it needs dhcpcd, which the installer lacks"
     if access.has_routing_daemon:
         return "a routing daemon may bring its routes"
-    if any(unit.has_secrets and _may_carry_login(unit, networks, network) for unit in devices):
+    if any(unit.has_secrets and _may_route_ssh_login(unit, networks, network) for unit in devices):
         return "this login may use a tunnel with secrets"
     if any(unit.setting_words("Link", "MACAddress") for unit in _parse_units(access, ".link")):
         return "a .link file changes a MAC address"
@@ -142,10 +142,10 @@ def _needs_dhcp_client(networks: Sequence[NetworkdUnit], network: RunningNetwork
     login = network.login.server_address
     static = [unit for unit in networks if not unit.setting_words("Network", "DHCP")]
     is_static = any(own.ip == login for unit in static for own in unit.addresses)
-    return not is_static or _may_have_lease_elsewhere(networks, network)
+    return not is_static or _may_have_lease_on_other_nic(networks, network)
 
 
-def _may_have_lease_elsewhere(networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
+def _may_have_lease_on_other_nic(networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
     """Whether a DHCP lease on an interface other than the login's might provide the return route to the SSH client."""
     found = network.find_address(network.login.server_address)
     others = [link for link in network.links if found is None or link is not found[0]]
@@ -153,7 +153,7 @@ def _may_have_lease_elsewhere(networks: Sequence[NetworkdUnit], network: Running
     return has_lease and any(unit.setting_words("Network", "DHCP") for unit in networks)
 
 
-def _may_carry_login(tunnel: NetworkdUnit, networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
+def _may_route_ssh_login(tunnel: NetworkdUnit, networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
     """Whether the current SSH login may go through `tunnel`: the tunnel has the login's server address, or a route to
     the SSH client in any routing table."""
     login = network.login
@@ -246,7 +246,7 @@ def _unit_obstacles(
         yield LoginObstacle(
             f"it would not have the address {address} (its IPv{address.version} addresses: {others})", True
         )
-    elif address.version == 6 and not is_made_from_mac(address, link.address):
+    elif address.version == 6 and not is_eui64_address_of(address, link.address):
         has_dhcp = bool(unit.setting_words("Network", "DHCP"))
         yield LoginObstacle(f"it would not have the address {address}, and would choose another one", not has_dhcp)
     elif not now.dynamic:
@@ -266,7 +266,7 @@ def _route_obstacles(unit: NetworkdUnit, access: AccessSettings, network: Runnin
     remedy = _SCRIPTED_GATEWAY_HINT if access.is_scripted else ""
     if not fitting:
         if not unit.is_autoconfigured(version):
-            is_certain = not _may_have_lease_elsewhere(units, network)
+            is_certain = not _may_have_lease_on_other_nic(units, network)
             yield LoginObstacle(f"it would have no route back to {login.client_address}{remedy}", is_certain)
         elif not _has_automatic_route(network):
             yield LoginObstacle(
@@ -315,7 +315,9 @@ def _units_on_nic(nic: Link, access: AccessSettings) -> list[NetworkdUnit]:
             continue
         if not set(TRUE_WORDS).intersection(unit.setting_words("Link", "Unmanaged")):
             found.append(unit)
-        if unit.setting_words("Match", "PermanentMACAddress", "MACAddress") or _keeps_name(unit, nic, access):
+        if unit.setting_words("Match", "PermanentMACAddress", "MACAddress") or _is_scripted_by_stable_nic_name(
+            unit, nic, access
+        ):
             break
     visited = set()
     for below in found:  # it grows meanwhile
@@ -345,7 +347,7 @@ def _may_match(unit: NetworkdUnit, nic: Link, devices: dict[str, NetworkdUnit]) 
     return not all(pattern in devices or pattern == "lo" for pattern in patterns)
 
 
-def _keeps_name(unit: NetworkdUnit, nic: Link, access: AccessSettings) -> bool:
+def _is_scripted_by_stable_nic_name(unit: NetworkdUnit, nic: Link, access: AccessSettings) -> bool:
     """Whether NixOS's scripted networking configures the NIC under a name that it has now and will still have in the
     new system. dhcpcd does not manage such a NIC."""
     names = [name for name in (nic.ifname, *nic.altnames) if fnmatchcase(name, "eth[0-9]*") == access.renames]

@@ -172,7 +172,7 @@ class RunningNetwork:
         return None
 
 
-def is_made_from_mac(address: IpAddress, mac: str) -> bool:
+def is_eui64_address_of(address: IpAddress, mac: str) -> bool:
     """Whether `address` is an IPv6 address that SLAAC derives from `mac` (EUI-64; RFC 4291, appendix A), so that any
     system would get it."""
     if address.version != 6 or not re.fullmatch(r"([0-9a-f]{2}:){5}[0-9a-f]{2}", mac):

@@ -16,7 +16,7 @@ from plasmatui.model.facts import SystemFacts
 from plasmatui.model.system import Mark
 
 PROFILES_DIR: Final = "/nix/var/nix/profiles"
-MARKS_DIR: Final = "/nix/var/plasmatui"
+SYSTEM_MARKS_DIR: Final = "/nix/var/plasmatui"
 """The directory on a node that records whether each system is good, rejected or untried. Each system has a symlink with
 its name, whose target is that mark and whose mtime is when the mark was set."""
 
@@ -25,7 +25,7 @@ _INIT_GLOBS: Final = " ".join(f"{pattern}/init" for pattern in _GENERATION_LINK_
 _PRINT_INITS_SCRIPT: Final = rf'test -n "$real" && printf "%s\n" {_INIT_GLOBS} "$real"'
 
 READ_HISTORY_ARGVS: Final = (
-    ("find", PROFILES_DIR, MARKS_DIR, "-maxdepth", "2", "-type", "l", "-printf", r"%p\t%T@\t%l\n"),
+    ("find", PROFILES_DIR, SYSTEM_MARKS_DIR, "-maxdepth", "2", "-type", "l", "-printf", r"%p\t%T@\t%l\n"),
     ("sh", "-c", f"real=$(realpath --canonicalize-missing -- {_INIT_GLOBS}); {_PRINT_INITS_SCRIPT}"),
 )
 """Two commands: the first lists the symlinks of generations and of their good/rejected marks. The second prints the
@@ -71,12 +71,12 @@ def build_history(links: LinksByPath, systems: Mapping[str, str]) -> tuple[Histo
     for profile, number, path in sorted((match[1] or "", int(match[2]), path) for path, match in matches if match):
         # A higher number is newer, also where the clock was wrong for a while.
         earlier = found[-1].created_at if found and found[-1].profile == profile else 0.0
-        marked, mark = mark_of(links, systems[path])
+        marked, mark = system_mark_of(links, systems[path])
         found.append(HistoryEntry(profile, number, max(earlier, links[path][0]), systems[path], mark, marked))
     return tuple(found)
 
 
-def mark_of(links: LinksByPath, system: str) -> tuple[float, Mark]:
+def system_mark_of(links: LinksByPath, system: str) -> tuple[float, Mark]:
     """Return the time at which a system was marked, and its mark (such as good or rejected). An unmarked system gives 0
     and `Mark.NONE`."""
     marked, word = links.get(_mark_path(system), (0.0, ""))
@@ -117,11 +117,18 @@ def set_mark_argv(system: str, mark: Mark) -> tuple[str, ...]:
     if mark is Mark.NONE:
         return ("rm", "-f", _mark_path(system))
     flags = "-sn" if mark is Mark.UNTRIED else "-sfn"
-    return ("sh", "-c", f'mkdir -p -m 755 {MARKS_DIR} && ln {flags} "$1" "$2"', "sh", str(mark), _mark_path(system))
+    return (
+        "sh",
+        "-c",
+        f'mkdir -p -m 755 {SYSTEM_MARKS_DIR} && ln {flags} "$1" "$2"',
+        "sh",
+        str(mark),
+        _mark_path(system),
+    )
 
 
 def _mark_path(system: str) -> str:
-    return f"{MARKS_DIR}/{system.rpartition('/')[2]}"
+    return f"{SYSTEM_MARKS_DIR}/{system.rpartition('/')[2]}"
 
 
 def add_gc_root_argv(system: str, role: str) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.base.proxies import mask_proxy_passwords
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
-from plasmatui.nix.evaluation_queue import INITIAL_HEAP_BYTES, free_memory, has_memory_for_heap
+from plasmatui.nix.evaluation_queue import INITIAL_HEAP_BYTES, free_memory, has_memory_for_large_heap
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
 
@@ -57,7 +57,7 @@ def nix_environment(inventory: Inventory, environ: Mapping[str, str] | None = No
     found = {**given, "PATH": tool_path(inventory, given)}
     if inventory.nix_path:
         found["NIX_PATH"] = inventory.nix_path
-    if has_memory_for_heap(free_memory()):
+    if has_memory_for_large_heap(free_memory()):
         found.setdefault("GC_INITIAL_HEAP_SIZE", str(INITIAL_HEAP_BYTES))
     if inventory.builders:
         lines = (

@@ -42,7 +42,7 @@ async def stored_bundle(
         nodes = tuple(row.node for row in found[0].nodes if row.node in inventory.nodes)
         since = since or found[0].begin - LEAD_TIME_SECONDS
     since = since or time.time() - DEFAULT_SPAN_SECONDS
-    known_since = private_texts.load_quotations(paths.state)
+    known_since = private_texts.load_private_texts(paths.state)
     operations = await collect_operations(journal, nodes, since, known_since) if journal else ()
     content = BundleContent(
         nodes=tuple(inventory.nodes[node] for node in nodes),

@@ -25,7 +25,7 @@ class FinalState(Enum):
     POWERED_OFF = "off"
 
 
-class CheckedPlans(NamedTuple):
+class PreflightResult(NamedTuple):
     """The plan of each node, and the notes that apply to all nodes."""
 
     plans: tuple[NodePlan, ...]
@@ -95,7 +95,7 @@ class OperationKind:
     overrides_for_options: Callable[[Any], dict[str, Any]] | None = None
     revives_node: bool = False
     chooses_own_steps: bool = False
-    preflight: Callable[[Order, tuple[NodePlan, ...], SiteAccess], Awaitable[CheckedPlans]] | None = None
+    preflight: Callable[[Order, tuple[NodePlan, ...], SiteAccess], Awaitable[PreflightResult]] | None = None
 
     def __post_init__(self) -> None:
         assert self.preflight or not self.downloads_image, "a network boot needs preflight=check_network_boot"

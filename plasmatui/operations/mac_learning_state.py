@@ -33,7 +33,7 @@ _EditInventory = Callable[[Callable[["Editor"], None]], Awaitable[object]]
 
 
 @dataclass(frozen=True)
-class OwnerEvidence:
+class NicOwnerEvidence:
     """The nodes whose BMC or console output shows that they own a NIC, and a description of that evidence."""
 
     owners: frozenset[str]
@@ -41,7 +41,7 @@ class OwnerEvidence:
 
 
 @dataclass(frozen=True)
-class ArrivalsReading:
+class NetbootingNicsSnapshot:
     """A snapshot of the NICs that have asked to boot from the network.
 
     Attributes:
@@ -50,7 +50,7 @@ class ArrivalsReading:
     """
 
     arrivals_by_mac: Mapping[str, Arrival] = field(default_factory=dict)
-    unclaimed: Mapping[Arrival, OwnerEvidence] = field(default_factory=dict)
+    unclaimed: Mapping[Arrival, NicOwnerEvidence] = field(default_factory=dict)
 
 
 @dataclass
@@ -60,28 +60,28 @@ class _LearnedNic:
     written: bool = False
 
 
-class BootingNics:
+class SharedMacLearningState:
     """Caches the list of NICs that ask to boot from the network for all booting nodes, and batches the inventory edits
     that record their MAC addresses. Each engine has one instance."""
 
     def __init__(self) -> None:
-        self._reading = ArrivalsReading()
+        self._reading = NetbootingNicsSnapshot()
         self._read_at = self._edited_at = -math.inf
-        self._reading_inventory: Inventory | None = None
+        self._inventory_of_snapshot: Inventory | None = None
         self._polled_at_by_node: dict[str, float] = {}
-        self._unwritten_by_node: dict[str, _LearnedNic] = {}
+        self._unwritten_nic_by_node: dict[str, _LearnedNic] = {}
         self._writing_nodes: set[str] = set()
         self._lock = asyncio.Lock()
 
     def read_arrivals(
-        self, node: str, inventory: Inventory, read_again: Callable[[Inventory], ArrivalsReading]
-    ) -> ArrivalsReading:
+        self, node: str, inventory: Inventory, read_again: Callable[[Inventory], NetbootingNicsSnapshot]
+    ) -> NetbootingNicsSnapshot:
         """Return the NICs that have asked to boot, calling `read_again` if the cached reading is stale. Also record
         that `node` is still looking for its NIC."""
         now = self._polled_at_by_node[node] = time.monotonic()
-        if now - self._read_at >= MAX_READING_AGE or inventory is not self._reading_inventory:
+        if now - self._read_at >= MAX_READING_AGE or inventory is not self._inventory_of_snapshot:
             self._reading = read_again(inventory)
-            self._read_at, self._reading_inventory = now, inventory
+            self._read_at, self._inventory_of_snapshot = now, inventory
         return self._reading
 
     def is_learning(self, node: str) -> bool:
@@ -100,14 +100,14 @@ class BootingNics:
 
         Return False if the edit failed. The cause may be another node in the same batch.
         """
-        nic = self._unwritten_by_node[node] = _LearnedNic(mac, address)
+        nic = self._unwritten_nic_by_node[node] = _LearnedNic(mac, address)
         self._writing_nodes.add(node)
         try:
             async with self._lock:
-                if self._unwritten_by_node.get(node) is nic:
+                if self._unwritten_nic_by_node.get(node) is nic:
                     await self._write_all(inventory, edit_inventory)
         finally:
-            self._unwritten_by_node.pop(node, None)
+            self._unwritten_nic_by_node.pop(node, None)
             self._writing_nodes.discard(node)
             self._polled_at_by_node[node] = time.monotonic()
         return nic.written
@@ -115,7 +115,7 @@ class BootingNics:
     async def _write_all(self, inventory: Callable[[], Inventory], edit_inventory: _EditInventory) -> None:
         pause = min(MAX_EDIT_DELAY, EDIT_DELAY_PER_NODE * len(inventory().nodes))
         await asyncio.sleep(max(0.0, self._edited_at + pause - time.monotonic()))
-        nics, self._unwritten_by_node = self._unwritten_by_node, {}
+        nics, self._unwritten_nic_by_node = self._unwritten_nic_by_node, {}
         before = inventory()
         with contextlib.suppress(EditError):
             await edit_inventory(lambda editor: _write_nics(editor, before, nics))

@@ -14,7 +14,7 @@ from plasmatui.remote.inconclusive_results import (
     NoAnswerError,
     failed_without_reason,
     has_unexplained_failure,
-    retry_until_answered,
+    retry_while_inconclusive,
 )
 from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.text import last_lines
@@ -36,7 +36,7 @@ class MustSucceed(StopIfFails):
     __slots__ = ()
 
 
-class MustAnswer(tuple[str, ...]):
+class MustProduceOutput(tuple[str, ...]):
     """Marks a batch command that always prints something, even when it fails. If it fails silently, `run_batch` raises
     `NoAnswerError`."""
 
@@ -57,7 +57,7 @@ async def run_batch_with_retries(
             else results
         )
 
-    return await retry_until_answered(attempt)
+    return await retry_while_inconclusive(attempt)
 
 
 async def run_batch(
@@ -68,7 +68,7 @@ async def run_batch(
 
     Raises:
         CommandFailedError: one that is `MustSucceed` has failed.
-        NoAnswerError: a `MustAnswer`, or one that is `MustSucceed`, has failed without any output.
+        NoAnswerError: a `MustProduceOutput`, or one that is `MustSucceed`, has failed without any output.
         CommandError: as `Host.run`. Any number of them may have run.
     """
     end = f"end-{secrets.token_hex(4)}"  # no journal line or file that is printed can know it
@@ -96,7 +96,7 @@ async def run_batch(
         with traced.ssh(host.node, argv) as record:
             record.answered(result.status, result.out, result.err)
     for argv, result in zip(programs, results, strict=False):
-        if isinstance(argv, MustAnswer | MustSucceed) and failed_without_reason(result):
+        if isinstance(argv, MustProduceOutput | MustSucceed) and failed_without_reason(result):
             raise NoAnswerError(host.node, argv, result)
     last = programs[len(results) - 1] if results and results[-1].status != 0 else ()
     if isinstance(last, MustSucceed):

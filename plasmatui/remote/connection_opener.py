@@ -34,7 +34,7 @@ from plasmatui.remote.console_fingerprints import Fingerprint
 from plasmatui.remote.host_key_check import HostKeyChecker, is_host_key_error
 from plasmatui.remote.host_key_policy import HostKeyPolicy, KnownKeysOnly
 from plasmatui.remote.installed_host_keys import HostKeyFile
-from plasmatui.remote.jump_hosts import JumpHost, JumpMasters, SshCall
+from plasmatui.remote.jump_hosts import JumpHost, JumpHostControlMasters, SshCommandLine
 from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
 from plasmatui.remote.resolver import TargetResolver
 from plasmatui.remote.ssh_config import SshConfig
@@ -50,10 +50,10 @@ AT_ONCE: Final = 16
 MAX_PARALLEL_VIA_JUMP: Final = 32
 """Maximum number of connections that are opened through a jump host at the same time. It is higher than `AT_ONCE`,
 because an unreachable host occupies a slot until it times out."""
-MAX_SSH_CROSS_CHECKS_PER_MINUTE: Final = 4
+MAX_OPENSSH_PROBES_PER_MINUTE: Final = 4
 """Maximum number of failed logins per minute that are retried with the OpenSSH client for diagnosis. The server may
 count each as another failed login."""
-CROSS_CHECK_CACHE_SECONDS: Final = 300.0
+OPENSSH_PROBE_CACHE_SECONDS: Final = 300.0
 """Seconds for which the result of a diagnostic login with the OpenSSH client is cached."""
 
 _DIFFERENCES_FROM_SSH_HINT: Final = (
@@ -72,7 +72,7 @@ class Route:
 
 
 @dataclass(frozen=True)
-class OpenConnection:
+class AuthenticatedConnection:
     """An authenticated SSH connection, with its route and its host key checker."""
 
     connection: asyncssh.SSHClientConnection
@@ -104,19 +104,19 @@ class ConnectionOpener:
         self._host_keys = host_keys
         self._ssh = ssh
         self._known_hosts_files = known_hosts
-        self._agent_offers_dir = agent_offers_dir
+        self._client_agents_dir = agent_offers_dir
         self._runs_installer = runs_installer
         self._connect_timeout = connect_timeout
         self._resolver = TargetResolver(SshConfig(ssh.config))
         self._known_hosts: dict[tuple[Path, ...], KnownHosts] = {}
-        self._shared_connections: dict[SshTarget, OpenConnection] = {}
+        self._shared_connections: dict[SshTarget, AuthenticatedConnection] = {}
         self._shared_connection_locks: dict[SshTarget, asyncio.Lock] = {}
         self._handshake_slots = asyncio.Semaphore(AT_ONCE)
         self._jump_slots = asyncio.Semaphore(MAX_PARALLEL_VIA_JUMP)
-        self._jump_masters = JumpMasters(self._ssh_call_for, connect_timeout)
-        self._cross_check_lock = asyncio.Lock()
-        self._cross_check_results: dict[SshTarget, tuple[float, bool]] = {}
-        self._cross_check_times: deque[float] = deque(maxlen=MAX_SSH_CROSS_CHECKS_PER_MINUTE)
+        self._jump_masters = JumpHostControlMasters(self._ssh_call_for, connect_timeout)
+        self._openssh_probe_lock = asyncio.Lock()
+        self._openssh_probe_results: dict[SshTarget, tuple[float, bool]] = {}
+        self._openssh_probe_times: deque[float] = deque(maxlen=MAX_OPENSSH_PROBES_PER_MINUTE)
         self.nodes_logging_in: set[str] = set()
 
     async def resolve(self, target: SshTarget) -> SshTarget:
@@ -131,7 +131,7 @@ class ConnectionOpener:
             raise NoAddressError(target.node, target.role, found.settings.problem)
         return found
 
-    async def open(self, target: SshTarget, trust: HostKeyPolicy, remembered: str) -> OpenConnection:
+    async def open(self, target: SshTarget, trust: HostKeyPolicy, remembered: str) -> AuthenticatedConnection:
         """Connect to `target`, verify its host key by the policy `trust`, and log in. `remembered` is the key that
         `AcceptNew` accepted earlier, or "".
 
@@ -152,10 +152,10 @@ class ConnectionOpener:
 
     async def open_jump_host(self, target: SshTarget) -> JumpHost:
         """Log in to a jump host, unless a master connection to it is open. Raises `ConnectError`."""
-        self.adopt_agent()
+        self.replace_dead_ssh_agent()
         return await self._jump_masters.open(target)
 
-    async def shared_connection(self, target: SshTarget) -> OpenConnection:
+    async def shared_connection(self, target: SshTarget) -> AuthenticatedConnection:
         """Return the cached connection to a host that is not a node, opening it if needed. Its host key must be known.
         Raises the same errors as `open`."""
         async with self._shared_connection_locks.setdefault(target, asyncio.Lock()):
@@ -180,15 +180,15 @@ class ConnectionOpener:
             self._make_host_key_checker(target, KnownKeysOnly(), "", "").known_hosts[:2]
         )
 
-    def adopt_agent(self) -> None:
+    def replace_dead_ssh_agent(self) -> None:
         """Switch to an SSH agent that a client has offered, if the engine's current agent has ended."""
-        if self._agent_offers_dir is not None:
-            agents.adopt(self._agent_offers_dir)
+        if self._client_agents_dir is not None:
+            agents.adopt(self._client_agents_dir)
 
     def needs_agent(self, target: SshTarget) -> bool:
         """Whether logging in to `target` depends on the SSH agent of the user's session, because there is no usable key
         file."""
-        self.adopt_agent()
+        self.replace_dead_ssh_agent()
         return (
             not target.settings.identity_agent
             and agents.answers(login_keys.agent_socket_of(target))
@@ -213,8 +213,8 @@ class ConnectionOpener:
             self._resolver = TargetResolver(SshConfig(ssh.config))
         self._ssh = ssh
 
-    async def _open(self, target: SshTarget, trust: HostKeyPolicy, remembered: str) -> OpenConnection:
-        self.adopt_agent()
+    async def _open(self, target: SshTarget, trust: HostKeyPolicy, remembered: str) -> AuthenticatedConnection:
+        self.replace_dead_ssh_agent()
         login_keys.check_inventory_key(target)  # even if the host is down
         more = None
         if target.settings.host_key_rules.known_hosts_command and isinstance(trust, KnownKeysOnly):
@@ -231,7 +231,7 @@ class ConnectionOpener:
             raise
         finally:
             self.nodes_logging_in.discard(target.node)
-        return OpenConnection(
+        return AuthenticatedConnection(
             connection, Route(target, " ".join(key.export_public_key().decode().split()[:2]), jump), checker
         )
 
@@ -316,7 +316,7 @@ class ConnectionOpener:
             if is_host_key_error(error):
                 raise checker.refusal_error() from error
             ended = isinstance(error, ConnectionError | asyncssh.ConnectionLost | asyncssh.KeyExchangeFailed)
-            if ended and checker.may_lack_algorithm:
+            if ended and checker.may_lack_common_algorithm:
                 text = "sshd ended the connection; it may have no key of a type that HostKeyAlgorithms allows"
                 raise ConnectError("ssh-refused", f"ssh to {target}: {text}", ConnectFailure.DROPPED) from error
             agent = login_keys.agent_socket_of(target)
@@ -342,19 +342,19 @@ class ConnectionOpener:
             or not target.settings.user  # ssh was not asked for its settings, because there are none
         ):
             return False
-        async with self._cross_check_lock:
+        async with self._openssh_probe_lock:
             now = asyncio.get_running_loop().time()
-            self._cross_check_results = {
+            self._openssh_probe_results = {
                 each: seen
-                for each, seen in self._cross_check_results.items()
-                if now - seen[0] < CROSS_CHECK_CACHE_SECONDS
+                for each, seen in self._openssh_probe_results.items()
+                if now - seen[0] < OPENSSH_PROBE_CACHE_SECONDS
             }
             busy = (
-                len(self._cross_check_times) == MAX_SSH_CROSS_CHECKS_PER_MINUTE
-                and now - self._cross_check_times[0] < 60
+                len(self._openssh_probe_times) == MAX_OPENSSH_PROBES_PER_MINUTE
+                and now - self._openssh_probe_times[0] < 60
             )
-            if target not in self._cross_check_results and not busy:
-                self._cross_check_times.append(now)
+            if target not in self._openssh_probe_results and not busy:
+                self._openssh_probe_times.append(now)
                 works = False
                 with contextlib.suppress(OSError, TimeoutError, ConnectError):
                     proxy = (
@@ -365,11 +365,11 @@ class ConnectionOpener:
                     works = await self._ssh_call_for(target, proxy).succeeds(
                         command=("true",), seconds=self._connect_timeout
                     )
-                self._cross_check_results[target] = now, works
-            return self._cross_check_results.get(target, (now, False))[1]
+                self._openssh_probe_results[target] = now, works
+            return self._openssh_probe_results.get(target, (now, False))[1]
 
-    def _ssh_call_for(self, target: SshTarget, proxy: str) -> SshCall:
-        return SshCall.for_target(
+    def _ssh_call_for(self, target: SshTarget, proxy: str) -> SshCommandLine:
+        return SshCommandLine.for_target(
             target, self._resolver.config.file_arguments(), self._known_hosts_files_of(target), proxy
         )
 

@@ -16,7 +16,7 @@ from plasmatui.base import sent
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote import detached_command_scripts as scripts
-from plasmatui.remote.batch import MustAnswer, MustSucceed, StopIfFails, run_batch, run_batch_with_retries
+from plasmatui.remote.batch import MustProduceOutput, MustSucceed, StopIfFails, run_batch, run_batch_with_retries
 from plasmatui.remote.detached_command_scripts import FIRST_OUTPUT_POSITION
 from plasmatui.text import clean_line, decode
 
@@ -34,7 +34,7 @@ MAX_NAMED_CHILDREN: Final = 5
 MAX_LINE_BYTES: Final = 32_000
 """Length in bytes beyond which an unterminated output line is treated as complete."""
 
-_UNIT_STATE_ARGV: Final = MustAnswer(("systemctl", "is-active", COMMAND_UNIT))
+_UNIT_STATE_ARGV: Final = MustProduceOutput(("systemctl", "is-active", COMMAND_UNIT))
 _INACTIVE_UNIT_STATES: Final = (b"inactive", b"failed", b"unknown")
 
 
@@ -70,7 +70,7 @@ class CommandOutput:
 
 
 @dataclass(frozen=True)
-class CommandReading:
+class CommandProgress:
     """The state and the new output of a command. `children`: the processes that remain after the command itself has
     ended with `exit_status`. `is_output_truncated`: the node could not store the end of the output."""
 
@@ -111,7 +111,9 @@ async def release_earlier_command(host: Host) -> None:
     """Stop the supervisor of an earlier command that has exited, so that another can start. Its children keep running.
     Raises `CommandError`, also if that command is still running."""
     await run_batch_with_retries(
-        host, (MustSucceed(("sh", "-c", scripts.FREE_UNIT_SCRIPT, "free-unit", COMMAND_UNIT)),), timeout=QUERY_TIMEOUT
+        host,
+        (MustSucceed(("sh", "-c", scripts.RELEASE_COMMAND_UNIT_SCRIPT, "free-unit", COMMAND_UNIT)),),
+        timeout=QUERY_TIMEOUT,
     )
 
 
@@ -124,16 +126,16 @@ async def require_root(host: Host) -> None:
 
 
 @dataclass(frozen=True)
-class NodeCommand:
-    """A user's command on a node, identified by its operation (`operation_mark`) and by the boot in which it runs
-    (`boot_id`)."""
+class DetachedCommand:
+    """A user's command on a node, identified by its operation (`unique_operation_mark`) and by the boot in which it
+    runs (`boot_id`)."""
 
-    operation_mark: str
+    unique_operation_mark: str
     boot_id: str
 
     @property
     def _directory(self) -> str:
-        return f"/run/plasmatui-run-{self.operation_mark}"
+        return f"/run/plasmatui-run-{self.unique_operation_mark}"
 
     async def start(self, host: Host, text: str) -> None:
         """Start the shell command `text` in `COMMAND_UNIT`. Do nothing if it was already started or the node has
@@ -167,25 +169,25 @@ class NodeCommand:
             await host.write_file(f"{text}\n".encode(), arrived, mode=0o600, timeout=QUERY_TIMEOUT)
             await run_batch(host, programs, timeout=QUERY_TIMEOUT)
 
-    async def read(self, host: Host, position: int = FIRST_OUTPUT_POSITION) -> CommandReading:
+    async def read(self, host: Host, position: int = FIRST_OUTPUT_POSITION) -> CommandProgress:
         """Return the command's state, and its output from `position` on. Raises `CommandError`."""
         directory = self._directory
         exists = ("sh", "-c", 'test -e "$1" && echo yes || echo no', "sh")
         programs = (
-            MustAnswer(("cat", BOOT_ID)),
-            MustAnswer((*exists, directory)),
+            MustProduceOutput(("cat", BOOT_ID)),
+            MustProduceOutput((*exists, directory)),
             _UNIT_STATE_ARGV,  # before the rest, which is complete when the unit ends
             ("cat", f"{directory}/status"),
             ("sh", "-c", scripts.LIST_CHILDREN_SCRIPT, "command-children", directory, COMMAND_UNIT),
             ("sh", "-c", scripts.READ_OUTPUT_SCRIPT, "command-output", directory, str(position)),
-            MustAnswer((*exists, f"{directory}/cut")),
+            MustProduceOutput((*exists, f"{directory}/cut")),
         )
         boot, claim, unit, status, processes, printed, cut = await run_batch_with_retries(
             host, programs, timeout=QUERY_TIMEOUT
         )
         is_same_boot = boot.out.strip() == self.boot_id.encode()
         if is_same_boot and claim.out.strip() == b"no":
-            return CommandReading(CommandState.NOT_STARTED)
+            return CommandProgress(CommandState.NOT_STARTED)
         children = parse_children(processes.out)
         has_status = status.out.strip().isdigit()
         is_active = is_same_boot and unit.out.strip() not in _INACTIVE_UNIT_STATES
@@ -194,7 +196,7 @@ class NodeCommand:
         else:
             state = CommandState.ENDED if has_status else CommandState.LOST
         output = _parse_output(printed.out, position, is_last=state is not CommandState.RUNS)
-        return CommandReading(state, int(status.out) if has_status else 0, output, children, cut.out.strip() == b"yes")
+        return CommandProgress(state, int(status.out) if has_status else 0, output, children, cut.out.strip() == b"yes")
 
     async def stop_waiting_for_children(self, host: Host) -> None:
         """Let the command count as ended although its children keep running. Raises `CommandError`."""

@@ -22,7 +22,7 @@ OUTPUT_PART_BYTES: Final = 2_000_000
 """Size at which a command's output continues in a new file. A file exceeds it by at most 512 KiB. The limit matters
 because /run is in memory."""
 
-BYTES_AFTER_GAP: Final = 64_000
+TAIL_BYTES_AFTER_LOST_OUTPUT: Final = 64_000
 """Number of most recent bytes to return when the requested output has already been deleted. This keeps endless output
 cheap for the engine."""
 
@@ -119,7 +119,7 @@ set -- "$PWD" "$1"
 {LIST_CHILDREN_SCRIPT}"""
 """Prints `running` while a command runs, and afterwards the same as `LIST_CHILDREN_SCRIPT`. Argument: the unit."""
 
-FREE_UNIT_SCRIPT: Final = f"""{_ENTER_ACTIVE_DIRECTORY_SCRIPT}
+RELEASE_COMMAND_UNIT_SCRIPT: Final = f"""{_ENTER_ACTIVE_DIRECTORY_SCRIPT}
 has_ended || {{ echo 'an earlier command still runs' >&2; exit 1; }}
 touch released || exit
 while [ "$(systemctl show --property=LoadState "$1")" = LoadState=loaded ]; do sleep 0.2; done
@@ -141,7 +141,7 @@ set -- output.*
 command exec 3<"$1" 4<"${{2:-/dev/null}}" || exit 0
 begin=${{1#output.}}
 end=$((begin + $(wc -c </dev/fd/3) + $(wc -c </dev/fd/4)))
-[ "$position" -ge "$begin" ] || position=$((end - {BYTES_AFTER_GAP}))
+[ "$position" -ge "$begin" ] || position=$((end - {TAIL_BYTES_AFTER_LOST_OUTPUT}))
 echo "$position"
 {{ cat <&3; cat <&4; }} | tail -c +$((position - begin + 1)) | head -c $((end - position))
 """

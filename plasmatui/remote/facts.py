@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import BOOT_ID, Identity, SystemFacts, SystemKind
 from plasmatui.paths import lock
-from plasmatui.remote.inconclusive_results import multi_query_argv, retry_until_answered, script_errors_of
+from plasmatui.remote.inconclusive_results import multi_query_argv, retry_while_inconclusive, script_errors_of
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
@@ -63,7 +63,7 @@ Symlinks = dict[str, tuple[float, str]]
 """Time and target of symbolic links, by path."""
 
 
-def sudo_for_reading(host: Host) -> bool | None:
+def sudo_option_for_query(host: Host) -> bool | None:
     """Return the `sudo` argument of `Host.run` for a query that is useful even without root: False if sudo has refused
     `read_facts` on this host, else None (the inventory decides)."""
     return False if host in _HOSTS_REFUSING_SUDO else None
@@ -78,7 +78,7 @@ async def read_facts(host: Host, *, require_quiet_shell: bool = False) -> tuple[
     """
     try:
         ran = await run_with_retries(
-            host, FACTS_ARGV, timeout=QUERY_TIMEOUT, sudo=sudo_for_reading(host), most=MAX_OUTPUT_BYTES
+            host, FACTS_ARGV, timeout=QUERY_TIMEOUT, sudo=sudo_option_for_query(host), most=MAX_OUTPUT_BYTES
         )
     except CommandError as error:
         if error.id != "sudo-refused":
@@ -86,7 +86,7 @@ async def read_facts(host: Host, *, require_quiet_shell: bool = False) -> tuple[
         _HOSTS_REFUSING_SUDO.add(host)
         return await read_facts(host, require_quiet_shell=require_quiet_shell)
     if require_quiet_shell and ran.out and not ran.out.startswith(BOOT_ID.encode()):
-        await retry_until_answered(host.read_boot_id)  # its error names that cause
+        await retry_while_inconclusive(host.read_boot_id)  # its error names that cause
     return facts_from_result(host.node, ran)
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.answers import Journal
-from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, run_end_matches
+from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, journal_filter_for_unit_exits
 from plasmatui.remote.unit_journal import MAX_LINES, JournalReader, displayable_line
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ class _JournalEntry(msgspec.Struct, frozen=True):
 _ENTRY_DECODER: Final = msgspec.json.Decoder(_JournalEntry, strict=False)
 
 
-async def read_failed_runs(host: Host, units: Sequence[str], lines: int) -> Journal:
+async def read_failed_unit_logs(host: Host, units: Sequence[str], lines: int) -> Journal:
     """Return the last journal messages of each unit's failed run. The total of `lines` is shared equally among the
     `units`. Raises `CommandError`."""
     reader = JournalReader(host)
@@ -76,7 +76,7 @@ async def read_failed_runs(host: Host, units: Sequence[str], lines: int) -> Jour
 async def _read_failure_entries(reader: JournalReader, unit: str) -> list[_JournalEntry]:
     """Return the journal entries of the unit's last finished run if it failed. Otherwise return systemd's own entries
     about the unit."""
-    endings = await _read_entries(reader, 1, run_end_matches(unit))
+    endings = await _read_entries(reader, 1, journal_filter_for_unit_exits(unit))
     if not endings or endings[-1].message_id != UNIT_FAILURE_MESSAGE_ID:
         return await _read_entries(reader, MAX_ENTRIES_SEARCHED, ("_PID=1", f"UNIT={unit}"))
     until = math.ceil(endings[-1].microseconds / 1e6) + LATE_OUTPUT_SECONDS

@@ -26,7 +26,7 @@ from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.connection_opener import ConnectionOpener, Route, is_connection_broken
 from plasmatui.remote.fence import STALE_TOKEN_MESSAGE, STALE_TOKEN_STATUS, wrap_in_fence
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy
-from plasmatui.remote.inconclusive_results import retry_until_answered
+from plasmatui.remote.inconclusive_results import retry_while_inconclusive
 from plasmatui.remote.output_stream import OutputRelay, OutputSink
 from plasmatui.remote.shared_connection import SharedConnection
 from plasmatui.remote.ssh_wrapper import write_wrapper
@@ -109,9 +109,9 @@ class Host:
     async def write_ssh_wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
         """Connect, then write an `ssh` wrapper script into `directory`, so that nix and nixos-anywhere use the same
         route and host key (`write_wrapper`). Raises the same errors as `run`."""
-        await retry_until_answered(self.read_boot_id)
+        await retry_while_inconclusive(self.read_boot_id)
         assert self._route is not None
-        self._opener.adopt_agent()
+        self._opener.replace_dead_ssh_agent()
         await asyncio.to_thread(write_wrapper, directory, self._route, path, later_port)
 
     @property
@@ -206,7 +206,7 @@ class Host:
         self._raise_if_sudo_refused(argv, sudo, status, relay.err)
         return Completed(status, err=relay.err)
 
-    async def run_from_source(
+    async def run_with_streamed_input(
         self, argv: Sequence[str], source: AsyncIterator[bytes], *, timeout: float, sudo: bool | None = None
     ) -> Completed:
         """Run a program as `run` does, but read the input from `source`, as fast as the program accepts it.
@@ -301,7 +301,7 @@ class Host:
         if sudo is optional."""
         await self._ensure_connected()  # only then is it known who logs in
         if self._target.user != "root" and self._target.sudo:
-            await retry_until_answered(self._try_sudo)
+            await retry_while_inconclusive(self._try_sudo)
 
     async def _try_sudo(self) -> None:
         try:

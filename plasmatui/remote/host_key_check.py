@@ -31,7 +31,7 @@ _LEGACY_ALGORITHMS: Final = ("ssh-rsa",)
 """Obsolete signature algorithms, which are offered only if `HostKeyAlgorithms` lists them."""
 
 _ACCEPT_NEW_HINT: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow a login without that check"
-_NO_OTHER_KNOWN_ENTRIES: Final = ((),) * 6
+_EMPTY_CA_AND_REVOKED_LISTS: Final = ((),) * 6
 
 
 def is_host_key_error(error: Exception) -> bool:
@@ -65,7 +65,7 @@ class HostKeyChecker(asyncssh.SSHClient):
         target: SshTarget,
         trust: HostKeyPolicy,
         keys: Sequence[asyncssh.SSHKey],
-        others: Sequence[Any] = _NO_OTHER_KNOWN_ENTRIES,
+        others: Sequence[Any] = _EMPTY_CA_AND_REVOKED_LISTS,
     ) -> None:
         self.known_hosts = (keys, *others)
         self.known_hosts_name = target.address
@@ -117,7 +117,7 @@ class HostKeyChecker(asyncssh.SSHClient):
         return key
 
     @property
-    def may_lack_algorithm(self) -> bool:
+    def may_lack_common_algorithm(self) -> bool:
         """Whether the handshake may have failed for lack of a common host key algorithm: the server presented no key,
         and `HostKeyAlgorithms` excludes some usual ones."""
         return self._presented_key is None and not set(self.algorithms) >= set(algorithms_to_offer(()))
@@ -177,7 +177,7 @@ class HostKeyChecker(asyncssh.SSHClient):
             message = f"{where}has a certificate that is not valid: {clean_line(self._certificate_problem, 200)}"
             return ConnectError("ssh-hostkey-changed", message, ConnectFailure.HOST_KEY, lasting=True)
         rules = self._target.settings.host_key_rules
-        if self.may_lack_algorithm:
+        if self.may_lack_common_algorithm:
             message = f"{where}is of no type that HostKeyAlgorithms allows"
             return ConnectError("ssh-refused", message, ConnectFailure.UNKNOWN_KEY, lasting=True)
         if isinstance(self._trust, KnownKeysOnly) and not any(self.known_hosts[:2]):

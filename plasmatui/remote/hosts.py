@@ -145,7 +145,7 @@ class Hosts:
         """
         return self._get_or_create_host(node, Role.SYSTEM, KnownKeysOnly())
 
-    def system_with_key(self, node: str, key: str) -> Host:
+    def system_host_using_key(self, node: str, key: str) -> Host:
         """Return a new `Host` for the node's installed system that logs in only with the private key `key`. The caller
         must close it (`close_permanently`).
 
@@ -204,7 +204,7 @@ class Hosts:
 
     def _get_or_create_host(self, node: str, role: str, trust: HostKeyPolicy) -> Host:
         target = self._declared_target(node, role)
-        self._opener.adopt_agent()  # for builds, too: they may fetch inputs and use builders over SSH
+        self._opener.replace_dead_ssh_agent()  # for builds, too: they may fetch inputs and use builders over SSH
         known = self._hosts.get((node, role))
         if known is not None and known.trust == trust:
             return known

@@ -63,7 +63,7 @@ def script_errors_of(ran: Completed) -> str:
     )
 
 
-def is_unanswered(error: CommandError) -> bool:
+def is_inconclusive_error(error: CommandError) -> bool:
     """Whether `error` is inconclusive and worth a retry: the connection was lost, or the command failed without an
     explanation."""
     silent = isinstance(error, CommandFailedError) and failed_without_reason(
@@ -72,9 +72,9 @@ def is_unanswered(error: CommandError) -> bool:
     return silent or isinstance(error, NoAnswerError) or error.id == "ssh-lost"
 
 
-async def retry_until_answered(query: Callable[[], Awaitable[T]]) -> T:
-    """Call `query`, and retry with `RETRY_DELAYS` while its error is inconclusive (`is_unanswered`). It must be safe to
-    run twice.
+async def retry_while_inconclusive(query: Callable[[], Awaitable[T]]) -> T:
+    """Call `query`, and retry with `RETRY_DELAYS` while its error is inconclusive (`is_inconclusive_error`). It must be
+    safe to run twice.
 
     Raises:
         CommandError: that of the last attempt.
@@ -83,7 +83,7 @@ async def retry_until_answered(query: Callable[[], Awaitable[T]]) -> T:
         try:
             return await query()
         except CommandError as error:
-            if not is_unanswered(error):
+            if not is_inconclusive_error(error):
                 raise
         await asyncio.sleep(pause)
     return await query()

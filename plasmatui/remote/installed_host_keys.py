@@ -68,7 +68,7 @@ class HostKeyFile:
     def __init__(self, path: Path, inventory: Inventory | None = None) -> None:
         self.path = path
         self.inventory = inventory
-        self._last_seen_site_path = path.with_name(f"{path.name}.site")
+        self._site_file_snapshot_path = path.with_name(f"{path.name}.site")
         self._write_lock = asyncio.Lock()
         self._cached: tuple[object, Inventory | None, _KeyEntries] | None = None
         self._tracked_machines: Mapping[str, Machine] | None = None  # the machines that the own file's names stand for
@@ -89,8 +89,8 @@ class HostKeyFile:
     def hardware_ids_by_name(self) -> dict[str, frozenset[str]]:
         """Return the hardware ids (MAC addresses, BMC) of each machine that has host keys, by its name as stored in the
         files, before any rename. Raises the same errors as `keys_of`."""
-        entries = dict(self._own_entries())
-        for name, entry in self._site_entries().items():
+        entries = dict(self._engine_file_entries())
+        for name, entry in self._site_file_entries().items():
             entries.setdefault(name, entry)
         return {
             name: entry.hardware_ids for name, entry in entries.items() if entry.keys and _is_shared_with_site(name)
@@ -150,7 +150,7 @@ class HostKeyFile:
         async with self._write_lock:
             self._tracked_machines = None
             self._cached = None
-            own = self._own_entries()
+            own = self._engine_file_entries()
             # An engine that crashed may have moved a key, and not have noted that.
             due = {
                 old: new
@@ -180,19 +180,19 @@ class HostKeyFile:
 
     def _current_entries(self) -> _KeyEntries:
         inventory = self.inventory
-        files = (self.path, *((self._last_seen_site_path, site_known_hosts(inventory.path)) if inventory else ()))
+        files = (self.path, *((self._site_file_snapshot_path, site_known_hosts(inventory.path)) if inventory else ()))
         stamps = tuple(map(stamp_of, files))
         if self._cached is None or self._cached[0] != stamps or self._cached[1] is not inventory:
-            entries = self._own_entries() if inventory is None else self._merged_entries(inventory)
+            entries = self._engine_file_entries() if inventory is None else self._merged_entries(inventory)
             self._cached = stamps, inventory, entries
         return self._cached[2]
 
     def _merged_entries(self, inventory: Inventory) -> _KeyEntries:
         """Merge the entries of the engine's and the site's file, and return them under the current names of their
         machines."""
-        own = self._own_entries()
-        site = self._site_entries()
-        incoming = _new_site_entries(site, _read_entries(self._last_seen_site_path), own)
+        own = self._engine_file_entries()
+        site = self._site_file_entries()
+        incoming = _new_site_entries(site, _read_entries(self._site_file_snapshot_path), own)
         machines = self._tracked_machines or machines_of(inventory)
         incoming = _rename_entries(incoming, _detect_renames(site, machines))
         if self._tracked_machines is not None:
@@ -200,10 +200,10 @@ class HostKeyFile:
         own = _rename_entries(own, _detect_renames(own, machines))
         return _with_hardware_ids(_merge(own, incoming), machines)
 
-    def _own_entries(self) -> _KeyEntries:
+    def _engine_file_entries(self) -> _KeyEntries:
         return _read_entries(self.path) if self._unsaved_entries is None else self._unsaved_entries
 
-    def _site_entries(self) -> _KeyEntries:
+    def _site_file_entries(self) -> _KeyEntries:
         return {} if self.inventory is None else _read_entries(site_known_hosts(self.inventory.path))
 
     def _write(self, entries: _KeyEntries, *, to_site: bool) -> None:
@@ -214,7 +214,7 @@ class HostKeyFile:
             if self.inventory is not None:
                 if to_site:
                     self._write_site(site_known_hosts(self.inventory.path), entries)
-                _write_if_changed(self._last_seen_site_path, self._site_entries())
+                _write_if_changed(self._site_file_snapshot_path, self._site_file_entries())
         except OSError as error:
             raise _file_error(self.path, "written", error) from error
 

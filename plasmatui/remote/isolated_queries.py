@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.remote.batch import run_batch
-from plasmatui.remote.facts import sudo_for_reading
+from plasmatui.remote.facts import sudo_option_for_query
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace import surprises
 
@@ -34,7 +34,7 @@ async def run_isolated_queries(host: Host, programs: Sequence[Sequence[str]]) ->
     Raises:
         CommandError: the connection fails.
     """
-    sudo = sudo_for_reading(host)
+    sudo = sudo_option_for_query(host)
     try:
         return [*await run_batch(host, programs, timeout=QUERY_TIMEOUT, sudo=sudo)]
     except CommandError as error:

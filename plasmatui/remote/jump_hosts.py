@@ -46,7 +46,7 @@ _MAX_LOG_BYTES: Final = 64 * 1024
 
 
 @dataclass(frozen=True)
-class SshCall:
+class SshCommandLine:
     """A non-interactive `ssh` command line for one host, with strict host key checking."""
 
     options: tuple[str, ...]
@@ -55,7 +55,7 @@ class SshCall:
     @classmethod
     def for_target(
         cls, target: SshTarget, config: Sequence[str], known_hosts: Sequence[Path], proxy: str = ""
-    ) -> SshCall:
+    ) -> SshCommandLine:
         """Build the `ssh` command line for `target`. `config` has the arguments that select the ssh_config file, and
         `proxy` is an optional `ProxyCommand`."""
         keys = (os.path.expanduser(target.key), *target.settings.identity_files) if target.key else ()
@@ -95,7 +95,7 @@ class JumpHost:
     """A jump host with an open master connection. `master_log` is the master's log file, or None if the user opened the
     master."""
 
-    ssh_call: SshCall
+    ssh_call: SshCommandLine
     master_log: Path | None = None
 
     def forward_command(self, host: str, port: int) -> str:
@@ -116,20 +116,20 @@ class JumpHost:
         return found[-1].strip() if found else ""
 
 
-class JumpMasters:
+class JumpHostControlMasters:
     """The master connections to jump hosts.
 
     Args:
         ssh: builds the ssh command line from a host and its `ProxyCommand`. timeout: seconds for a login.
     """
 
-    def __init__(self, ssh: Callable[[SshTarget, str], SshCall], timeout: float) -> None:
+    def __init__(self, ssh: Callable[[SshTarget, str], SshCommandLine], timeout: float) -> None:
         self._make_ssh_call = ssh
         self._timeout = timeout
         self._directory: Path | None = None
-        self._control_sockets: dict[SshCall, Path] = {}
-        self._locks: defaultdict[SshCall, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self._last_failures: dict[SshCall, tuple[float, ConnectError]] = {}
+        self._control_sockets: dict[SshCommandLine, Path] = {}
+        self._locks: defaultdict[SshCommandLine, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._last_failures: dict[SshCommandLine, tuple[float, ConnectError]] = {}
 
     async def open(self, target: SshTarget) -> JumpHost:
         """Return the jump host `target`, first opening master connections to it and to any earlier hops that have none.
@@ -163,12 +163,12 @@ class JumpMasters:
             shutil.rmtree(self._directory, ignore_errors=True)
             self._directory = None
 
-    async def _ensure_master(self, target: SshTarget, ssh: SshCall) -> JumpHost:
+    async def _ensure_master(self, target: SshTarget, ssh: SshCommandLine) -> JumpHost:
         if self._directory is None or not self._directory.is_dir():
             self._directory, self._control_sockets = Path(tempfile.mkdtemp(prefix="plasmatui-")), {}
         socket = self._control_sockets.setdefault(ssh, self._directory / str(len(self._control_sockets)))
         log = socket.with_suffix(".log")
-        ours = JumpHost(SshCall(("-S", str(socket), *ssh.options), ssh.host), log)
+        ours = JumpHost(SshCommandLine(("-S", str(socket), *ssh.options), ssh.host), log)
         if agents.answers(str(socket)):
             return ours
         try:

@@ -61,7 +61,7 @@ async def read_source_addresses(
     return {node: source for node, source in zip(asked, sources, strict=True) if source and not source.is_loopback}
 
 
-async def read_allow_list(host: Host, port: int) -> frozenset[IPv4Network]:
+async def read_firewall_allow_list(host: Host, port: int) -> frozenset[IPv4Network]:
     """Read the node's nftables ruleset, and return the source networks that may connect to TCP `port`
     (`parse_allow_list`). Raises `CommandError`."""
     with sent.listening(None):

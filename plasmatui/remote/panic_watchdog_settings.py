@@ -59,7 +59,7 @@ class Watchdog:
 
 
 @dataclass(frozen=True)
-class SelfRestartSettings:
+class AutoRebootSettings:
     """The settings that decide whether a node reboots after a panic or a hang. `panic_timeout` is the seconds from a
     panic to the reboot: 0 means never, and a negative value means at once."""
 
@@ -68,14 +68,14 @@ class SelfRestartSettings:
     watchdogs: tuple[Watchdog, ...] = ()
 
 
-async def read_self_restart(host: Host) -> SelfRestartSettings | None:
+async def read_auto_reboot_settings(host: Host) -> AutoRebootSettings | None:
     """Read a node's panic timeout, crash kernel and watchdogs. Return None if it does not report them. Raises
     `CommandError`."""
     (done,) = await run_isolated_queries(host, (SETTINGS_ARGV,))
-    return parse_self_restart(output_of(done))
+    return parse_auto_reboot_settings(output_of(done))
 
 
-def parse_self_restart(output: str) -> SelfRestartSettings | None:
+def parse_auto_reboot_settings(output: str) -> AutoRebootSettings | None:
     values = dict(line.partition(":")[::2] for line in output.splitlines())
     panic = _parse_int(values.get(_PANIC_TIMEOUT_FILE, ""))
     if panic is None:
@@ -89,7 +89,7 @@ def parse_self_restart(output: str) -> SelfRestartSettings | None:
             watchdogs.append(Watchdog(is_armed, longest, device_number=int(found[1])))
     if _IPMI_WATCHDOG_STATE_FILE in values:  # this driver has no entry in the class
         watchdogs.append(Watchdog(is_armed=None))
-    return SelfRestartSettings(panic, values.get(_CRASH_KERNEL_LOADED_FILE) == "1", tuple(watchdogs))
+    return AutoRebootSettings(panic, values.get(_CRASH_KERNEL_LOADED_FILE) == "1", tuple(watchdogs))
 
 
 def _resets_hung_machine(identity: str, options: str) -> bool:

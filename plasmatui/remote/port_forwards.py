@@ -26,7 +26,7 @@ _OPEN_TIMEOUT: Final = 30.0
 
 _Reader: TypeAlias = asyncio.StreamReader | asyncssh.SSHReader[bytes]
 _Writer: TypeAlias = asyncio.StreamWriter | asyncssh.SSHWriter[bytes]
-OpenFarEnd: TypeAlias = Callable[[], contextlib.AbstractAsyncContextManager[tuple[_Reader, _Writer]]]
+RemotePortConnector: TypeAlias = Callable[[], contextlib.AbstractAsyncContextManager[tuple[_Reader, _Writer]]]
 
 
 @contextlib.asynccontextmanager
@@ -78,7 +78,7 @@ class PortForward:
     """Listens on the Unix socket `socket_path`, and relays each connection to a remote port. `last_error` is the most
     recent failure to reach that port."""
 
-    def __init__(self, path: str, connect: OpenFarEnd) -> None:
+    def __init__(self, path: str, connect: RemotePortConnector) -> None:
         self.socket_path = path
         self.last_error: OSError | None = None
         self._connect = connect
@@ -137,7 +137,7 @@ class PortForwards:
         self._directory: Path | None = None
         self._forwards: dict[Hashable, PortForward] = {}
 
-    def get_or_create(self, key: Hashable, connect: OpenFarEnd) -> PortForward:
+    def get_or_create(self, key: Hashable, connect: RemotePortConnector) -> PortForward:
         """Return the forward with this key, and create it if needed. Raises OSError."""
         if self._directory is None:
             self._directory = Path(tempfile.mkdtemp(prefix="plasmatui-"))

@@ -10,7 +10,7 @@ from plasmatui.remote.inconclusive_results import (
     SYSTEMD_UNAVAILABLE_RE,
     NoAnswerError,
     has_unexplained_failure,
-    retry_until_answered,
+    retry_while_inconclusive,
 )
 from plasmatui.text import last_lines
 
@@ -33,4 +33,4 @@ async def run_with_retries(
             raise CommandFailedError(host.node, argv, ran.status, last_lines(ran.out + ran.err))
         return ran
 
-    return await retry_until_answered(attempt)
+    return await retry_while_inconclusive(attempt)

@@ -11,7 +11,7 @@ import asyncssh
 
 from plasmatui.model.command import CommandError
 from plasmatui.remote.channel import CLOSE_TIMEOUT, RunningProgram
-from plasmatui.remote.connection_opener import OpenConnection
+from plasmatui.remote.connection_opener import AuthenticatedConnection
 
 CHANNEL_WAIT_TIMEOUT: Final = 60.0
 """Seconds to wait for a free channel, or the program's own timeout if that is longer."""
@@ -21,12 +21,12 @@ class SharedConnection:
     """An SSH connection that at most `max_channels` programs use at a time. It counts the running and waiting ones, so
     that it can close when idle."""
 
-    def __init__(self, opened: OpenConnection, max_channels: int) -> None:
+    def __init__(self, opened: AuthenticatedConnection, max_channels: int) -> None:
         self.connection = opened.connection
         self.host_key_checker = opened.host_key_checker
         self._max_channels = max_channels
         self._channel_slots = asyncio.Semaphore(max_channels)
-        self._user_count = 0
+        self._program_count = 0
         self._closes_when_idle = False
         self._background_programs: set[RunningProgram] = set()
 
@@ -41,7 +41,7 @@ class SharedConnection:
             CommandError: id "ssh-timeout": none became free.
         """
         timeout = max(timeout, CHANNEL_WAIT_TIMEOUT)
-        self._user_count += 1
+        self._program_count += 1
         try:
             try:
                 async with asyncio.timeout(timeout):
@@ -54,7 +54,7 @@ class SharedConnection:
             finally:
                 self._channel_slots.release()
         finally:
-            self._user_count -= 1
+            self._program_count -= 1
             self._close_if_idle()
 
     async def run_in_background(self, command: str, running: RunningProgram, first_input: bytes) -> None:
@@ -87,5 +87,5 @@ class SharedConnection:
             task.cancel()
 
     def _close_if_idle(self) -> None:
-        if self._closes_when_idle and not self._user_count:
+        if self._closes_when_idle and not self._program_count:
             self.connection.close()

@@ -21,7 +21,7 @@ async def traced_program(
     out. The caller sets the record's status."""
     collected = output if isinstance(output, OutputCollector) else None
     batch = argv if isinstance(argv, BatchScript) else None
-    command = _batch_without_marker(tuple(map(tuple, batch.programs))) if batch else argv
+    command = _batch_argv_for_trace(tuple(map(tuple, batch.programs))) if batch else argv
     with traced.ssh(node, command, is_private=has_input or collected is None) as record:
         try:
             yield record
@@ -33,6 +33,6 @@ async def traced_program(
 
 
 @lru_cache(maxsize=32)
-def _batch_without_marker(programs: tuple[tuple[str, ...], ...]) -> tuple[str, ...]:
+def _batch_argv_for_trace(programs: tuple[tuple[str, ...], ...]) -> tuple[str, ...]:
     """Return a batch's command line without its random marker, so that the trace recognises repeated batches."""
     return ("sh", "-c", "; ".join(map(shlex.join, programs)))

@@ -37,7 +37,7 @@ _SERIAL_GETTY_RE: Final = re.compile(r"serial-getty@(\w+)\.service", re.ASCII)
 
 
 @dataclass(frozen=True)
-class RunOutcomes:
+class UnitRunOutcomes:
     """Whether a unit's most recent runs crashed or succeeded. If neither attribute is set, the outcome is unknown.
 
     Attributes:
@@ -65,7 +65,7 @@ def restarts_between(earlier: UnitsSnapshot | None, units: UnitsSnapshot) -> dic
     return found
 
 
-def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> RunOutcomes:
+def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> UnitRunOutcomes:
     """Decide from `journal` whether the unit's last `runs` runs crashed or succeeded. If it has no such messages, infer
     that from the unit's state and `Restart=`.
 
@@ -74,15 +74,15 @@ def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> Ru
         since: the uptime at which the first of these runs began. Earlier messages are not counted; they appear if the
             journal keeps only warnings.
     """
-    endings = RunOutcomes()
+    endings = UnitRunOutcomes()
     records_failures = False
     for line in journal.splitlines():
         message, result, at = _parse_entry(line)
         if at < since:
             records_failures |= message == UNIT_FAILURE_MESSAGE_ID
             continue
-        if message == UNIT_SUCCESS_MESSAGE_ID or unit.is_runtime_limit_end(result):
-            endings = RunOutcomes(has_good_run=True)
+        if message == UNIT_SUCCESS_MESSAGE_ID or unit.ended_by_runtime_limit(result):
+            endings = UnitRunOutcomes(has_good_run=True)
         elif message == UNIT_FAILURE_MESSAGE_ID:
             endings = replace(endings, crashes=endings.crashes + 1)
     if endings.is_known:
@@ -90,8 +90,10 @@ def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> Ru
     # The journal may be switched off or closed to this login. Most values of `Restart=` allow only one answer.
     restarts_only_after_failure = unit.restart_policy in _RESTART_ON_FAILURE_POLICIES and not unit.may_request_restart
     if unit.is_restarting_after_crash or restarts_only_after_failure:
-        return RunOutcomes(crashes=runs)
-    return RunOutcomes(has_good_run=records_failures or unit.waits_to_restart or unit.restart_policy == "on-success")
+        return UnitRunOutcomes(crashes=runs)
+    return UnitRunOutcomes(
+        has_good_run=records_failures or unit.waits_to_restart or unit.restart_policy == "on-success"
+    )
 
 
 def _parse_entry(line: str) -> tuple[object, object, float]:
@@ -104,7 +106,7 @@ def _parse_entry(line: str) -> tuple[object, object, float]:
         return None, None, 0.0
 
 
-def run_end_matches(unit: str) -> tuple[str, ...]:
+def journal_filter_for_unit_exits(unit: str) -> tuple[str, ...]:
     """Return the journalctl filter arguments that select systemd's "Deactivated successfully" and "Failed with result"
     messages for `unit`."""
     of_unit = ("_PID=1", f"UNIT={unit}")
@@ -113,12 +115,19 @@ def run_end_matches(unit: str) -> tuple[str, ...]:
 
 def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
     shown = ("--quiet", "--no-pager", "--output=json", "--output-fields=MESSAGE_ID,UNIT_RESULT")
-    return ("journalctl", *shown, "--boot", f"--lines={min(runs, _MAX_RUNS)}", *options, *run_end_matches(unit))
+    return (
+        "journalctl",
+        *shown,
+        "--boot",
+        f"--lines={min(runs, _MAX_RUNS)}",
+        *options,
+        *journal_filter_for_unit_exits(unit),
+    )
 
 
 async def read_run_outcomes(
     host: Host, units: UnitsSnapshot, restarts: Mapping[str, int], earlier: UnitsSnapshot | None = None
-) -> dict[str, RunOutcomes]:
+) -> dict[str, UnitRunOutcomes]:
     """For each unit in `restarts`, read from the journal whether its runs since the `earlier` snapshot crashed or
     succeeded. Raises `CommandError`."""
     names = sorted(restarts)[:MAX_UNITS]

@@ -41,7 +41,7 @@ printed as "[158B blob data]"."""
 # - The further lines of an entry are indented.
 # - The spare entries let the oldest call be recognised, although its PAM entries come first.
 # - In reverse order, journalctl's separator names the earlier boot, which would read as the later one.
-_DROP_OWN_SUDO_AWK: Final = r"""
+_FILTER_OUR_SUDO_ENTRIES_AWK: Final = r"""
 /^-- Boot / { $0 = "-- Reboot --" }
 /^[^ ]/ { n++; kept++; call = $3 ~ /^sudo\[/ ? $3 : ""; if (call) entries[call] = entries[call] " " n }
 { text[n] = text[n] $0 "\n" }
@@ -128,7 +128,15 @@ async def _read_unit_lines(
 
 async def _read_whole_journal(reader: JournalReader, lines: int, options: Sequence[str]) -> list[str]:
     def argv_for(count: int) -> tuple[str, ...]:
-        return ("sh", "-c", _WHOLE_JOURNAL_SCRIPT, "plasmatui-journal", str(count), _DROP_OWN_SUDO_AWK, *options)
+        return (
+            "sh",
+            "-c",
+            _WHOLE_JOURNAL_SCRIPT,
+            "plasmatui-journal",
+            str(count),
+            _FILTER_OUR_SUDO_ENTRIES_AWK,
+            *options,
+        )
 
     return (await reader.read(argv_for, lines))[-lines:]
 

@@ -32,7 +32,7 @@ def steady_seconds_by_unit(units: UnitsSnapshot, earlier: Mapping[str, int]) -> 
     for name, unit in units.loaded.items():
         if unit.id != name or is_ignored(name, ()):
             continue
-        if seconds := max(_steady_seconds_of(unit, units.run_age_of(unit)), earlier.get(name, 0)):
+        if seconds := max(_steady_seconds_of(unit, units.seconds_since_unit_start(unit)), earlier.get(name, 0)):
             found[name] = seconds
     return found
 
@@ -72,7 +72,7 @@ class RestartRateTracker:
             unit = units.loaded.get(name)
             if unit is None or not unit.restarts or unit.active_state in ("inactive", "failed"):
                 continue
-            age = units.run_age_of(unit)
+            age = units.seconds_since_unit_start(unit)
             if age is None or age >= QUICK_RESTART_FRACTION * seconds:
                 continue
             count = restarts.get(name, 0)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
-from plasmatui.remote.inconclusive_results import SYSTEMD_UNAVAILABLE_RE, NoAnswerError, retry_until_answered
+from plasmatui.remote.inconclusive_results import SYSTEMD_UNAVAILABLE_RE, NoAnswerError, retry_while_inconclusive
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ class Unit:
     failure_description: str = ""
     has_timer: bool = False
 
-    def is_runtime_limit_end(self, result: object) -> bool:
+    def ended_by_runtime_limit(self, result: object) -> bool:
         """Whether a run that ended with `result` merely reached its `RuntimeMaxSec=`. systemd reports both that and a
         start timeout as "timeout", but after a start timeout the unit has never become active."""
         return result == "timeout" and self.has_runtime_limit and (self.active_state == "active" or self.has_started)
@@ -94,7 +94,7 @@ class Unit:
         return (
             self.was_stopped_by_systemd
             and self.result in _UNCLEAN_STOP_RESULTS
-            and not self.is_runtime_limit_end(self.result)
+            and not self.ended_by_runtime_limit(self.result)
         )
 
     @property
@@ -106,7 +106,7 @@ class Unit:
     @property
     def is_restarting_after_crash(self) -> bool:
         """Whether the unit is waiting to be restarted after a failure, as opposed to after a normal exit."""
-        return self.waits_to_restart and self.result != "success" and not self.is_runtime_limit_end(self.result)
+        return self.waits_to_restart and self.result != "success" and not self.ended_by_runtime_limit(self.result)
 
 
 @dataclass(frozen=True)
@@ -139,7 +139,7 @@ class UnitsSnapshot:
         """Return the unit `name`, or None if the node has no such unit. As in systemctl, ".service" may be omitted."""
         return self.loaded.get(name if _UNIT_SUFFIX_RE.search(name) else f"{name}.service")
 
-    def run_age_of(self, unit: Unit) -> float | None:
+    def seconds_since_unit_start(self, unit: Unit) -> float | None:
         """Return the seconds since a unit's last run began, or None if they are unknown."""
         # A container may have an uptime of its own, whereas systemd uses the clock of the host.
         return self.uptime - unit.started_at_uptime if 0 < unit.started_at_uptime <= self.uptime else None
@@ -193,7 +193,7 @@ async def read_units(host: Host, wanted: Iterable[str], timeout: float) -> Units
             raise NoAnswerError(host.node, ("systemctl",), ran)
         return parse_units(ran.out)
 
-    return await retry_until_answered(attempt)
+    return await retry_while_inconclusive(attempt)
 
 
 def units_from_result(done: Completed | None) -> UnitsSnapshot | None:

@@ -19,7 +19,11 @@ from plasmatui.model.judgement import Fault
 from plasmatui.model.messages import group_messages
 from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
-from plasmatui.report.failure_cause import describe_aftermath, finding_behind_failed_operation, is_advised_by_diagnosis
+from plasmatui.report.failure_cause import (
+    describe_operation_ending,
+    diagnosis_replaces_remedy,
+    finding_behind_failed_operation,
+)
 from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced, without_shown_facts
 from plasmatui.report.merged_steps import merge_steps
 from plasmatui.report.next_step_text import describe_next_step
@@ -84,7 +88,7 @@ def problem_lines(
         yield ""
         yield f"PROBLEM {nodes or 'cluster'}: {title}"
         own = {subject: faults[subject] for subject in subjects}
-        if situation is not None and (lines := _cross_reference_lines(subjects, faults, situation)):
+        if situation is not None and (lines := _see_cause_lines(subjects, faults, situation)):
             yield from lines
             yield f"  More: `plasmatui ops show {operation}`"
             continue
@@ -96,7 +100,7 @@ def problem_lines(
         else:
             yield from _fact_and_evidence_lines(own, situation.state_by_node if situation is not None else {}, now)
         steps = _next_steps(subjects, situation)[:MAX_NEXT_STEPS] if situation is not None else []
-        is_replaced = situation is not None and _is_advised_by_diagnosis(subjects, situation)
+        is_replaced = situation is not None and _diagnosis_replaces_remedies(subjects, situation)
         if remedy and (not steps or (remedy_unless_replaced(own[subjects[0]].finding) and not is_replaced)):
             yield f"  {remedy.replace('NODE', nodes)}"
         for step in steps:
@@ -115,18 +119,18 @@ def _failed_operation_of(subjects: list[AlertSubject], situation: NextStepAdviso
     return next((each for each in situation.failed_operations if each.number == subjects[0].operation), None)
 
 
-def _is_advised_by_diagnosis(subjects: list[AlertSubject], situation: NextStepAdvisor) -> bool:
+def _diagnosis_replaces_remedies(subjects: list[AlertSubject], situation: NextStepAdvisor) -> bool:
     failure = _failed_operation_of(subjects, situation)
     if failure is None:
         return False
     return all(
-        is_advised_by_diagnosis(situation.state_by_node[row.node], row, failure.end)
+        diagnosis_replaces_remedy(situation.state_by_node[row.node], row, failure.end)
         for row in failure.nodes
         if row.node in situation.state_by_node
     )
 
 
-def _cross_reference_lines(
+def _see_cause_lines(
     subjects: list[AlertSubject], faults: Collection[AlertSubject], situation: NextStepAdvisor
 ) -> list[str]:
     """Return a line that points from a failed operation to the faults that caused it. Return no lines unless this alert
@@ -141,7 +145,7 @@ def _cross_reference_lines(
     ids = sorted({cause.id for node, cause in causes.items() if cause is not None})
     if not all(cause is not None and (node, cause.id) in reported for node, cause in causes.items()):
         return []
-    return [f"  {describe_aftermath(failure, causes)} For the cause, see {', '.join(ids)} in this message."]
+    return [f"  {describe_operation_ending(failure, causes)} For the cause, see {', '.join(ids)} in this message."]
 
 
 def _fact_and_evidence_lines(
@@ -184,12 +188,12 @@ def ended_fault_lines(
         yield f"{word} {fold(nodes)}: {id_} {part}".rstrip()
         if explanation:
             yield f"  {explanation}"
-        yield from _restart_lines(
+        yield from _unclean_restart_lines(
             {outage.node: fault for outage, fault in restarts.items() if outage.id == id_ and outage.node in nodes}
         )
 
 
-def _restart_lines(restarts: Mapping[str, Fault]) -> Iterator[str]:
+def _unclean_restart_lines(restarts: Mapping[str, Fault]) -> Iterator[str]:
     if not restarts:
         return
     yield f"  {fold(restarts)} restarted without a shutdown."

@@ -37,7 +37,7 @@ def boot_headline(boot: BootTimeline, *, why: bool = True, words: bool = False) 
             (f"{reached}{found}", "")]  # fmt: skip
 
 
-def recorded_boot_headline(boot: BootTimeline, *, last: bool) -> list[TextPart]:
+def replayed_boot_headline(boot: BootTimeline, *, last: bool) -> list[TextPart]:
     """Summarise in one line a boot that was reconstructed from log files, and so is no longer running. `last` means
     that no other boot follows it."""
     parts = boot_headline(boot)

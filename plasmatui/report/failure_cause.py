@@ -32,7 +32,7 @@ def finding_behind_node_failure(
     same = state.finding(row.error)
     if has_rolled_back:  # it has passed its checks since
         return same if same is not None and same.since <= end else None
-    if _is_machine_still_lost(state, row, end) and (outage := _outage_finding_at(state, row, end)) is not None:
+    if _may_be_down_since_failure(state, row, end) and (outage := _outage_finding_at(state, row, end)) is not None:
         return outage
     return same
 
@@ -46,16 +46,16 @@ def finding_behind_failed_operation(state: NodeState, failure: FailedOperation) 
     return finding_behind_node_failure(state, row, failure.end, has_rolled_back=state.name in failure.went_back)
 
 
-def is_advised_by_diagnosis(state: NodeState, row: NodeRecord, end: float) -> bool:
+def diagnosis_replaces_remedy(state: NodeState, row: NodeRecord, end: float) -> bool:
     """Whether an installed node went down when an operation failed on it, and is still down. Views then show the next
     step from the node's diagnosis instead of the operation's remedy, even if monitoring has not raised a finding
     yet."""
     is_silent = state.signs.is_silent and not state.signs.answers
     is_down = is_silent or state.power.value is Power.OFF
-    return state.holds_system and is_down and _is_machine_still_lost(state, row, end)
+    return state.holds_system and is_down and _may_be_down_since_failure(state, row, end)
 
 
-def _is_machine_still_lost(state: NodeState, row: NodeRecord, end: float) -> bool:
+def _may_be_down_since_failure(state: NodeState, row: NodeRecord, end: float) -> bool:
     has_booted_again = state.stage is not None and state.stage.begin > end
     return may_have_lost_machine(row.error) and not has_booted_again and not has_logged_in_since(state, end)
 
@@ -76,7 +76,7 @@ def operation_name(failure: FailedOperation) -> str:
     return f"{failure.words} ({failure.number})" if " " in failure.words else f"{failure.words} {failure.number}"
 
 
-def describe_aftermath(failure: FailedOperation, nodes: Collection[str], *, are_obvious: bool = False) -> str:
+def describe_operation_ending(failure: FailedOperation, nodes: Collection[str], *, are_obvious: bool = False) -> str:
     """Describe how a failed operation ended on `nodes`: `Reboot 4 stopped here; node[09-10] not started.` With
     `are_obvious`, the nodes are not named."""
     name = operation_name(failure)
@@ -94,9 +94,9 @@ def describe_aftermath(failure: FailedOperation, nodes: Collection[str], *, are_
     return f"{text}; {fold(failure.not_begun)} not started." if failure.not_begun else f"{text}."
 
 
-def aftermaths_of_finding(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[str]:
-    """Return a sentence from `describe_aftermath` for each operation that failed because of the node's finding with the
-    id `finding`."""
+def describe_failures_from_finding(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[str]:
+    """Return a sentence from `describe_operation_ending` for each operation that failed because of the node's finding
+    with the id `finding`."""
     causes = ((failure, finding_behind_failed_operation(state, failure)) for failure in failed)
     explained = (failure for failure, cause in causes if cause is not None and cause.id == finding)
-    return [describe_aftermath(failure, (state.name,), are_obvious=True) for failure in explained]
+    return [describe_operation_ending(failure, (state.name,), are_obvious=True) for failure in explained]

@@ -56,7 +56,7 @@ def build_fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0
     if serials := serials_of(faults):
         fact += f", serial number {serials}"
     fix = remedy_unless_replaced(finding)
-    if not _is_read_by_monitoring(state, finding):
+    if not _is_observed_directly(state, finding):
         log_lines = (
             ": ".join(filter(None, log_name_and_message(line))) for line in finding.evidence[:SHORT_EVIDENCE_LINES]
         )
@@ -70,7 +70,7 @@ def build_fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0
     return FaultText(fact, "", tuple(dict.fromkeys(lines)), fix)
 
 
-def _is_read_by_monitoring(state: NodeState, finding: Finding) -> bool:
+def _is_observed_directly(state: NodeState, finding: Finding) -> bool:
     """Whether monitoring observes this fault directly, so that its evidence speaks for itself. Other faults are
     inferred from log lines, and are shown with their cause."""
     if finding.is_polled or finding.id in (state.bmc.finding, state.console.finding):

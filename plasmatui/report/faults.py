@@ -84,7 +84,7 @@ def faults_to_show(state: NodeState) -> list[Fault]:
     """Return a node's faults, the worst first, without those that only follow from another one."""
     judgement = judge(state)
     stopped = None if state.bmc.finding or state.may_go_on_to_disk else boot_fault(state)
-    effects = _explained_finding_ids(state, is_down=judgement.verdict is Verdict.DOWN, has_stopped=stopped is not None)
+    effects = _symptom_finding_ids(state, is_down=judgement.verdict is Verdict.DOWN, has_stopped=stopped is not None)
     faults = [fault for fault in judgement.faults if fault.finding.id not in effects]
     if stopped is not None and stopped in faults and faults[0].verdict is not judgement.verdict:
         # It stands for the outage that it has caused.
@@ -93,10 +93,10 @@ def faults_to_show(state: NodeState) -> list[Fault]:
     if judgement.verdict is not Verdict.DOWN and state.finding("service-silent"):
         # An unreachable voter is the cause of a lost majority, and must not look like the one that still runs.
         faults.sort(key=lambda fault: fault.finding.id == "quorum-lost")
-    return _without_units_of_services(state, faults)
+    return _without_duplicate_unit_faults(state, faults)
 
 
-def _explained_finding_ids(state: NodeState, *, is_down: bool, has_stopped: bool) -> set[str]:
+def _symptom_finding_ids(state: NodeState, *, is_down: bool, has_stopped: bool) -> set[str]:
     """Return the ids of the findings that another fault of the node explains."""
     effects: set[str] = set()
     if is_down or state.finding(KEEPS_RESTARTING):
@@ -110,7 +110,7 @@ def _explained_finding_ids(state: NodeState, *, is_down: bool, has_stopped: bool
     return effects
 
 
-def _without_units_of_services(state: NodeState, faults: list[Fault]) -> list[Fault]:
+def _without_duplicate_unit_faults(state: NodeState, faults: list[Fault]) -> list[Fault]:
     """Return `faults` without the failed systemd units that belong to a service which is reported as down. The two are
     the same fault, even if the unit was noticed first."""
     if not any(each.finding.id in _WORD_BY_SERVICE_FINDING and each.verdict is Verdict.FAILED for each in faults):
@@ -133,7 +133,7 @@ def group_by_finding(faults: Sequence[Fault]) -> list[list[Fault]]:
     return list(groups.values())
 
 
-def _named_part(fault: Fault) -> Part | None:
+def _faulty_part_of(fault: Fault) -> Part | None:
     """Return the part that `fault` is about if it needs repair or is silenced, else None. Version 0.7.0 stored some of
     these faults without a part."""
     is_about_part = fault.verdict is Verdict.NEEDS_PART or fault.finding.id == PART_SILENCED
@@ -143,7 +143,7 @@ def _named_part(fault: Fault) -> Part | None:
 def distinct_parts_of(faults: Sequence[Fault]) -> list[Part]:
     """Return the parts that `faults` concern, each once. A dead disk is listed in place of its partitions, and of the
     arrays that lack it."""
-    parts = [part for part in map(_named_part, faults) if part is not None]
+    parts = [part for part in map(_faulty_part_of, faults) if part is not None]
     arrays = {part.group for part in parts}
     distinct: dict[tuple[str, str], Part] = {}
     for part in parts:
@@ -157,7 +157,7 @@ def serials_of(faults: Sequence[Fault]) -> str:
     return ", ".join(part.serial for part in distinct_parts_of(faults) if part.serial)
 
 
-def are_crashed_checks(faults: Sequence[Fault]) -> bool:
+def are_monitoring_crashes(faults: Sequence[Fault]) -> bool:
     """Whether all `faults` are crashes of plasmatui's own monitoring checks, which say nothing about the machine."""
     return all(each.part is not None and each.part.is_check for each in faults)
 
@@ -180,9 +180,9 @@ def fault_label(state: NodeState, faults: Sequence[Fault]) -> str:
         return next(
             (words for reason, words in _TEXT_BY_OFF_REASON.items() if reason in reasons), finding_title(POWER_LOST)
         )
-    if are_crashed_checks(faults[:1]):
+    if are_monitoring_crashes(faults[:1]):
         return "monitoring failed"
-    if _named_part(faults[0]) is not None:
+    if _faulty_part_of(faults[0]) is not None:
         part, *others = distinct_parts_of(faults)
         kind = "PSU" if part.kind is PartKind.SUPPLY else _part_kind_word(part)
         name = part.short_name if fits_on_tile(part) else kind
@@ -308,7 +308,7 @@ def _evidence_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: bool)
     return [text_line((f"   {glyph['sep']} ", "role-muted"), (line, ""), hang=5) for line in evidence]
 
 
-def _is_consequence(finding: Finding) -> bool:
+def _is_follow_on_error(finding: Finding) -> bool:
     """Whether a boot's finding only follows from another error, so that the diagnosis has lowered its severity from
     error to info."""
     kind = kind_of(finding.id)
@@ -321,7 +321,7 @@ def _remedy_lines(finding: Finding, *, whole: bool) -> list[TextLine]:
     remedy = text_line(
         (f"   {REMEDY_LABEL}: ", "role-busy"), (finding.remedy, ""), (f" ({finding.id})", "role-muted"), hang=3
     )
-    lines = [remedy] if finding.remedy and (whole or not _is_consequence(finding)) else []
+    lines = [remedy] if finding.remedy and (whole or not _is_follow_on_error(finding)) else []
     if whole:
         lines.append(explain_command_line(finding.id))
     elif not finding.subjects:

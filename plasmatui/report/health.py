@@ -248,7 +248,7 @@ def system_status_parts(glyph: Glyphs, seen: NodeSystem) -> list[TextPart]:
     if seen.joins and all(each.state in _JOINED_STATES for each in seen.joins):
         parts.append((" first boot joined ", "role-muted"))
     else:
-        parts += [_join_part(glyph, each) for each in seen.joins]
+        parts += [_cluster_join_text_part(glyph, each) for each in seen.joins]
     if seen.unexcused:
         parts.append((f" {glyph['error']} failed: {', '.join(seen.unexcused)} ", "role-error"))
     if seen.excused:
@@ -256,16 +256,16 @@ def system_status_parts(glyph: Glyphs, seen: NodeSystem) -> list[TextPart]:
     parts += [(f" {glyph['unknown']} {glyph.to_displayable(line)} ", "role-unknown") for line in seen.unreadable]
     if seen.usage is not None:
         parts.append((f" {glyph.to_displayable(str(seen.usage))} ", "role-muted"))
-        parts += _disks_part(seen)
+        parts += _disks_summary_parts(seen)
     return parts
 
 
-def _disks_part(seen: NodeSystem) -> list[TextPart]:
+def _disks_summary_parts(seen: NodeSystem) -> list[TextPart]:
     summary = disks_summary(seen.disks)
     return [(f" {summary} ", "role-muted")] if summary else []
 
 
-def _join_part(glyph: Glyphs, join: JoinSeen) -> TextPart:
+def _cluster_join_text_part(glyph: Glyphs, join: JoinSeen) -> TextPart:
     if join.state == "refused":
         return (f" {glyph['error']} {join.group} join refused: {glyph.to_displayable(join.message)} ", "role-error")
     return (f" {join.group} first boot {join.state} ", "role-muted" if join.state in _JOINED_STATES else "role-unknown")

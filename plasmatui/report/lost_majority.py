@@ -20,7 +20,7 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.problems import ListedProblem, ProblemSource, list_problems
 
 QUORUM_LOST: Final = "quorum-lost"
-CONSEQUENT_FINDINGS: Final = frozenset((QUORUM_LOST, "quorum-at-risk", "service-unhealthy"))
+QUORUM_LOSS_SYMPTOMS: Final = frozenset((QUORUM_LOST, "quorum-at-risk", "service-unhealthy"))
 """Findings that a voter has only because the majority is lost, although nothing is wrong with its machine."""
 
 
@@ -36,7 +36,7 @@ def list_site_problems(
     majority = lost_majority_problem(states, groups)
     if majority is None:
         return list_problems(states, groups, running, failed, notices, now)
-    others = {**states, **{name: with_unrelated_faults_only(states[name]) for name in majority.nodes}}
+    others = {**states, **{name: without_quorum_loss_faults(states[name]) for name in majority.nodes}}
     return [majority, *list_problems(others, (), running, failed, notices, now)]
 
 
@@ -65,11 +65,11 @@ def lost_majority_problem(states: Mapping[str, NodeState], groups: Sequence[Grou
     )
 
 
-def with_unrelated_faults_only(state: NodeState) -> NodeState:
+def without_quorum_loss_faults(state: NodeState) -> NodeState:
     """Return a voter's state with only the findings that have nothing to do with the lost majority, such as a dead
     fan."""
     unrelated = (Verdict.NEEDS_PART, Verdict.UNWATCHED, Verdict.WARNING)
-    kept = {fault.finding.id for fault in faults_to_show(state) if fault.verdict in unrelated} - CONSEQUENT_FINDINGS
+    kept = {fault.finding.id for fault in faults_to_show(state) if fault.verdict in unrelated} - QUORUM_LOSS_SYMPTOMS
     return replace(state, findings=tuple(finding for finding in state.findings if finding.id in kept))
 
 
@@ -83,7 +83,7 @@ def voter_lines(majority: ListedProblem, states: Mapping[str, NodeState]) -> lis
 
 
 def _voter_status_part(state: NodeState) -> tuple[str, str]:
-    own = [fault for fault in judge(state).faults if fault.finding.id not in CONSEQUENT_FINDINGS]
+    own = [fault for fault in judge(state).faults if fault.finding.id not in QUORUM_LOSS_SYMPTOMS]
     outages = [fault for fault in own if fault.verdict in (Verdict.DOWN, Verdict.FAILED)]
     if outages:
         return fault_label(state, outages[:1]), "role-error"

@@ -56,27 +56,27 @@ from plasmatui.report.merged_steps import merge_steps
 from plasmatui.report.merged_steps import merge_steps as merged  # noqa: F401 - released here
 from plasmatui.report.operation import is_queued
 from plasmatui.report.operation_next_steps import (
-    after_failure,
     command_step,
     failed_by_power_loss,
     failure_evidence_of,
     recipe_after_failure,
-    step_after_early_failure,
+    step_after_failed_operation,
+    step_for_failure_in_running_op,
     step_while_running,
 )
 from plasmatui.report.outages import describe_common_factors
 from plasmatui.report.repair_next_steps import (
-    command_at_most_once,
+    command_unless_already_failed,
     manual_step_for_finding,
     step_for_cause,
     step_for_faults,
 )
 from plasmatui.report.switch_ports import describe_last_known_ports
 
-READING_AFTER_ELECTION_DELAY: Final = 20.0
+RECHECK_DELAY_AFTER_ELECTION: Final = 20.0
 """Maximum seconds after a change in a raft group until monitoring has checked its members again."""
 
-NEXT_READING_DELAY: Final = 45.0
+MAX_RECHECK_DELAY: Final = 45.0
 """Maximum seconds after a repair or a boot until monitoring has checked the node again."""
 
 PLANNER_ANSWER_TIMEOUT: Final = 30.0
@@ -160,7 +160,7 @@ class NextStepAdvisor:
     def awaits_planner(self) -> bool:
         """Whether a step is held back, because the planner has yet to check its command."""
         return any(
-            self._plan_check_of(node, step) is None
+            self._planner_check_of(node, step) is None
             for step in self.candidate_commands()
             for node in self._known_nodes_of(step)
         )
@@ -176,7 +176,7 @@ class NextStepAdvisor:
         )
         if step is None and errors:
             step = self._step_for_faults(state, errors)
-        step = step or self._step_for_operations(state)
+        step = step or self._step_for_failed_or_held_operation(state)
         return step if step is not None or state.operation else self._step_for_faults(state, faults)
 
     def _step_for_finding(self, state: NodeState, id_: str) -> NextStep | None:
@@ -195,14 +195,14 @@ class NextStepAdvisor:
 
     def _step_for_diagnosis(self, state: NodeState) -> NextStep | None:
         if not state.holds_system:
-            return self._step_for_blank_machine(state)
+            return self._step_for_uninstalled_machine(state)
         cause = self._diagnose(state)
         if cause is None or (state.expected is Expected.DRAINED and not self._needs_help_while_drained(state, cause)):
             return None
         failure = None if state.operation else self._last_failure_by_node.get(state.name)
         may_be_half_done = cause is Cause.CORDON or cause.is_of_service
         if may_be_half_done and failure is not None and failure.has_unfinished_command(state.name):
-            return after_failure(state, failure, recipe_after_failure(failure))
+            return step_after_failed_operation(state, failure, recipe_after_failure(failure))
         is_of_parts = TREATMENTS[cause].findings and cause is not Cause.UNIT
         if not is_of_parts and (waiting := self._step_while_busy(state, cause)) is not None:
             return waiting
@@ -246,7 +246,7 @@ class NextStepAdvisor:
             return booting
         if cause is not None and TREATMENTS[cause].is_seen_at_once:
             is_unasked = cause is Cause.POWER and state.why_off is None and state.power.value is Power.OFF
-            end = end_of_wait(state.power.since, NEXT_READING_DELAY, self.now) if is_unasked else 0.0
+            end = end_of_wait(state.power.since, MAX_RECHECK_DELAY, self.now) if is_unasked else 0.0
             return Wait(f"Asking the BMC why {state.name} is off.", end) if end else None
         stage = state.stage
         changes = [attempt.end for attempt in state.attempts if attempt.succeeded]
@@ -255,17 +255,17 @@ class NextStepAdvisor:
         # After an election, a member catches up and its services reconnect.
         groups = (group for group in self.raft_groups if any(each.node == state.name for each in group.members))
         elections = [group.since for group in groups] if is_up(state) else []
-        return self._step_until_next_reading(state, changes, elections)
+        return self._step_to_wait_for_recheck(state, changes, elections)
 
-    def _step_until_next_reading(
+    def _step_to_wait_for_recheck(
         self, state: NodeState, changes: Iterable[float], elections: Iterable[float] = ()
     ) -> Wait | None:
         """Return a step that waits for monitoring's next check of the node, or None if no check is due. One is due if
         monitoring has announced it, or shortly after `changes` and `elections` (Unix seconds)."""
-        ends = [end_of_wait(since, NEXT_READING_DELAY, self.now) for since in changes]
-        ends += [end_of_wait(since, READING_AFTER_ELECTION_DELAY, self.now) for since in elections]
+        ends = [end_of_wait(since, MAX_RECHECK_DELAY, self.now) for since in changes]
+        ends += [end_of_wait(since, RECHECK_DELAY_AFTER_ELECTION, self.now) for since in elections]
         if state.signs.awaits_reading:
-            ends.append(self.now + NEXT_READING_DELAY)
+            ends.append(self.now + MAX_RECHECK_DELAY)
         return Wait(f"{state.name} is about to be checked again.", max(ends)) if any(ends) else None
 
     def _step_while_booting(self, state: NodeState) -> Wait | None:
@@ -313,9 +313,9 @@ class NextStepAdvisor:
         # A retry may take thousands of other nodes. Their own steps, and its plan, say what blocks those.
         own = replace(then, nodes=step.nodes)
         for node in self._known_nodes_of(own):
-            if (check := self._plan_check_of(node, then)) is not None and check.override:
+            if (check := self._planner_check_of(node, then)) is not None and check.override:
                 voters = self._step_for_other_voters(node) if check.protects_quorum else None
-                return voters or _with_refusal(self._with_hazards(step, own), then, check)
+                return voters or _with_planner_refusal(self._with_hazards(step, own), then, check)
         return self._with_hazards(step, own)
 
     @cached_property
@@ -345,14 +345,14 @@ class NextStepAdvisor:
             if (lock := self.state_by_node[node].lock) is not None:
                 return _as_manual_step(step, f"{lock.who} has locked {node}, so ask them first.", OTHER_WORK, (node,))
         for node in nodes:
-            check = self._plan_check_of(node, step)
+            check = self._planner_check_of(node, step)
             if check is None:
                 return Wait(f"Checking whether `{step.name}` is safe.", self.now + PLANNER_ANSWER_TIMEOUT)
             if check.protects_quorum and (voters := self._step_for_other_voters(node)) is not None:
                 return voters  # with the majority back, no override is needed
             if check.refusal:
                 refused = _as_manual_step(step, _CHECK_FIRST_ADVICE, FAILED_OPERATION, nodes)
-                return _with_refusal(self._with_hazards(refused, step), step, check)
+                return _with_planner_refusal(self._with_hazards(refused, step), step, check)
         return self._as_manual_if_hazardous(step) or step
 
     def _as_manual_if_hazardous(self, step: NextStep | None) -> NextStep | None:
@@ -381,7 +381,7 @@ class NextStepAdvisor:
         all effects are assumed."""
         found: list[Hazard] = []
         for node in self._known_nodes_of(command):
-            check = self._plan_check_of(node, command) or PlanCheck(command.without_nodes)
+            check = self._planner_check_of(node, command) or PlanCheck(command.without_nodes)
             effects = tuple(Effect) if check.effects is None else check.effects
             found += hazards_of(effects, self.state_by_node[node], self.failed_operations, blockers=check.blockers)
         return found
@@ -389,7 +389,7 @@ class NextStepAdvisor:
     def _known_nodes_of(self, step: Run) -> tuple[str, ...]:
         return tuple(node for node in step.nodes if node in self.state_by_node)
 
-    def _plan_check_of(self, node: str, step: Run) -> PlanCheck | None:
+    def _planner_check_of(self, node: str, step: Run) -> PlanCheck | None:
         checks = self.state_by_node[node].plan_checks
         if checks is None:
             return PlanCheck(step.without_nodes)
@@ -419,13 +419,17 @@ class NextStepAdvisor:
         the planner accepts always qualify. Manual steps qualify only if `node` itself still votes."""
         steps = (self._step_for_missing_voter(other) for other in self._missing_voters if other != node)
         kinds = Wait if node in self._missing_voters else Wait | ByHand
-        helpful = (step for step in steps if isinstance(step, kinds) or self._is_accepted(_power_on_or_same(step)))
+        helpful = (
+            step
+            for step in steps
+            if isinstance(step, kinds) or self._is_accepted_by_planner(_power_on_follow_up_or_step(step))
+        )
         return min(merge_steps(map(self._as_manual_if_hazardous, helpful)), key=_effort_rank, default=None)
 
-    def _is_accepted(self, step: NextStep | None) -> bool:
+    def _is_accepted_by_planner(self, step: NextStep | None) -> bool:
         if not isinstance(step, Run):
             return False
-        checks = [self._plan_check_of(node, step) for node in step.nodes if self.state_by_node[node].lock is None]
+        checks = [self._planner_check_of(node, step) for node in step.nodes if self.state_by_node[node].lock is None]
         return len(checks) == len(step.nodes) and all(each is not None and not each.refusal for each in checks)
 
     def _step_for_missing_voter(self, node: str) -> NextStep | None:
@@ -449,7 +453,7 @@ class NextStepAdvisor:
         failure = self._last_failure_by_node.get(state.name)
         return step_for_faults(state, own, was_rolled_back=failure is not None and state.name in failure.went_back)
 
-    def _step_for_blank_machine(self, state: NodeState) -> NextStep | None:
+    def _step_for_uninstalled_machine(self, state: NodeState) -> NextStep | None:
         """Return the next step for a machine that is down or failed to boot, and has no installed system. A retry
         cannot lose data there."""
         stopped = boot_fault(state)
@@ -460,30 +464,30 @@ class NextStepAdvisor:
             return waiting
         by_hand = manual_step_for_finding(state, faults)
         if (failure := self._last_failure_by_node.get(state.name)) is not None:
-            return after_failure(state, failure, by_hand.recipe)
-        return by_hand if stopped is None else command_at_most_once(state, BootOrder(), by_hand)
+            return step_after_failed_operation(state, failure, by_hand.recipe)
+        return by_hand if stopped is None else command_unless_already_failed(state, BootOrder(), by_hand)
 
-    def _step_for_operations(self, state: NodeState) -> NextStep | None:
+    def _step_for_failed_or_held_operation(self, state: NodeState) -> NextStep | None:
         """Return the next step for a node that has no fault, but on which an operation has failed or is held."""
         node = state.name
         if (step := self._step_by_running_operation.get(state.operation)) is not None:
             return None if isinstance(step, Wait) else step
         failure = self._last_failure_by_node.get(node)
-        if failure is None and node in self._early_failure_by_node:
-            return step_after_early_failure(state, self._early_failure_by_node[node])
+        if failure is None and node in self._running_op_by_failed_node:
+            return step_for_failure_in_running_op(state, self._running_op_by_failed_node[node])
         if state.is_draining and (failure is None or failure.kind != "drain"):
             return step_for_cause(state, Cause.UNFINISHED_DRAIN, failure, is_rented=self._is_rented(node))
         if failure is None or state.expected is Expected.OFF:
             return None
         if (failure.has_turned_back(node) or failure.kind == "reboot") and state.finding(GENERATION_DRIFT):
             return None  # its next boot would start another system, and that warning has the step
-        step = after_failure(state, failure, recipe_after_failure(failure))
+        step = step_after_failed_operation(state, failure, recipe_after_failure(failure))
         offers_retry = not isinstance(step, ByHand) or step.then is not None
         if not offers_retry or not state.holds_system:
             return step
         return (
             self._step_while_booting(state)
-            or self._step_until_next_reading(state, unread_changes(state, failure))
+            or self._step_to_wait_for_recheck(state, unread_changes(state, failure))
             or step
         )
 
@@ -502,7 +506,7 @@ class NextStepAdvisor:
         return {(each.number, row.node) for each in records for row in each.nodes if each.held or not is_queued(row)}
 
     @cached_property
-    def _early_failure_by_node(self) -> dict[str, OperationRecord]:
+    def _running_op_by_failed_node(self) -> dict[str, OperationRecord]:
         records = self.running_operations.values()
         return {row.node: each for each in records for row in each.nodes if row.state is OperationState.FAILED}
 
@@ -522,7 +526,7 @@ def _follow_up_repair(step: NextStep | None) -> Run | None:
     return then if then.options == command_step(then.order, "").options else None
 
 
-def _power_on_or_same(step: NextStep | None) -> NextStep | None:
+def _power_on_follow_up_or_step(step: NextStep | None) -> NextStep | None:
     then = _follow_up_repair(step)
     return then if then is not None and then.order == POWER_ON else step
 
@@ -540,7 +544,7 @@ def _add_hazard_warnings(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
     return replace(step, notes=(*step.notes, *notes), hazards=(*step.hazards, *in_plan))
 
 
-def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
+def _with_planner_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
     risk = " Override the guard only if you accept that." if check.override else ""
     refusal = f"`{command.name}` would be refused: {check.refusal.removesuffix('.')}.{risk}"
     then = replace(command, options=(*command.options, *check.override), why="")

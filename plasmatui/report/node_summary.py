@@ -74,7 +74,7 @@ def role_style(name: str) -> str:
     return f"role-{name}" if name else ""
 
 
-def role_cell(text: str, name: str = "") -> Cell:
+def coloured_cell(text: str, name: str = "") -> Cell:
     return Cell(text, role_style(name))
 
 
@@ -89,7 +89,7 @@ def bmc_cell(state: NodeState, glyph: Glyphs) -> Cell:
     word = clean_line(state.bmc.finding, 40) or str(state.bmc.status)
     if state.bmc.status is BmcStatus.UP and state.bmc.latency_ms:
         word += f" {state.bmc.latency_ms:.0f}ms"
-    return role_cell(f"{glyph[name]} {word}", role)
+    return coloured_cell(f"{glyph[name]} {word}", role)
 
 
 def lifecycle_cell(state: NodeState, glyph: Glyphs) -> Cell:
@@ -99,15 +99,15 @@ def lifecycle_cell(state: NodeState, glyph: Glyphs) -> Cell:
     text = " ".join((*locked, str(state.lifecycle), *flags))
     usual = state.lifecycle in _NORMAL_LIFECYCLES and not state.flags
     busy = state.lifecycle.at_work
-    return role_cell(text, "busy" if busy else "muted" if usual else "warning")
+    return coloured_cell(text, "busy" if busy else "muted" if usual else "warning")
 
 
 def health_cell(state: NodeState, glyph: Glyphs) -> Cell:
     word = state_word(state)
     if word in ON_PURPOSE:
-        return role_cell(glyph["none"] if word == "off" else word, "muted")
+        return coloured_cell(glyph["none"] if word == "off" else word, "muted")
     name, role = glyphs.HEALTH_SIGNS[state.health]
-    return role_cell(f"{glyph[name]} {word}", role)
+    return coloured_cell(f"{glyph[name]} {word}", role)
 
 
 class NodeStatus(msgspec.Struct, frozen=True):
@@ -135,10 +135,12 @@ def node_status(state: NodeState, glyph: Glyphs, now: float, work: NodeActivity 
         return _status_while_busy(condition, state, now, work)
     if work is not None and condition is Condition.HELD:
         word = "needs an answer" if awaits_answer(work.node) else "held"
-        return NodeStatus(condition, word, "role-warning", role_cell(question_text(work.node) or work.held, "warning"))
+        return NodeStatus(
+            condition, word, "role-warning", coloured_cell(question_text(work.node) or work.held, "warning")
+        )
     if work is not None and condition is Condition.QUEUED:
         why = work.node.message or f"{work.order}, operation {work.number}"
-        return NodeStatus(condition, "queued", "role-muted", role_cell(why, "muted"))
+        return NodeStatus(condition, "queued", "role-muted", coloured_cell(why, "muted"))
     if state.in_rescue and not state.finding(IN_INSTALLER):
         detail = f"It is running the installer. `plasmatui boot {state.name} --disk` starts its system."
         return NodeStatus(condition, "in rescue", "role-mark", Cell(failure_reason(work.node) if work else detail))
@@ -189,7 +191,13 @@ def _status_while_busy(condition: Condition, state: NodeState, now: float, work:
         slow, detail = True, f"{overdue}  {detail}"
     colour, duration = "warning" if slow else "busy", units.duration(seconds) if seconds else ""
     return NodeStatus(
-        condition, word, role_style(colour), role_cell(detail, colour), duration and duration + time, progress, duration
+        condition,
+        word,
+        role_style(colour),
+        coloured_cell(detail, colour),
+        duration and duration + time,
+        progress,
+        duration,
     )
 
 
@@ -251,18 +259,18 @@ def _status_when_idle(condition: Condition, state: NodeState, glyph: Glyphs, now
     repeats = kind in _REDUNDANT_EVENT_KINDS or (kind == "power" and not state.power.by)
     is_mere_reading = kind == "bootdev" and state.boot_verified is None
     event = "" if repeats or is_mere_reading else last_event_text(state)
-    detail = role_cell(glyph.to_displayable(event), "warning" if failed and kind == "operation" else "muted")
+    detail = coloured_cell(glyph.to_displayable(event), "warning" if failed and kind == "operation" else "muted")
     dated = event or condition is Condition.READY
     since = units.age(now - state.last_event_at) if dated and state.last_event_at and now else ""
     if silenced := silenced_parts_label(state):
         detail = Cell(f"{silenced}  {detail.text}".rstrip(), detail.style)
     if state.lock is not None:
         locked = "" if condition is Condition.LOCKED else "locked "
-        detail = role_cell(clean_line(f"{locked}by {state.lock.by}: {state.lock.reason}", 240), "warning")
+        detail = coloured_cell(clean_line(f"{locked}by {state.lock.by}: {state.lock.reason}", 240), "warning")
     word, style = str(condition), ""
     odd = next((each for each in state.facts.workloads if each.cordoned or each.ready is False), None)
     if odd is not None and not odd.ours and state.power.value is not Power.OFF:
-        detail = role_cell(f"{odd.service}: {odd.state}", "muted")
+        detail = coloured_cell(f"{odd.service}: {odd.state}", "muted")
     if odd is not None and condition is Condition.WARNING and state.health is Health.OK:
         word, style = f"{odd.service} not ready", "role-warning"
     elif condition is Condition.DRAINED:
@@ -273,7 +281,7 @@ def _status_when_idle(condition: Condition, state: NodeState, glyph: Glyphs, now
     elif condition is Condition.LOCKED:
         style = "role-mark"
     elif state.lifecycle is Lifecycle.INSTALLED and condition is Condition.ON:
-        word, detail = "installed", role_cell("Its services have not responded yet.", "muted")
+        word, detail = "installed", coloured_cell("Its services have not responded yet.", "muted")
     elif state.lifecycle not in _NORMAL_LIFECYCLES or state.flags:
         word, style = lifecycle_cell(state, glyph).text, lifecycle_cell(state, glyph).style
     elif condition is Condition.UNKNOWN:
@@ -282,7 +290,7 @@ def _status_when_idle(condition: Condition, state: NodeState, glyph: Glyphs, now
     elif condition is Condition.ON and state.health is Health.OK:
         word, detail = (
             "on, health unknown",
-            role_cell("Its services are responding, but its system has not been checked over SSH yet.", "muted"),
+            coloured_cell("Its services are responding, but its system has not been checked over SSH yet.", "muted"),
         )
     elif condition is Condition.READY:
         word = "ready to install"

@@ -73,7 +73,7 @@ def step_while_running(record: OperationRecord) -> NextStep:
     return Wait(f"Operation {number} is running.", operation=record.number)
 
 
-def step_after_early_failure(state: NodeState, record: OperationRecord) -> NextStep:
+def step_for_failure_in_running_op(state: NodeState, record: OperationRecord) -> NextStep:
     """Return the step for a node that has failed in an operation that still runs, and so cannot be retried yet."""
     why = f"Operation {record.number} has failed on {state.name}, and is still running on other nodes."
     if isinstance(record.order, ProvisionOrder) and can_start_anew(record) and not state.holds_system:
@@ -110,13 +110,13 @@ def recipe_after_failure(failure: FailedOperation) -> Recipe:
     return FAILED_INSTALLATION if failure.traits.installs else AFTER_FAILURE
 
 
-def after_failure(
+def step_after_failed_operation(
     state: NodeState, failure: FailedOperation, recipe: Recipe, states: Mapping[str, NodeState] | None = None
 ) -> NextStep:
     """Return the next step after a failed operation: a retry if it stopped halfway and its cause is gone, else a manual
     step. `states` is ignored, and kept for programs of version 0.10.0."""
     if not has_stopped_halfway(state, failure):
-        return _step_before_repeating(state, failure, recipe)
+        return _step_when_retry_would_redo_work(state, failure, recipe)
     if not is_cause_gone(state, failure):
         return _manual_step_then_retry(state, failure, recipe, _FIX_CAUSE_ADVICE)
     if unread_changes(state, failure):
@@ -140,7 +140,7 @@ def _manual_step_then_retry(
     return replace(_manual_step(state.name, failure, what, recipe, *notes), parts=unready, then=retry_command(failure))
 
 
-def _step_before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
+def _step_when_retry_would_redo_work(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
     """Return the manual step for an operation that failed without leaving its work half done. A retry would repeat work
     instead of resuming it, so the step tells the user what to consider first."""
     node = state.name
@@ -171,7 +171,7 @@ def step_after_rollback(node: str, failure: FailedOperation) -> ByHand:
     return _manual_step(node, failure, _FIX_CAUSE_ADVICE, FAILED_UPDATE, f"The rollback of {node} failed too.")
 
 
-def _not_reached_notes(failure: FailedOperation) -> tuple[str, ...]:
+def _unstarted_nodes_notes(failure: FailedOperation) -> tuple[str, ...]:
     return (f"The operation has not reached {fold(failure.not_begun)}.",) if failure.not_begun else ()
 
 
@@ -179,7 +179,7 @@ def _step_after_failed_checks(node: str, failure: FailedOperation) -> ByHand:
     """Return the next step for a node whose reboot or command finished, but whose health checks then failed. The step
     is manual, because nothing is left to resume and the checks may fail again after each boot."""
     done, again = ("command", "run the command") if failure.runs_command else ("reboot", "reboot it")
-    notes = (f"{node} failed only after its {done} had finished.", *_not_reached_notes(failure))
+    notes = (f"{node} failed only after its {done} had finished.", *_unstarted_nodes_notes(failure))
     step = _manual_step(node, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)
     return replace(step, then=retry_command(failure)) if failure.not_begun and not failure.is_retry else step
 
@@ -189,6 +189,6 @@ def _step_after_failed_command(node: str, failure: FailedOperation) -> ByHand:
     if error_id_on_node(node, failure) == RUN_LEFT_PROCESSES:
         what = "A reboot will kill these processes, so check that they are idle."
         reboot = Run("reboot", (node,), ("--override", HazardKind.BUSY.value))
-        return replace(_manual_step(node, failure, what, AFTER_COMMAND, *_not_reached_notes(failure)), then=reboot)
+        return replace(_manual_step(node, failure, what, AFTER_COMMAND, *_unstarted_nodes_notes(failure)), then=reboot)
     step = _manual_step(node, failure, f"{_FIX_CAUSE_ADVICE} A retry will run the command again.", AFTER_COMMAND)
     return replace(step, then=retry_command(failure))

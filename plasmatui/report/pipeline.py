@@ -32,7 +32,7 @@ _MIN_OUTLIER_SECONDS: Final = 5.0
 """Seconds by which a node must exceed the median of a phase before it is named as the slowest."""
 
 
-class PipelineRow(msgspec.Struct, frozen=True):
+class PhaseTableRow(msgspec.Struct, frozen=True):
     """The nodes in one row of the table. `group` is the key of their shared state, and is set even if the row has only
     one node."""
 
@@ -66,7 +66,7 @@ def current_phase(node: NodeRecord) -> Phase | None:
     return failed or (node.steps[-1].phase if node.steps and node.phases and not node.state.ended else None)
 
 
-def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collection[str] = ()) -> list[PipelineRow]:
+def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collection[str] = ()) -> list[PhaseTableRow]:
     """Arrange nodes into table rows: held and failed nodes first, then the others by wave. Nodes in the same state are
     collapsed into one row as needed to fit `max_lines`, the least urgent first. The groups in `opened` are never
     collapsed."""
@@ -77,7 +77,7 @@ def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collect
         states = "".join([each.state[0] for each in node.phases])
         groups.setdefault(f"@{kind} {node.error} {states}", []).append(node)
     count, folded = len(nodes), set()
-    for name in sorted(groups, key=lambda name: (-_calmness_rank(groups[name][0]), -len(groups[name]))):
+    for name in sorted(groups, key=lambda name: (-_urgency_sort_rank(groups[name][0]), -len(groups[name]))):
         if count > max_lines and name not in opened:
             count -= len(groups[name]) - 1
             folded.add(name)
@@ -85,8 +85,8 @@ def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collect
     in_waves = [name for name in groups if name in folded and len({node.wave for node in groups[name]}) > 1]
     for name in folded:
         spare = max(0, max_lines - count) // len(in_waves) if name in in_waves else 0
-        found += [PipelineRow(tuple(part), name) for part in _split_by_wave(groups[name], spare)]
-    found += [PipelineRow((node,), name) for name in groups if name not in folded for node in groups[name]]
+        found += [PhaseTableRow(tuple(part), name) for part in _split_by_wave(groups[name], spare)]
+    found += [PhaseTableRow((node,), name) for name in groups if name not in folded for node in groups[name]]
     index = {node.node: index for index, node in enumerate(nodes)}
     return sorted(
         found,
@@ -108,7 +108,7 @@ def _split_by_wave(nodes: list[NodeRecord], spare: int) -> Iterable[list[NodeRec
     return parts.values()
 
 
-def _calmness_rank(node: NodeRecord) -> int:
+def _urgency_sort_rank(node: NodeRecord) -> int:
     at_work = node.state is OperationState.RUNNING and not report.is_queued(node)
     return _SORT_KEY_BY_STATE.get(node.state, 2 if at_work else 3)
 
@@ -121,15 +121,15 @@ def canary_of(nodes: Sequence[NodeRecord]) -> NodeRecord | None:
     return first[0] if len(first) == 1 and any(node.wave > 1 for node in nodes) else None
 
 
-def pipeline_lines(
+def phase_table_lines(
     glyph: Glyphs,
     record: OperationRecord,
-    shown: Sequence[PipelineRow],
+    shown: Sequence[PhaseTableRow],
     now: float,
     width: int,
     *,
-    key: Callable[[PipelineRow], str] = lambda _: "",
-    chosen: tuple[PipelineRow, Phase | None] | None = None,
+    key: Callable[[PhaseTableRow], str] = lambda _: "",
+    chosen: tuple[PhaseTableRow, Phase | None] | None = None,
     indent: int = 0,
     notes: bool = True,
 ) -> list[TextLine]:
@@ -192,7 +192,7 @@ def _column_widths(phases: Sequence[Phase], total_width: int) -> list[int]:
     return [max(2, total_width // len(phases))] * len(phases) if phases else []
 
 
-def _wave_label(row: PipelineRow, canary: NodeRecord | None) -> str:
+def _wave_label(row: PhaseTableRow, canary: NodeRecord | None) -> str:
     first, last = min(node.wave for node in row.nodes), max(node.wave for node in row.nodes)
     if row.nodes[0] is canary:
         return "canary"
@@ -209,7 +209,7 @@ def _node_sign(node: NodeRecord) -> tuple[str, str]:
     )
 
 
-def _phase_cell(glyph: Glyphs, row: PipelineRow, phase: Phase, now: float, cells: int) -> TextPart:
+def _phase_cell(glyph: Glyphs, row: PhaseTableRow, phase: Phase, now: float, cells: int) -> TextPart:
     """Return a table cell with a phase's glyph and duration. For several nodes, the duration is the longest while the
     phase runs, and the median afterwards."""
     found = [each for node in row.nodes for each in node.phases if each.phase is phase]
@@ -235,7 +235,7 @@ def _format_seconds(seconds: float) -> str:
     return units.age(round(seconds)) if seconds < 59.5 else units.duration(seconds)
 
 
-def _row_note(glyph: Glyphs, row: PipelineRow) -> list[TextPart]:
+def _row_note(glyph: Glyphs, row: PhaseTableRow) -> list[TextPart]:
     """Return the note for a row, from its first node: its question, the reason for its failure, its result, or its
     current step."""
     node, count = row.nodes[0], len(row.nodes)
@@ -262,7 +262,7 @@ def _row_note(glyph: Glyphs, row: PipelineRow) -> list[TextPart]:
     ]
 
 
-def phase_strip_parts(glyph: Glyphs, node: NodeRecord, now: float) -> list[TextPart]:
+def node_phases_line_parts(glyph: Glyphs, node: NodeRecord, now: float) -> list[TextPart]:
     """Return the phases of one node in a line, each with its name."""
     parts: list[TextPart] = []
     for phase in node.phases:

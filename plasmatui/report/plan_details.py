@@ -57,7 +57,9 @@ def plan_overview_lines(glyph: Glyphs, plan: Plan, describe_node: NodeDescriber 
 
     who = {
         "Node" if alone else "Nodes": [
-            *_node_rows([node.node for node in taking], describe_node or _power_describer(taking), whole=True),
+            *_node_rows(
+                [node.node for node in taking], describe_node or _make_power_state_describer(taking), whole=True
+            ),
             *interrupted_node_rows(glyph, taking),
         ],
         "Skipped": skipped_rows(plan, whole=True),
@@ -70,7 +72,7 @@ def plan_overview_lines(glyph: Glyphs, plan: Plan, describe_node: NodeDescriber 
         "Loses": rows_by_text(
             [(name, str(loss)) for name, each in summaries for loss in each.losses], "role-warning", count
         ),
-        "Moves": [[(text, "")]] if (text := describe_moves(buildable(taking), whole=True)) else [],
+        "Moves": [[(text, "")]] if (text := describe_workload_moves(buildable(taking), whole=True)) else [],
         "Changes": rows_by_text(_texts_by_node(taking, _describe_changes), "", count),
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
         "Rollback": rollback_rows(taking, whole=True),
@@ -79,7 +81,7 @@ def plan_overview_lines(glyph: Glyphs, plan: Plan, describe_node: NodeDescriber 
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
         "Notes": [*rows_by_text(notes, "role-warning", count), *remarks],
     }
-    where = _context_sections(plan, taking)
+    where = _background_info_sections(plan, taking)
     return labelled_lines(what | who | where if alone and taking else who | what | where)
 
 
@@ -89,7 +91,7 @@ def lines_beyond_summary(plan: Plan, *, whole: bool) -> list[TextLine]:
     taking = [node for node in plan.nodes if not node.skipped]
     guards: list[Row] = [[(note, "")] for note in plan.routine]
     if not whole:
-        where, flake = _context_sections(plan, taking), flake_of(plan.order)
+        where, flake = _background_info_sections(plan, taking), flake_of(plan.order)
         checked = {
             "Changes": rows_by_text(_texts_by_node(taking, _restarts_not_in_summary), "", len(taking)),
             "Guards": [] if has_voter(taking) else guards,  # else the summary has their verdict
@@ -101,10 +103,10 @@ def lines_beyond_summary(plan: Plan, *, whole: bool) -> list[TextLine]:
         "Changes": rows_by_text(_texts_by_node(taking, _describe_changes), "", len(taking)),
         "Guards": guards,
         "Nodes" if plan.nodes[1:] else "Node": _node_rows(
-            [node.node for node in taking], _power_describer(taking), whole=True
+            [node.node for node in taking], _make_power_state_describer(taking), whole=True
         ),
     }
-    return labelled_lines(sections | _context_sections(plan, taking))
+    return labelled_lines(sections | _background_info_sections(plan, taking))
 
 
 def _restarts_not_in_summary(known: Consequences) -> str:
@@ -114,7 +116,7 @@ def _restarts_not_in_summary(known: Consequences) -> str:
     return "" if is_in_summary else f"restarts {', '.join(known.restarts)}"
 
 
-def _context_sections(plan: Plan, taking: list[NodePlan]) -> dict[str, list[Row]]:
+def _background_info_sections(plan: Plan, taking: list[NodePlan]) -> dict[str, list[Row]]:
     summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
     running = [(name, "; ".join(each.running)) for name, each in summaries if each.power is not Power.OFF]
     flake, count = flake_of(plan.order), len(taking)
@@ -180,7 +182,7 @@ def _node_rows(nodes: Sequence[str], describe_node: NodeDescriber, *, whole: boo
     return [[(fold(nodes), "bold"), *counts]]
 
 
-def _power_describer(taking: list[NodePlan]) -> NodeDescriber:
+def _make_power_state_describer(taking: list[NodePlan]) -> NodeDescriber:
     powers = {node.node: node.summary.power for node in taking if node.summary is not None}
     return lambda name: [(str(powers[name]), "")] if powers.get(name) in (Power.ON, Power.OFF) else []
 
@@ -303,7 +305,7 @@ def rollback_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
     return _sentence_rows(_texts_by_node(changing, words), style, len(taking), whole=whole)
 
 
-def _sum_work(work: Iterable[Work]) -> list[Work]:
+def _sum_workloads(work: Iterable[Work]) -> list[Work]:
     """Add up the counts of workloads with the same noun, such as VMs or pods, and merge their destinations."""
     counts, targets = Counter[str](), dict[str, set[str]]()
     for each in work:
@@ -312,10 +314,10 @@ def _sum_work(work: Iterable[Work]) -> list[Work]:
     return [Work(count, noun, tuple(sorted(targets[noun]))) for noun, count in counts.items() if count]
 
 
-def describe_moves(taking: list[NodePlan], *, whole: bool) -> str:
+def describe_workload_moves(taking: list[NodePlan], *, whole: bool) -> str:
     """Return a sentence that counts the VMs, pods and jobs that a plan's drains move, or "". With `whole`, also name
     the destination nodes."""
-    moved = _sum_work(work for node in taking for work in node.consequences.moves)
+    moved = _sum_workloads(work for node in taking for work in node.consequences.moves)
     if not moved:
         return ""
     targets = {name for work in moved for name in work.to} if whole else set()
@@ -330,19 +332,19 @@ def loss_rows(taking: list[NodePlan], *, without: LossKind) -> list[Row]:
     are added up."""
     summaries = ((node.node, node.summary) for node in taking if node.summary is not None)
     losses = [(name, loss) for name, each in summaries for loss in each.losses if loss.kind is not without]
-    totals = {work.noun: work for work in _sum_work(loss.work for _, loss in losses if loss.work is not None)}
+    totals = {work.noun: work for work in _sum_workloads(loss.work for _, loss in losses if loss.work is not None)}
 
     def added_up(loss: Loss) -> str:
         return str(loss if loss.work is None else replace(loss, work=totals.get(loss.work.noun, loss.work)))
 
-    found = _common_texts_first(_nodes_by_text((name, added_up(loss)) for name, loss in losses), len(taking))
+    found = _sort_all_node_texts_first(_nodes_by_text((name, added_up(loss)) for name, loss in losses), len(taking))
     return [
         [(text, "role-warning"), ("" if len(names) == len(taking) else f" ({_node_set_or_count(names)})", "bold")]
         for text, names in found
     ]
 
 
-def _common_texts_first(found: dict[str, dict[str, None]], everybody: int) -> list[tuple[str, dict[str, None]]]:
+def _sort_all_node_texts_first(found: dict[str, dict[str, None]], everybody: int) -> list[tuple[str, dict[str, None]]]:
     return sorted(found.items(), key=lambda each: len(each[1]) != everybody)
 
 
@@ -497,7 +499,7 @@ def _duration_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
         words.append(
             f"{'each node ' if taking[1:] else ''}out of service for {out.words(out.total)}" if out.total else ""
         )
-    text = "; ".join(filter(None, (*words, describe_turn_taking(plan, taking) if taking[1:] else "")))
+    text = "; ".join(filter(None, (*words, describe_rollout_order(plan, taking) if taking[1:] else "")))
     return [[(each, "")] for each in (text, larger_batch_hint(plan)) if each]
 
 
@@ -508,7 +510,7 @@ def larger_batch_hint(plan: Plan) -> str:
     return f"With --batch {batch}, it takes about {rounded_time(seconds)}." if batch else ""
 
 
-def describe_turn_taking(plan: Plan, taking: list[NodePlan]) -> str:
+def describe_rollout_order(plan: Plan, taking: list[NodePlan]) -> str:
     waves = max(node.consequences.waves for node in taking)
     if waves > 1:
         most = max(Counter(node.consequences.wave for node in taking if node.consequences.wave).values())

@@ -47,7 +47,7 @@ MIN_LINES_FOR_GROUPING = 4
 """If a node's steps take at least this many lines, identical steps of several nodes are listed only once."""
 
 
-def groups_worth_folding(plan: Plan) -> dict[tuple[str, ...], NodePlan]:
+def node_groups_with_same_steps(plan: Plan) -> dict[tuple[str, ...], NodePlan]:
     """Group nodes that have identical steps, and map each group's names to the plan of its first node. Return {} if
     grouping would save little or nothing."""
     taking = [node for node in plan.nodes if not node.skipped]

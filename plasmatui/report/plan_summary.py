@@ -104,7 +104,7 @@ def _headline_row(plan: Plan, taking: list[NodePlan]) -> Row:
             f" ({names})" if len(names) < _MAX_NODE_SET_CHARS or plan.confirm >= 3 else ""
         )
     turns, time = (
-        f", {plan_details.describe_turn_taking(plan, taking)}" if taking[1:] else "",
+        f", {plan_details.describe_rollout_order(plan, taking)}" if taking[1:] else "",
         plan_details.describe_duration(estimate_of_plan(plan)),
     )
     times = " ".join(filter(None, (time and f" {time}.", plan_details.larger_batch_hint(plan))))
@@ -154,7 +154,7 @@ def _reboot_and_move_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, 
     rows = (
         [] if obvious and not _is_only_if_needed(plan.order) else plan_details.reboot_rows(glyph, taking, whole=whole)
     )
-    if text := plan_details.describe_moves(taking, whole=whole):
+    if text := plan_details.describe_workload_moves(taking, whole=whole):
         return [[*rows[0], (f" {text}", "")]] if len(rows) == 1 else [*rows, [(text, "")]]
     return rows
 

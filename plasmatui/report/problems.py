@@ -27,9 +27,9 @@ from plasmatui.model.words import Health, OperationState, Severity, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import CONDITION_BY_VERDICT, Condition, colour_of, sign_of
 from plasmatui.report.failure_cause import (
+    diagnosis_replaces_remedy,
     finding_behind_failed_operation,
     finding_behind_node_failure,
-    is_advised_by_diagnosis,
     operation_name,
 )
 from plasmatui.report.fault_text import short_detail
@@ -281,7 +281,11 @@ def _problems_of_raft_groups(groups: Iterable[GroupState], states: Mapping[str, 
         if not (group.lost or group.at_risk):
             continue
         missing = tuple(each.node or each.id for each in group.members if each.voter and not each.healthy)
-        if not group.lost and missing and all(name in states and is_away_on_purpose(states[name]) for name in missing):
+        if (
+            not group.lost
+            and missing
+            and all(name in states and is_drained_or_in_operation(states[name]) for name in missing)
+        ):
             continue
         cause = f"{group.healthy} of {group.voters} voters are healthy, and quorum needs {group.needed}."
         remedy = f"Bring {fold(missing)} back before another voter goes down." if missing else group.message
@@ -292,7 +296,7 @@ def _problems_of_raft_groups(groups: Iterable[GroupState], states: Mapping[str, 
         )
 
 
-def is_away_on_purpose(state: NodeState) -> bool:
+def is_drained_or_in_operation(state: NodeState) -> bool:
     return state.is_drained or bool(state.operation)
 
 
@@ -304,7 +308,7 @@ def failure_as_finding(
     cause = (
         failure_reason(first) if len(rows) == 1 else "; ".join(f"{fold(names)}: {why}" for why, names in reasons[:3])
     )
-    is_advised = is_advised_by_diagnosis(states[first.node], first, _end_time_of(first, since))
+    is_advised = diagnosis_replaces_remedy(states[first.node], first, _end_time_of(first, since))
     remedy = "" if is_advised else remedy_in_operation(number, first)
     return Finding(first.error or "failed", Severity.ERROR, cause, remedy, since, first.evidence)
 

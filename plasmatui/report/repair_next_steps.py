@@ -38,7 +38,7 @@ from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.why_off import bmc_lines
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.fault_text import build_fault_text
-from plasmatui.report.faults import are_crashed_checks
+from plasmatui.report.faults import are_monitoring_crashes
 from plasmatui.report.operation_next_steps import (
     command_step,
     error_id_on_node,
@@ -240,11 +240,11 @@ def step_for_faults(state: NodeState, faults: Sequence[Fault], *, was_rolled_bac
     if command is None:
         return by_hand
     if was_rolled_back and finding.id == GENERATION_DRIFT:  # our own rollback has not finished
-        return command_at_most_once(state, command, by_hand)
+        return command_unless_already_failed(state, command, by_hand)
     return replace(by_hand, then=command_step(command, state.name))
 
 
-def command_at_most_once(state: NodeState, order: Order, by_hand: ByHand) -> NextStep:
+def command_unless_already_failed(state: NodeState, order: Order, by_hand: ByHand) -> NextStep:
     """Return `order` as the next step for a fault without a diagnosis. If it has already been tried without success,
     return the manual step `by_hand`, with `order` to follow."""
     if any(each.words == order.brief() and not each.succeeded for each in state.attempts):
@@ -260,11 +260,11 @@ def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand
     most_urgent = min(alike, key=lambda each: urgency_of(each.part))
     repair = repair_of(most_urgent.part)
     what = ACTIONS.get(id_, _FIX_CAUSE_ADVICE) if repair is None else repair.what
-    if are_crashed_checks(alike):
+    if are_monitoring_crashes(alike):
         what = FOR_CRASHED_CHECK.replace("NODE", state.name)
     return ByHand(
         what,
-        recipe_of(most_urgent),
+        manual_section_for_fault(most_urgent),
         (state.name,),
         tuple(each.part.name for each in alike if each.part and each.part.name),
         fact=f"{state.name}: {text.fact}.",
@@ -272,7 +272,7 @@ def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand
     )
 
 
-def recipe_of(fault: Fault) -> Recipe:
+def manual_section_for_fault(fault: Fault) -> Recipe:
     """Return the section of the manual that helps with a fault."""
     kind = kind_of(fault.finding.id)
     if kind is None:

@@ -15,7 +15,7 @@ import msgspec
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.nix import raid_status
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
-from plasmatui.storage.zfs import pool_survives
+from plasmatui.storage.zfs import pool_survives_loss_of
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
@@ -84,7 +84,7 @@ class StorageLayout:
             return DiskContents("", "Linux does not see it, so only its controller knows whether a mirror covers it")
         by_cover: dict[bool | None, list[str]] = {}
         for block in blocks:
-            for use, is_covered in self._uses_of(block, is_covered=False):
+            for use, is_covered in self._contents_with_redundancy(block, is_covered=False):
                 by_cover.setdefault(is_covered, []).append(clean_line(use, 120))
         clauses = [
             f"{first_few(list(dict.fromkeys(uses)))} ({_MIRROR_COVERAGE_TEXT[key]})" for key, uses in by_cover.items()
@@ -92,27 +92,29 @@ class StorageLayout:
         text = f"it holds {' and '.join(clauses)}" if clauses else "it holds no file system"
         return DiskContents(clean_line(blocks[0].name, 80), text)
 
-    def _uses_of(self, block: _LsblkDevice, *, is_covered: bool | None) -> Iterator[tuple[str, bool | None]]:
+    def _contents_with_redundancy(
+        self, block: _LsblkDevice, *, is_covered: bool | None
+    ) -> Iterator[tuple[str, bool | None]]:
         """Yield each file system, pool or array on a block device, and whether redundancy would preserve it if the disk
         failed (None if unknown)."""
-        array = raid_status.md_array_without(self.mdstat, block.name)
+        array = raid_status.md_member_removal_effect(self.mdstat, block.name)
         if array is not None:
             is_covered = is_covered or array.survives
         if "_rimage_" in block.name:  # a leg of LVM's own RAID
             is_covered = is_covered or None
         if block.fstype == "zfs_member":
-            yield f"the pool {block.label}", is_covered or pool_survives(self.zpool_status, block.name)
+            yield f"the pool {block.label}", is_covered or pool_survives_loss_of(self.zpool_status, block.name)
         elif block.fstype == "btrfs":
             mount = self.btrfs_mount_of(block)
             yield (
                 mount or "an unmounted btrfs",
-                is_covered or _btrfs_survives(self.btrfs_output_by_mount.get(mount, "")),
+                is_covered or _btrfs_survives_disk_loss(self.btrfs_output_by_mount.get(mount, "")),
             )
         elif block.mountpoint:
             yield block.mountpoint, is_covered
         elif block.children:
             for child in block.children:
-                yield from self._uses_of(child, is_covered=is_covered)
+                yield from self._contents_with_redundancy(child, is_covered=is_covered)
         elif array is not None:
             yield f"a member of {array.name}", is_covered
         elif block.fstype:
@@ -156,7 +158,7 @@ def _btrfs_argv(mount: str) -> tuple[str, ...]:
     return ("sh", "-c", 'btrfs filesystem df "$1" && btrfs filesystem show "$1"', "sh", mount)
 
 
-def _btrfs_survives(output: str) -> bool | None:
+def _btrfs_survives_disk_loss(output: str) -> bool | None:
     profiles = _BTRFS_DATA_PROFILE_RE.findall(output)
     if not profiles:
         return None

@@ -71,7 +71,7 @@ class CurrentBoot:
     auto_unlock_by_device: Mapping[str, bool] = field(default_factory=dict)
     fstab_paths: frozenset[str] | None = None
 
-    def is_before_services(self, time: int) -> bool:
+    def is_before_multi_user_target(self, time: int) -> bool:
         return not self.services_started_at or time <= self.services_started_at
 
 
@@ -98,7 +98,7 @@ class DeviceLayers:
 
 def is_mounted_by_hand(mount: Mount, boot: CurrentBoot) -> bool:
     """Whether a person or a job mounted this file system, as opposed to the boot or a system update."""
-    if boot.is_before_services(mount.active_at):
+    if boot.is_before_multi_user_target(mount.active_at):
         return False
     if not mount.is_mounted_by_systemd:
         return True
@@ -115,7 +115,7 @@ def _was_opened_by_boot(device: str, opened: int, boot: CurrentBoot) -> bool:
     NixOS opens in its initrd, is judged by the time `opened`."""
     if device in boot.auto_unlock_by_device:
         return boot.auto_unlock_by_device[device]
-    return opened > 0 and boot.is_before_services(opened)
+    return opened > 0 and boot.is_before_multi_user_target(opened)
 
 
 def parse_crypttab(crypttab: str) -> dict[str, bool]:
@@ -173,7 +173,7 @@ async def read_manual_mounts(host: Host, sources: Mapping[str, str]) -> dict[str
     late = [
         path
         for path in sources
-        if not boot.is_before_services(_to_int(units.get(path, {}).get(_ACTIVE_TIME_PROPERTY, "")))
+        if not boot.is_before_multi_user_target(_to_int(units.get(path, {}).get(_ACTIVE_TIME_PROPERTY, "")))
     ]
     layers = await _read_layers(host, {sources[path] for path in late})
     encrypted = {device for each in layers.values() for device in each.encrypted_devices}

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
 from plasmatui.nix import raid_status
-from plasmatui.remote.inconclusive_results import failed_without_reason, retry_until_answered
+from plasmatui.remote.inconclusive_results import failed_without_reason, retry_while_inconclusive
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.storage import zfs
 from plasmatui.storage.fstab import FstabEntry, parse_fstab
@@ -154,7 +154,7 @@ async def read_presence(host: Host, units: UnitsSnapshot) -> StoragePresence:
             answers = await run_isolated_queries(host, PRESENCE_ARGVS)
         return await with_mount_details(host, parse_presence(answers, units))
 
-    return await retry_until_answered(ask)
+    return await retry_while_inconclusive(ask)
 
 
 async def read_mounts_without_disk(host: Host, entries: Sequence[FstabEntry]) -> frozenset[str]:

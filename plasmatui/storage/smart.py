@@ -19,7 +19,7 @@ import msgspec
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
 from plasmatui.nix.raid_status import NOT_INSTALLED_EXIT_CODE
-from plasmatui.remote.facts import sudo_for_reading
+from plasmatui.remote.facts import sudo_option_for_query
 from plasmatui.remote.isolated_queries import QUERY_TIMEOUT, output_of, why_failed
 from plasmatui.text import clean_line
 
@@ -104,7 +104,7 @@ class SmartDevice:
         return ("smartctl", "--json", "-n", "standby", "-i", "-H", "-A", "-l", "error", "-l", "ssd", *kind, self.path)
 
 
-class SmartAnswer(Enum):
+class SmartQueryOutcome(Enum):
     """The kind of result that smartctl got from a disk."""
 
     STATUS = auto()
@@ -120,14 +120,14 @@ class SmartReport:
     Attributes:
         damage_counts: its counters of damaged sectors, by their names in words.
         is_only_worn_out: the disk reports a failure only because its rated endurance is used up.
-        hides_disks: it is the volume of a controller whose disks smartctl does not find by itself.
+        has_disks_behind_controller: it is the volume of a controller whose disks smartctl does not find by itself.
     """
 
-    answer: SmartAnswer
+    answer: SmartQueryOutcome
     health: DiskHealth
     damage_counts: dict[str, int] = field(default_factory=dict)
     is_only_worn_out: bool = False
-    hides_disks: bool = False
+    has_disks_behind_controller: bool = False
 
 
 def why_smartctl_unusable(probe: Completed) -> str | None:
@@ -164,7 +164,7 @@ async def read_disk_reports(host: Host, devices: Sequence[SmartDevice]) -> list[
         async with turns:
             try:
                 return await host.run(
-                    device.smartctl_argv, timeout=QUERY_TIMEOUT, sudo=sudo_for_reading(host), most=MAX_OUTPUT_BYTES
+                    device.smartctl_argv, timeout=QUERY_TIMEOUT, sudo=sudo_option_for_query(host), most=MAX_OUTPUT_BYTES
                 )
             except CommandError as error:
                 if error.id != "ssh-timeout":
@@ -184,20 +184,24 @@ def parse_report(device: SmartDevice, done: Completed | None) -> SmartReport:
     """Parse the result of `SmartDevice.smartctl_argv`. `done` is None if smartctl timed out. Its exit status does not
     indicate health, since old log entries and unsupported commands also set it."""
     if done is None:
-        return _unknown_report(device, SmartAnswer.TIMED_OUT, why_failed("smartctl", done))
+        return _unknown_report(device, SmartQueryOutcome.TIMED_OUT, why_failed("smartctl", done))
     if done.status == NOT_INSTALLED_EXIT_CODE:
-        return _unknown_report(device, SmartAnswer.NO_STATUS, "smartctl is not installed")
+        return _unknown_report(device, SmartQueryOutcome.NO_STATUS, "smartctl is not installed")
     body = _decode_json(done.out)
     messages = [_text_at(each, "string") for each in _list_at(body, "smartctl", "messages")]
     if any(map(_STANDBY_RE.match, messages)):
-        return _unknown_report(device, SmartAnswer.ASLEEP, "it sleeps")
+        return _unknown_report(device, SmartQueryOutcome.ASLEEP, "it sleeps")
     model = _text_at(body, "model_name") or _text_at(body, "scsi_model_name")
     serial = _text_at(body, "serial_number")
     failures, remarks = _failures_and_remarks(body)
     if not failures and not remarks and _value_at(body, "smart_status", "passed") is not True:
         reason = messages[-1] if messages else "it reports no SMART status"
         health = DiskHealth(device.name, DiskCondition.UNKNOWN, model, serial, (reason,))
-        return SmartReport(SmartAnswer.NO_STATUS, health, hides_disks=any(map(_NEEDS_DISK_NUMBER_RE.search, messages)))
+        return SmartReport(
+            SmartQueryOutcome.NO_STATUS,
+            health,
+            has_disks_behind_controller=any(map(_NEEDS_DISK_NUMBER_RE.search, messages)),
+        )
     wear = _wear_percent(body)
     counts = dict(_damage_counts(body))
     warnings = []
@@ -213,7 +217,7 @@ def parse_report(device: SmartDevice, done: Completed | None) -> SmartReport:
     health = DiskHealth(device.name, condition, model, serial, (*failures, *warnings, *remarks), wear)
     # Some drives, such as Samsung's, set this warning at 100 % wear, and then work for years.
     is_only_worn_out = failures == [_NVME_WARNING_BY_BIT[_NVME_RELIABILITY_BIT]] and wear is not None and wear >= 100
-    return SmartReport(SmartAnswer.STATUS, health, counts, is_only_worn_out=is_only_worn_out)
+    return SmartReport(SmartQueryOutcome.STATUS, health, counts, is_only_worn_out=is_only_worn_out)
 
 
 def why_unreadable(reports: Sequence[SmartReport]) -> str | None:
@@ -225,19 +229,19 @@ def why_unreadable(reports: Sequence[SmartReport]) -> str | None:
     silent = [
         each
         for each in reports
-        if each.answer is SmartAnswer.NO_STATUS and not _VIRTUAL_MODEL_RE.search(each.health.model)
+        if each.answer is SmartQueryOutcome.NO_STATUS and not _VIRTUAL_MODEL_RE.search(each.health.model)
     ]
-    if any(each.answer in (SmartAnswer.STATUS, SmartAnswer.ASLEEP) for each in reports):
-        silent = [each for each in silent if each.hides_disks]
+    if any(each.answer in (SmartQueryOutcome.STATUS, SmartQueryOutcome.ASLEEP) for each in reports):
+        silent = [each for each in silent if each.has_disks_behind_controller]
     if not silent:
         return None
-    first = max(silent, key=lambda each: each.hides_disks)
-    if first.hides_disks:
+    first = max(silent, key=lambda each: each.has_disks_behind_controller)
+    if first.has_disks_behind_controller:
         return f"smartctl does not find the disks behind the RAID controller of {first.health.device}"
     return f"no disk tells its SMART status ({first.health.device}: {first.health.reasons[0]})"
 
 
-def _unknown_report(device: SmartDevice, answer: SmartAnswer, reason: str) -> SmartReport:
+def _unknown_report(device: SmartDevice, answer: SmartQueryOutcome, reason: str) -> SmartReport:
     return SmartReport(answer, DiskHealth(device.name, reasons=(reason,)))
 
 

@@ -131,12 +131,12 @@ def _parse_status(output: str) -> Iterator[_Pool]:
         vdevs = _parse_vdevs(text)
         rows = (each for each in vdevs if each.state in _SEVERITY_BY_STATE)
         disks = tuple(each for each in rows if each.name != name and not _VDEV_GROUP_NAME_RE.fullmatch(each.name))
-        replaced = _members_with_substitute(vdevs, "replacing-")
-        spared = _members_with_substitute(vdevs, "spare-")
+        replaced = _members_with_online_replacement(vdevs, "replacing-")
+        spared = _members_with_online_replacement(vdevs, "spare-")
         yield _Pool(clean_line(name, 80), fields, resilver, disks, replaced, spared)
 
 
-def _members_with_substitute(vdevs: Iterable[_Vdev], prefix: str) -> frozenset[str]:
+def _members_with_online_replacement(vdevs: Iterable[_Vdev], prefix: str) -> frozenset[str]:
     """Return the member names of the vdev groups whose names start with `prefix` ("replacing-" or "spare-") and that
     have a disk online."""
     groups = (each.children for each in vdevs if each.name.startswith(prefix))
@@ -195,7 +195,7 @@ def _disk_faults(pool: _Pool, names: DiskNames, role: ArrayRole, failed_before: 
         # Only the disks with the system's data have boot partitions.
         own_role = ArrayRole.ZFS_POOL if disk.section else role
         if disk.state != "ONLINE":
-            state = _state_without_disk(disk, pool)
+            state = _pool_state_with_disk_offline(disk, pool)
             problem = f"is {disk.state}"
             if disk.former_path:
                 problem += f"; zpool knows it as {disk.name}"
@@ -217,7 +217,7 @@ def _disk_faults(pool: _Pool, names: DiskNames, role: ArrayRole, failed_before: 
         yield disk_fault(replace(part, array=status), disk.path, names, f"of the pool {pool.name} {problem}")
 
 
-def _state_without_disk(disk: _Vdev, pool: _Pool) -> ArrayState:
+def _pool_state_with_disk_offline(disk: _Vdev, pool: _Pool) -> ArrayState:
     """Return the pool's state as a result of `disk` being offline: degraded, rebuilding, running on a spare, or only
     missing a cache or spare disk."""
     if disk.section in ("cache", "spares"):
@@ -229,7 +229,7 @@ def _state_without_disk(disk: _Vdev, pool: _Pool) -> ArrayState:
     return ArrayState.DEGRADED
 
 
-def pool_survives(output: str, device: str) -> bool | None:
+def pool_survives_loss_of(output: str, device: str) -> bool | None:
     """Whether a pool keeps its data without a device such as `sdb1`. None if `zpool status -LP` does not list it."""
     for group in _parse_vdevs(output):
         # A spare has no counters, and holds no data.

@@ -32,7 +32,7 @@ from plasmatui.operations.runner.interfaces import (
     OperationRecorder,
     RaftAbsence,
     Refusal,
-    RefusalEnds,
+    RefusalEndCondition,
 )
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.hosts import Hosts
@@ -88,7 +88,7 @@ class FakeMachine:
         await self._call("power")
         return self.power_is
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         await self._call(f"order {action}", order=True)
         if self.deaf:
             return self.instead
@@ -149,7 +149,7 @@ class FakeKeeper:
         self.closed = False
         self._emit = emit
 
-    def set_wanted(self, nodes: frozenset[str]) -> None:
+    def set_consoles_to_keep_open(self, nodes: frozenset[str]) -> None:
         for node in nodes - self.wanted:
             self._emit(node, ConsoleChanged(ConsoleState(ConsoleStatus.OPEN, time.time())))
         for node in self.wanted - nodes:
@@ -277,7 +277,7 @@ class FakeBoots:
     async def wait_for_change(self, node: str, timeout: float) -> None:
         await asyncio.sleep(min(timeout, 0.01))
 
-    def unfollowed_offers(self, since: float, own_address: str) -> list:
+    def dhcp_offers_without_download(self, since: float, own_address: str) -> list:
         return []
 
     def serial_ports(self, node: str) -> frozenset[str]:
@@ -309,7 +309,7 @@ class FakeGuard:
         self.refusals: dict[str, str] = {}
         self.away: dict[str, int] = {}
         self.asked: list[str] = []
-        self.ends = RefusalEnds.WHEN_PERSON_ACTS
+        self.ends = RefusalEndCondition.WHEN_PERSON_ACTS
         """What ends the `refusals`."""
         self.resumed: list[str] = []
         self.left = asyncio.Event()
@@ -337,7 +337,7 @@ class FakeGuard:
         if node in self.refusals and not override:
             return Refusal(self.refusals[node], self.ends, self.refusals[node])
         if self.most and len(self.away.keys() - {node}) >= self.most and not override:
-            return Refusal("one more lost voter breaks the majority", RefusalEnds.WHEN_NODE_IS_RELEASED)
+            return Refusal("one more lost voter breaks the majority", RefusalEndCondition.WHEN_NODE_IS_RELEASED)
         self.away[node] = number
         return None
 

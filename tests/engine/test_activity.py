@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from plasmatui.checks.usage import USAGE_ARGV
-from plasmatui.engine.health.resource_usage import MAX_CPU_SAMPLES, ActivityReadings
+from plasmatui.engine.health.resource_usage import MAX_CPU_SAMPLES, ResourceUsageCache
 from plasmatui.engine.health.temperature_and_watts import machine_temperature, machine_watts
 from plasmatui.model import wire
 from plasmatui.model.bmc import SensorReading
@@ -20,7 +20,7 @@ def output(busy, idle):
 
 async def after(*samples):
     """Each sample has the seconds since the one before, and the busy and idle ticks since the boot."""
-    readings = ActivityReadings()
+    readings = ResourceUsageCache()
     for seconds, busy, idle in samples:
         await asyncio.sleep(seconds)
         readings.record_cpu_and_memory("n1", output(busy, idle))

@@ -33,7 +33,7 @@ class Site(States):
     def __init__(self):
         super().__init__()
         self.desk = AlertScheduler(self.store, self.memory, MachineMonitor(self.store, Mock(profiles={}), self.memory))
-        self.store.on_row.clear()
+        self.store.on_node_record_changed.clear()
 
     async def alerts(self, seconds=60, **fields):
         """Return the ids of the new faults and the endings that are sent within that time."""

@@ -3,17 +3,17 @@
 import asyncio
 
 from plasmatui.engine import command_input
-from plasmatui.engine.command_input import SharedInput
+from plasmatui.engine.command_input import SharedStdinBuffer
 
 
 async def test_client_waits_for_the_slowest_node_and_the_others_are_kept_alive(monkeypatch):
     monkeypatch.setattr(command_input, "MAX_COMMAND_INPUT", 4)
     monkeypatch.setattr(command_input, "KEEPALIVE_INTERVAL", 0.001)
     full = []
-    shared = SharedInput(["fast", "stuck"], on_full=lambda: full.append(True))
+    shared = SharedStdinBuffer(["fast", "stuck"], on_full=lambda: full.append(True))
     fast = shared.read("fast")
     shared.add(b"abcd", is_last=False)
-    demand = asyncio.create_task(shared.wait_for_demand())
+    demand = asyncio.create_task(shared.wait_until_input_is_needed())
     assert [await anext(fast), await anext(fast)] == [b"abcd", b""]
     assert (demand.done(), full) == (False, [True])
     shared.remove_node("stuck")

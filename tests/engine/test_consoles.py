@@ -133,7 +133,7 @@ async def test_watched_consoles_are_wanted_while_needed(rig: Rig, monkeypatch: p
     assert rig.keeper.wanted == {"a"}
     assert (rig.state().status, rig.state().recording, rig.state().readers) == (ConsoleStatus.OPEN, True, 1)
     rig.busy = frozenset({"b"})
-    rig.hub.update_wanted()
+    rig.hub.update_consoles_to_keep_open()
     assert rig.keeper.wanted == {"a", "b"}
     rig.busy = frozenset()
     rig.hub.remove_reader("a", 1)

@@ -25,7 +25,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import OperationState, Power, PowerAction
-from plasmatui.operations.runner.plan_assumptions import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.rollout import WaveScheduler, group_into_waves
 from tests.engine.conftest import until
 from tests.engine.test_rollout import changed
@@ -240,8 +240,8 @@ async def test_every_setting_that_changes_after_the_confirmation_stops_every_des
         )
         after = dataclasses.replace(before, latest_inventory=lambda edited=edited: edited)
         for order in (*DESTRUCTIVE, DecommissionOrder(), DecommissionOrder(erase=True)):
-            found = PlanContract(order, after).describe_differences(
-                "n1", PlanContract(order, before).current_basis("n1")
+            found = PlanAssumptions(order, after).describe_differences(
+                "n1", PlanAssumptions(order, before).current_plan_basis("n1")
             )
             assert found == (() if key in HARMLESS else ("its entry in the inventory has changed",)), (key, order)
 

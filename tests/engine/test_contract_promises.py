@@ -27,8 +27,8 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import PowerAction
 from plasmatui.operations.runner import plan_assumptions
 from plasmatui.operations.runner.interfaces import IdentityCheckDepth, NoIdentities, VolatileStore
-from plasmatui.operations.runner.node_in_use import NodeUse
-from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX, PlanContract
+from plasmatui.operations.runner.node_in_use import NodeUsageSnapshot
+from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX, PlanAssumptions
 
 INVENTORY = """version: 1
 cluster: {name: lab}
@@ -51,7 +51,7 @@ class Machine(NoIdentities):
         self.site = dataclasses.replace(
             site, identities=self, state=self._state, memory=self.memory, latest_inventory=None
         )
-        patch.setattr(plan_assumptions, "read_node_use", self._use)
+        patch.setattr(plan_assumptions, "read_node_usage", self._use)
 
     def _state(self, node):
         paths = dict.fromkeys(("running", "base", "next"), self.system)
@@ -61,7 +61,7 @@ class Machine(NoIdentities):
 
     async def _use(self, nodes, _):
         self.asked_for_use += len(nodes)
-        return dict.fromkeys(nodes, NodeUse(self.services))
+        return dict.fromkeys(nodes, NodeUsageSnapshot(self.services))
 
     async def read_identities(self, nodes, depth, operation_size):
         self.surveys.append(depth)
@@ -125,28 +125,31 @@ async def test_which_differences_count(machine):
     for row in DIFFERENCES:
         order, at_first, later, text = row
         vars(machine).update(usual | at_first)
-        planned, running = PlanContract(order, machine.site), PlanContract(order, machine.site)
-        await planned.read_identity_and_use(["n1"])
-        basis = planned.current_basis("n1")
+        planned, running = PlanAssumptions(order, machine.site), PlanAssumptions(order, machine.site)
+        await planned.read_identity_and_usage(["n1"])
+        basis = planned.current_plan_basis("n1")
         vars(machine).update(later)
         if "wiped" in later:
             machine.memory[WIPED_KEY_PREFIX + "n1"] = order.brief().encode()
-        await running.read_identity_and_use(["n1"])
+        await running.read_identity_and_usage(["n1"])
         assert running.describe_differences("n1", basis, "meant") == ((text,) if text else ()), row
         assert running.describe_differences("n1", Basis()) == (), "a plan of an older version says nothing"
 
 
 async def test_work_that_nobody_has_observed_is_unknown_to_a_wipe(machine):
     machine.vms = 0
-    assert [PlanContract(order, machine.site).current_basis("n1").use for order in (OFF, REPLACE)] == ["idle", ""]
+    assert [PlanAssumptions(order, machine.site).current_plan_basis("n1").use for order in (OFF, REPLACE)] == [
+        "idle",
+        "",
+    ]
 
 
 async def test_a_node_that_has_left_the_inventory_has_changed(machine):
-    basis = PlanContract(PROVISION, machine.site).current_basis("n1")
+    basis = PlanAssumptions(PROVISION, machine.site).current_plan_basis("n1")
     empty = dataclasses.replace(machine.site.inventory(), nodes={})
     for gone in ({"latest_inventory": lambda: empty}, {"inventory": lambda: empty}):
         site = dataclasses.replace(machine.site, **gone)
-        assert PlanContract(PROVISION, site).describe_differences("n1", basis) == (
+        assert PlanAssumptions(PROVISION, site).describe_differences("n1", basis) == (
             "its entry in the inventory has changed",
         )
         assert plan_assumptions.entry_is_outdated("n1", site) == ("latest_inventory" in gone)
@@ -163,7 +166,7 @@ async def test_which_evidence_stops_which_order(machine):
         (REPLACE, "differs:uuid", False, False, False),
         (REPLACE, "crossed:n2", True, True, False),
     ):
-        machine.found, checked = (found,), PlanContract(order, machine.site)
+        machine.found, checked = (found,), PlanAssumptions(order, machine.site)
         problem, other = checked.why_refused("n1"), await checked.check_bmc_identity("n1", 0.0)
         assert (bool(problem), bool(other)) == (stops, by_bmc), (order, found)
         assert ("plasmatui accept n1" in str(problem), checked.identity_problem("n1")) == (may_accept, problem)
@@ -179,10 +182,10 @@ async def test_how_closely_a_node_is_looked_at(machine):
         (DecommissionOrder(), True, [IdentityCheckDepth.SSH], 1),
         (PROVISION, False, [IdentityCheckDepth.FULL], 1),
     ):
-        machine.surveys, machine.asked_for_use, checked = [], 0, PlanContract(order, machine.site, retry=retry)
+        machine.surveys, machine.asked_for_use, checked = [], 0, PlanAssumptions(order, machine.site, retry=retry)
         for seconds in (0, 1, 10):
             await asyncio.sleep(seconds)
-            await checked.read_identity_and_use(["n1"])
+            await checked.read_identity_and_usage(["n1"])
         assert (machine.surveys, machine.asked_for_use) == (depths * 3, use * 2), (order, retry)
         plan = checked.with_basis_and_summary(NodePlan("n1", checked.steps_of("n1")))
         assert (plan.summary is None) == (order in (NOTE, LIGHT))
@@ -191,14 +194,14 @@ async def test_how_closely_a_node_is_looked_at(machine):
 async def test_only_an_installation_from_its_beginning_is_refused_a_node_in_use(machine):
     machine.services = ("iam",)
     for order, begun, refused in ((PROVISION, False, True), (PROVISION, True, False), (REPLACE, False, False)):
-        checked = PlanContract(order, machine.site)
+        checked = PlanAssumptions(order, machine.site)
         assert checked.why_refused_without_name("n1") is None, "nothing is known yet"
-        await checked.read_identity_and_use(["n1"])
+        await checked.read_identity_and_usage(["n1"])
         assert bool(checked.why_refused_without_name("n1", begun=begun)) == refused
 
 
 @pytest.mark.parametrize("effect", Effect)
 async def test_own_host_is_spared_only_what_stops_or_wipes_it(machine, effect):
     machine.is_own_host = lambda _: True
-    refused = PlanContract(REBOOT, machine.site).own_host_problem("n1", (effect,)) is not None
+    refused = PlanAssumptions(REBOOT, machine.site).own_host_problem("n1", (effect,)) is not None
     assert refused is (effect in (Effect.STOPS_MACHINE, Effect.DESTROYS))

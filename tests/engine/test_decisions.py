@@ -9,7 +9,7 @@ from plasmatui.engine.alerts.scheduler import AlertScheduler
 from plasmatui.engine.health.hardware_monitor import HardwareMonitor
 from plasmatui.engine.identity import identity_reader
 from plasmatui.engine.identity.known_machines import KnownMachines
-from plasmatui.engine.identity.node_folder_mover import NodeFiles
+from plasmatui.engine.identity.node_folder_mover import NodeFolderMover
 from plasmatui.engine.operations.failed_operations import _without_superseded_nodes
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.node import BmcState, NodeState, PowerState
@@ -29,21 +29,29 @@ def test_contradiction_that_a_client_is_given_becomes_a_finding_at_once():
 def test_only_the_named_nodes_are_warned_of_as_other_machines():
     files = Mock()
     files._memory.under.return_value = {"n1": b"n1", "n2": b"n2"}
-    (warning,) = NodeFiles._machine_doubt_warnings(files, {"n1"})
+    (warning,) = NodeFolderMover._uncertain_machine_warnings(files, {"n1"})
     assert warning.startswith("The hardware of n1 has changed.")
 
 
 def test_voters_that_were_just_confirmed_are_not_asked_again():
     asker = Mock(_reading_tasks={}, _next_voter_check_at=0.0)
-    assert len(identity_reader.IdentityReader._confirm_voters(asker, identity_reader.IdentityCheckDepth.QUICK)) == 1
-    assert identity_reader.IdentityReader._confirm_voters(asker, identity_reader.IdentityCheckDepth.QUICK) == []
+    assert (
+        len(
+            identity_reader.IdentityReader._start_voter_identity_checks(asker, identity_reader.IdentityCheckDepth.QUICK)
+        )
+        == 1
+    )
+    assert (
+        identity_reader.IdentityReader._start_voter_identity_checks(asker, identity_reader.IdentityCheckDepth.QUICK)
+        == []
+    )
 
 
 async def test_check_of_identities_waits_for_bmc_and_system(monkeypatch):
     monkeypatch.setattr(identity_reader, "_wait_at_most", within := AsyncMock())
     asker = Mock(
-        _start_reading_bmc={"n1": "BMC of n1"}.get,
-        _start_reading_system={"n1": "system of n1", "n2": "system of n2"}.get,
+        _start_reading_bmc_identity={"n1": "BMC of n1"}.get,
+        _start_reading_ssh_identity={"n1": "system of n1", "n2": "system of n2"}.get,
     )
     await identity_reader.IdentityReader.read_all(asker, ["n1", "n2"])
     within.assert_awaited_once_with(None, ["BMC of n1", "system of n1", "system of n2"])
@@ -57,14 +65,14 @@ async def test_order_for_a_silent_node_does_not_wait_for_a_long_survey(monkeypat
     monkeypatch.setattr(identity_reader, "_wait_at_most", AsyncMock())
     asker = Mock(
         _has_system_answered=lambda _: answers,
-        _owner_candidates=Mock(return_value=["n2"]),
-        _read_due_systems=AsyncMock(),
+        _bmc_owner_candidates=Mock(return_value=["n2"]),
+        _read_due_ssh_identities=AsyncMock(),
     )
-    asker._known_machines.rack_evidence.nodes = {}
-    await identity_reader.IdentityReader._find_bmc_owners(
+    asker._known_machines.identity_evidence.nodes = {}
+    await identity_reader.IdentityReader._find_real_owners_of_bmcs(
         asker, ["n1"], set(), identity_reader.IdentityCheckDepth.QUICK
     )
-    assert asker._read_due_systems.await_args.args == (["n2"], depth)
+    assert asker._read_due_ssh_identities.await_args.args == (["n2"], depth)
 
 
 def test_failure_keeps_the_nodes_that_no_later_operation_has_begun():

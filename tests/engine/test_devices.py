@@ -72,7 +72,7 @@ async def test_a_console_comes_from_where_the_inventory_says_now() -> None:
     await devices.start()
     try:
         assert inventory("one").with_console == ("n1",)
-        devices.open_consoles.set_wanted(frozenset({"n1"}))
+        devices.open_consoles.set_consoles_to_keep_open(frozenset({"n1"}))
         await until(lambda: b"one" in heard)
         await devices.apply_inventory(inventory("two"))
         await until(lambda: b"two" in heard)

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.cluster.result import ServiceHealth
-from plasmatui.engine.health.service_states import is_absence_expected, service_findings, to_node_services
+from plasmatui.engine.health.service_states import is_workload_downtime_expected, service_findings, to_node_services
 from plasmatui.model.evidence import failed_services
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, WorkloadFacts
@@ -51,7 +51,7 @@ def test_monitoring_and_recover_call_the_same_services_failed(service, has_faile
 )
 def test_cluster_gets_time_to_see_a_node_that_has_just_booted(ago, findings, is_excused):
     state = node("n1", *findings, stage=replace(BOOTED, since=NOW - ago), facts=workload("ceph", ready=False))
-    assert is_absence_expected(state, Expected.SERVING, NOW) is is_excused
+    assert is_workload_downtime_expected(state, Expected.SERVING, NOW) is is_excused
 
 
 @pytest.mark.parametrize(

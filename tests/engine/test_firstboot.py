@@ -9,7 +9,11 @@ import pytest
 
 from plasmatui.cluster.raft import Member, RaftGroup
 from plasmatui.inventory.loader import load
-from plasmatui.operations.install.bootstrap_or_join import cluster_exists_without, config_for_joining, leader_to_join
+from plasmatui.operations.install.bootstrap_or_join import (
+    cluster_exists_without_node,
+    config_for_joining,
+    leader_to_join,
+)
 from plasmatui.pxe.render.first_boot import cluster_config
 
 
@@ -29,11 +33,11 @@ def group(name: str, *members: str, leader: str = "") -> RaftGroup:
 )
 def test_a_cluster_that_does_not_count_the_node_is_joined(members: tuple[str, ...], lives: bool) -> None:
     """One that lists it is still being formed, and waits for it."""
-    assert cluster_exists_without((group("chainfire", *members), RaftGroup("flaredb")), "n1") is lives
+    assert cluster_exists_without_node((group("chainfire", *members), RaftGroup("flaredb")), "n1") is lives
 
 
 def test_one_group_that_lives_is_enough() -> None:
-    assert cluster_exists_without((RaftGroup("chainfire"), group("flaredb", "n2")), "n1")
+    assert cluster_exists_without_node((RaftGroup("chainfire"), group("flaredb", "n2")), "n1")
 
 
 def test_who_is_joined_leads_and_is_another_node() -> None:

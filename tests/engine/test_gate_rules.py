@@ -12,7 +12,7 @@ from plasmatui.cluster.result import ServiceHealth
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Health
 from plasmatui.operations.health_gate import gate
-from plasmatui.operations.health_gate.same_boot_check import SystemInBoot
+from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId
 from plasmatui.operations.health_gate.verdict import (
     HealthBaseline,
     HealthSample,
@@ -21,7 +21,7 @@ from plasmatui.operations.health_gate.verdict import (
     find_preexisting_problems,
     why_not_working,
 )
-from plasmatui.remote.unit_crash_detection import RunOutcomes
+from plasmatui.remote.unit_crash_detection import UnitRunOutcomes
 from plasmatui.remote.units import Unit, UnitsSnapshot
 from plasmatui.storage.expected_storage import Holdings
 from plasmatui.storage.presence import StoragePresence
@@ -97,13 +97,18 @@ class Gate(StepWork):
 
     def __init__(self, monkeypatch):
         super().__init__()
-        self.readings, self.checks, self.endings, self.began = {}, [], RunOutcomes(crashes=1), 0.0
+        self.readings, self.checks, self.endings, self.began = {}, [], UnitRunOutcomes(crashes=1), 0.0
         self.answers_after = 0.0
         self.policy = self.site.inventory().policy
         self.policy.check, self.site.inventory().ignore_sensors, self.site.inventory().services = "", {}, {}
         self.host = AsyncMock(**{"run.return_value": Completed(1)})
         answer(
-            monkeypatch, gate, system_host=self.host, run_health_hooks="", health_hooks=(), monitored_storage=Holdings()
+            monkeypatch,
+            gate,
+            system_host=self.host,
+            run_health_hooks="",
+            health_hooks=(),
+            storage_expected_by_monitoring=Holdings(),
         )
         answer(monkeypatch, gate, find_crash_loops=set(), faulty_units=set())
         answer(monkeypatch, gate, read_presence=StoragePresence({}, (), {}, frozenset(), None, False))
@@ -132,7 +137,7 @@ class Gate(StepWork):
         self.readings, self.began = readings, time.monotonic()
         health = HealthBaseline(("etcd",), **before)
         return await failure_of(
-            self.run_read_step("gate", lambda: gate.wait_for_healthy_node(self, SystemInBoot(), health, 60, soak))
+            self.run_read_step("gate", lambda: gate.wait_for_healthy_node(self, SystemAndBootId(), health, 60, soak))
         )
 
     async def remember_health(self, readings):
@@ -181,7 +186,7 @@ async def test_soak_that_ends_during_a_slow_sample_does_not_pass_on_an_earlier_r
     assert "unit job has failed" in failure.message
 
 
-@pytest.mark.parametrize("endings", [RunOutcomes(has_good_run=True), RunOutcomes()])
+@pytest.mark.parametrize("endings", [UnitRunOutcomes(has_good_run=True), UnitRunOutcomes()])
 async def test_restarts_of_a_unit_that_was_never_steady_delay_nothing_without_a_crash(work, endings):
     work.endings = endings
     assert await work.wait({second: restarted(second + 1) for second in range(100)}) is None

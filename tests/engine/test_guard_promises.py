@@ -12,7 +12,7 @@ from plasmatui.coordination.coordinator import Alone, CoordinationError
 from plasmatui.engine.health import quorum_guard
 from plasmatui.inventory.loader import load
 from plasmatui.journal.memory import Memory
-from plasmatui.operations.runner.interfaces import RaftAbsence, RefusalEnds
+from plasmatui.operations.runner.interfaces import RaftAbsence, RefusalEndCondition
 
 INVENTORY = """version: 1
 cluster: {name: lab}
@@ -97,48 +97,66 @@ RETIRES, REJOINS = {"absence": RaftAbsence.RETIRES}, {"absence": RaftAbsence.REJ
     ("situation", "node", "options", "ends", "text"),
     [
         ({}, "v2", {}, None, ""),
-        ({"down": "v3"}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
+        ({"down": "v3"}, "v2", {}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
         ({"down": "v3"}, "v2", {"override": True}, None, ""),
-        ({"down": "v3"}, "v2", {"restores": True}, RefusalEnds.WHEN_VOTER_RECOVERS, "quorum needs 2"),
+        ({"down": "v3"}, "v2", {"restores": True}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "quorum needs 2"),
         ({"down": "v1 v3"}, "v2", {"restores": True}, None, ""),
-        ({"drained": "v3"}, "v2", {}, RefusalEnds.WHEN_PERSON_ACTS, "v3 is drained.*Run `plasmatui undrain v3` first"),
+        (
+            {"drained": "v3"},
+            "v2",
+            {},
+            RefusalEndCondition.WHEN_PERSON_ACTS,
+            "v3 is drained.*Run `plasmatui undrain v3` first",
+        ),
         (
             {"drained": "v3 plain", "busy": "v3"},
             "v2",
             {},
-            RefusalEnds.WHEN_NODE_IS_RELEASED,
+            RefusalEndCondition.WHEN_NODE_IS_RELEASED,
             "Operation 1 is running on v3",
         ),
-        ({"down": "v3", "busy": "v2"}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
-        ({"down": "v3", "busy": "plain"}, "v2", {}, RefusalEnds.WHEN_NODE_IS_RELEASED, "and quorum needs 2.$"),
-        ({"reset": "v3"}, "v2", {}, RefusalEnds.WHEN_NODE_IS_RELEASED, "v3 may still go down"),
+        ({"down": "v3", "busy": "v2"}, "v2", {}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
+        ({"down": "v3", "busy": "plain"}, "v2", {}, RefusalEndCondition.WHEN_NODE_IS_RELEASED, "and quorum needs 2.$"),
+        ({"reset": "v3"}, "v2", {}, RefusalEndCondition.WHEN_NODE_IS_RELEASED, "v3 may still go down"),
         ({"reset": "plain"}, "v2", {}, None, ""),
-        ({"elsewhere": ANNA}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "v3 is reserved by anna"),
-        ({"elsewhere": ANNA, "down": "v1"}, "v3", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
-        ({"split": True}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "do not reach each other"),
-        ({"split": True, "down": "v3"}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "quorum needs 2"),
+        ({"elsewhere": ANNA}, "v2", {}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "v3 is reserved by anna"),
+        ({"elsewhere": ANNA, "down": "v1"}, "v3", {}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "and quorum needs 2.$"),
+        ({"split": True}, "v2", {}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "do not reach each other"),
+        ({"split": True, "down": "v3"}, "v2", {}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "quorum needs 2"),
         ({"split": True}, "v2", {"restores": True}, None, ""),
-        ({"silent": True}, "v2", {}, RefusalEnds.WHEN_VOTER_RECOVERS, "cannot be read"),
+        ({"silent": True}, "v2", {}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "cannot be read"),
         ({"silent": True, "cut_off": True}, "plain", {}, None, ""),
         *(
-            ({"cut_off": True}, node, {}, RefusalEnds.WHEN_VOTER_RECOVERS, "shared store")
+            ({"cut_off": True}, node, {}, RefusalEndCondition.WHEN_VOTER_RECOVERS, "shared store")
             for node in ("v4", "member", "bare", "gone")
         ),
         ({"cut_off": True}, "v2", {"override": True}, None, ""),
         ({"cut_off": True}, "v2", {"restores": True}, None, ""),
         (NEW, "v2", {}, None, ""),
-        ({**NEW, "installed": ["v1"]}, "v2", {}, RefusalEnds.WHEN_PERSON_ACTS, "one may exist: v1"),
-        ({**NEW, "installed": ["v1"], "busy": "v3"}, "v2", {}, RefusalEnds.WHEN_NODE_IS_RELEASED, "one may exist: v1"),
+        ({**NEW, "installed": ["v1"]}, "v2", {}, RefusalEndCondition.WHEN_PERSON_ACTS, "one may exist: v1"),
+        (
+            {**NEW, "installed": ["v1"], "busy": "v3"},
+            "v2",
+            {},
+            RefusalEndCondition.WHEN_NODE_IS_RELEASED,
+            "one may exist: v1",
+        ),
         ({**NEW, "installed": ["v1"], "busy": "v1"}, "v2", {}, None, ""),
-        ({}, "v2", RETIRES, RefusalEnds.WHEN_PERSON_ACTS, "one failure would stop the group"),
+        ({}, "v2", RETIRES, RefusalEndCondition.WHEN_PERSON_ACTS, "one failure would stop the group"),
         ({"voters": FIVE}, "v2", RETIRES, None, ""),
-        ({"voters": FIVE, "down": "v4 v5"}, "v2", RETIRES, RefusalEnds.WHEN_VOTER_RECOVERS, "Taking v2 out"),
-        ({"voters": FIVE, "busy": "v3"}, "v2", REJOINS, RefusalEnds.WHEN_NODE_IS_RELEASED, "only one voter at a time"),
+        ({"voters": FIVE, "down": "v4 v5"}, "v2", RETIRES, RefusalEndCondition.WHEN_VOTER_RECOVERS, "Taking v2 out"),
+        (
+            {"voters": FIVE, "busy": "v3"},
+            "v2",
+            REJOINS,
+            RefusalEndCondition.WHEN_NODE_IS_RELEASED,
+            "only one voter at a time",
+        ),
         (
             {"voters": FIVE, "elsewhere": ANNA},
             "v2",
             REJOINS,
-            RefusalEnds.WHEN_VOTER_RECOVERS,
+            RefusalEndCondition.WHEN_VOTER_RECOVERS,
             "only one voter at a time",
         ),
         ({"voters": FIVE, "elsewhere": ANNA}, "v3", REJOINS, None, ""),
@@ -255,9 +273,9 @@ async def test_a_node_waits_for_its_turn_only_while_another_one_is_taken(cluster
 @pytest.mark.parametrize(
     ("lasting", "busy", "ends"),
     [
-        (True, "other", RefusalEnds.WHEN_PERSON_ACTS),
-        (False, "other", RefusalEnds.WHEN_NODE_IS_RELEASED),
-        (False, "", RefusalEnds.WHEN_VOTER_RECOVERS),
+        (True, "other", RefusalEndCondition.WHEN_PERSON_ACTS),
+        (False, "other", RefusalEndCondition.WHEN_NODE_IS_RELEASED),
+        (False, "", RefusalEndCondition.WHEN_VOTER_RECOVERS),
     ],
 )
 async def test_what_ends_the_refusal_of_a_workload(cluster, lasting, busy, ends):

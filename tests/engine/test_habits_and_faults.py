@@ -14,7 +14,7 @@ from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.health_gate import gate
-from plasmatui.operations.health_gate.same_boot_check import SystemInBoot
+from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId
 from plasmatui.operations.health_gate.verdict import HealthSample
 from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID
 from plasmatui.remote.units import read_units
@@ -270,7 +270,7 @@ async def test_gate_and_monitoring_compare_a_node_with_its_own_past(site, work, 
     story.change(site.rack[NODE])
     error = await failure_of(
         work.run_read_step(
-            "gate", lambda: gate.wait_for_healthy_node(work, SystemInBoot(), before, 60, gate.DEFAULT_SOAK_SECONDS)
+            "gate", lambda: gate.wait_for_healthy_node(work, SystemAndBootId(), before, 60, gate.DEFAULT_SOAK_SECONDS)
         )
     )
     await live(site, [65] * 5)

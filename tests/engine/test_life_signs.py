@@ -12,7 +12,7 @@ from plasmatui.engine.health.life_signs import (
     MAX_FAILED_LOGIN_AGE,
     MAX_LOCKUP_REPORT_GAP,
     NETWORK_CONVERGENCE_SECONDS,
-    REREAD_TIMEOUT,
+    REINSPECTION_TIMEOUT,
     LifeSignMonitor,
 )
 from plasmatui.model.boot import Evidence, Signal, SignalKind
@@ -35,7 +35,7 @@ class Site(States):
 
     def signs(self, name="n1", **fields):
         self.set(name, **fields)
-        self.watch.publish_signs(name)
+        self.watch.publish_life_signs(name)
         return self[name].signs
 
     def prints(self):
@@ -191,7 +191,7 @@ async def test_service_that_fails_awaits_one_reading_of_its_node(site):
     site.watch.note_successful_login("n1")
     assert site["n1"].signs.awaits_reading
     site.signs("n2", findings=["service-silent"])
-    await asyncio.sleep(REREAD_TIMEOUT + 1)
+    await asyncio.sleep(REINSPECTION_TIMEOUT + 1)
     assert site.signs() == site.signs("n2") == LifeSigns()
 
 

@@ -155,7 +155,7 @@ async def test_a_lock_does_not_depend_on_the_shared_store_and_reaches_it_later(t
     for shared in (False, True):
         if shared:
             team.queued.clear()
-        team.marks.clear_unshared_markers()
+        team.marks.clear_unshared_lock_markers()
         following = Team(team.memory)
         following.marks.resend_unshared_locks()
         assert list(following.queued) == ["lock/n1"] * (locked and not shared)

@@ -302,7 +302,7 @@ async def crashes(monkeypatch):
     ("place", "check"),
     [
         ("system_faults.read_storage", "system check"),
-        ("unreachable_nodes.UnreachableNodes.has_just_become_suspect", "system check"),
+        ("unreachable_nodes.UnreachableNodes.has_just_lost_bmc_or_services", "system check"),
         ("hardware_monitor.SensorSample", "sensor check"),
     ],
 )
@@ -320,7 +320,7 @@ async def test_check_that_keeps_crashing_alerts_once_until_it_works_again(site, 
     assert await site.told(ROUND) == [[f"RESOLVED n[001-002]: source-unreadable {check}"]]
 
 
-@pytest.mark.parametrize("parser", ["parse_switch_ports", "parse_usage", "_parse_joins"])
+@pytest.mark.parametrize("parser", ["parse_switch_ports", "parse_usage", "_parse_raft_join_logs"])
 async def test_crash_of_a_minor_reading_hides_no_fault(site, machine, monkeypatch, crashes, parser):
     monkeypatch.setattr(f"plasmatui.engine.health.system_monitor.{parser}", Mock(side_effect=KeyError))
     machine.failed_disks.add("sdc1")

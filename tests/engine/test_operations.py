@@ -59,7 +59,7 @@ class Ledger:
     def save_operation(self, record: OperationRecord) -> None:
         self.records.put(record)
 
-    def save_row(self, number: int, index: int, row: NodeRecord) -> None:
+    def save_node_record(self, number: int, index: int, row: NodeRecord) -> None:
         self.records.put_row(number, row)
         self._last = number
 
@@ -351,7 +351,7 @@ async def test_parallel_is_kept() -> None:
     now = most = 0
     for name in names:
         machine = rig.machine(name)
-        real = machine.order_power
+        real = machine.request_power_action
 
         async def counted(action: PowerAction, real=real) -> None:  # type: ignore[no-untyped-def]
             nonlocal now, most
@@ -361,7 +361,7 @@ async def test_parallel_is_kept() -> None:
             now -= 1
             await real(action)
 
-        machine.order_power = counted  # type: ignore[method-assign]
+        machine.request_power_action = counted  # type: ignore[method-assign]
     record = await rig.run(power(PowerAction.ON), *names, pace=Pace(3, 0.0))
     assert record.state is DONE
     assert most == 3

@@ -54,11 +54,11 @@ async def test_a_full_log_keeps_begin_and_end_and_marks_the_gap(
     monkeypatch.setattr(step_logs, "MAX_LOG_TAIL_BYTES", 250)
     logs = StepLogs(tmp_path)
     logs.add(1, "n1", "\n".join(f"line {number:04}" for number in range(5000)))
-    logs.on_row(1, ended(OperationState.RUNNING).nodes[0])
+    logs.on_node_record_changed(1, ended(OperationState.RUNNING).nodes[0])
     offset, begin = await logs.read(1, "n1", 0)
     assert texts(begin)[:-1] == [f"line {number:04}" for number in range(200)]
     assert "the log is full" in texts(begin)[-1]
-    logs.on_row(1, ended().nodes[0])
+    logs.on_node_record_changed(1, ended().nodes[0])
     _, end = await logs.read(1, "n1", offset)
     assert texts(end) == ["... output is omitted here", *(f"line {number}" for number in range(4990, 5000))]
 

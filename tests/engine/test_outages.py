@@ -38,20 +38,20 @@ class Machine:
 
     def is_seen_on(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
-        self.past = power_off_evidence.after_seen_on(
-            power_off_evidence.with_running_flags(self.past, flags, self.now), self.now
+        self.past = power_off_evidence.history_after_seen_on(
+            power_off_evidence.with_chassis_flags_while_on(self.past, flags, self.now), self.now
         )
         return self
 
     def is_unseen_for(self, seconds):
-        self.past = power_off_evidence.after_power_unknown(self.past, self.now)
+        self.past = power_off_evidence.history_after_power_unknown(self.past, self.now)
         return self.wait(seconds)
 
     def reasons(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
         report = PowerReport(flags, self.stays_off, tuple(self.records), self.now + self.skew)
         self.past, self.why_off = power_off_evidence.explain_why_off(
-            power_off_evidence.after_seen_off(self.past, self.now), report, self.now
+            power_off_evidence.history_after_seen_off(self.past, self.now), report, self.now
         )
         return self.why_off.reasons
 

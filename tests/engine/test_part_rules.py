@@ -16,14 +16,14 @@ from plasmatui.engine.health.part_faults import (
     NodeParts,
     convert_legacy_findings,
     findings_by_id,
-    with_reading,
+    merge_reading_into_parts,
     without_legacy_faults,
 )
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import Severity
-from plasmatui.storage.smart import SmartAnswer, SmartReport
+from plasmatui.storage.smart import SmartQueryOutcome, SmartReport
 
 UNNAMED = PartFault("mirror-degraded", Part("", PartKind.ARRAY), "")
 NAMED = PartFault("mirror-degraded", Part("md0", PartKind.ARRAY, source="md"), "")
@@ -75,13 +75,13 @@ MEMBER = PartFault("mirror-degraded", Part("sda", PartKind.DISK, serial="S1", al
     ],
 )
 def test_only_a_good_reading_ends_a_fault(reading, findings, removed):
-    known = with_reading(NodeParts((MEMBER,)), Reading("md", **reading), 5.0)
+    known = merge_reading_into_parts(NodeParts((MEMBER,)), Reading("md", **reading), 5.0)
     assert ([each.finding for each in known.faults], known.removed) == (findings, removed)
 
 
 def test_fault_keeps_its_beginning_and_serial_number_and_a_part_that_is_back_is_not_removed():
     dead = replace(MEMBER, part=replace(MEMBER.part, serial=""))
-    known = with_reading(NodeParts((MEMBER,), ("sda", "sdb", "sdc")), Reading("md", (dead,), {"sdb"}), 5.0)
+    known = merge_reading_into_parts(NodeParts((MEMBER,), ("sda", "sdb", "sdc")), Reading("md", (dead,), {"sdb"}), 5.0)
     assert (known.faults[0].part, known.removed) == (replace(MEMBER.part, read=5.0), ("sdc",))
     assert list(findings_by_id(known.faults, ["a"])) == ["part-silenced"]
 
@@ -105,13 +105,13 @@ def test_disk_fails_only_if_it_keeps_losing_sectors(counts_by_day, condition):
     disk, known = DiskHealth("sda", DiskCondition.OK), {}
     for day, count in counts_by_day.items():
         reports = [
-            SmartReport(SmartAnswer.STATUS, disk, {"sectors": count}, True),
-            SmartReport(SmartAnswer.ASLEEP, DiskHealth("sdb")),
+            SmartReport(SmartQueryOutcome.STATUS, disk, {"sectors": count}, True),
+            SmartReport(SmartQueryOutcome.ASLEEP, DiskHealth("sdb")),
         ]
         known = update_known_disks(known, worst_report_by_disk(reports), day * 86400.0)
     assert (list(known), with_counter_growth(disk, known["sda"]).condition) == (["sda"], condition)
     assert known["sda"].is_only_worn_out is (condition != "failing")
-    assert not update_known_disks({}, {"sda": SmartReport(SmartAnswer.STATUS, disk)}, 0.0)["sda"].was_worn_out
+    assert not update_known_disks({}, {"sda": SmartReport(SmartQueryOutcome.STATUS, disk)}, 0.0)["sda"].was_worn_out
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ class Bmc:
     async def power(self) -> Power:
         return self.now
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         self.orders.append(action)
         if self.refusal:
             raise BmcError(self.refusal, "n1: no")
@@ -79,9 +79,9 @@ async def test_another_refusal_is_not_answered_with_a_second_order(power: Power,
 
 async def test_machine_in_post_is_switched_off_for_its_override() -> None:
     class InPost(Bmc):
-        async def order_power(self, action: PowerAction) -> str:
+        async def request_power_action(self, action: PowerAction) -> str:
             self.now = OFF if action is PowerAction.OFF else ON
-            return await super().order_power(action)
+            return await super().request_power_action(action)
 
         async def set_boot_device(self, boot: BootDevice) -> None:
             if self.now is ON:

@@ -26,7 +26,7 @@ from hypothesis.stateful import (
 
 from plasmatui.cluster import members as members_module
 from plasmatui.cluster.raft import Member, RaftGroup
-from plasmatui.engine.health.possible_raft_members import UndeclaredMembers
+from plasmatui.engine.health.possible_raft_members import PossibleRaftMemberFinder
 from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX, QuorumGuard
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.locks import MemoryLocks
@@ -158,7 +158,7 @@ class Rack(RuleBasedStateMachine):
         async def power(_: str) -> Power:
             return Power.ON
 
-        bare = UndeclaredMembers(lambda node: NodeState(node, lifecycle=Lifecycle.ENROLLED), power)
+        bare = PossibleRaftMemberFinder(lambda node: NodeState(node, lifecycle=Lifecycle.ENROLLED), power)
         cluster = type("Clients", (), {"nodes_of": lambda _, name: GROUPS[name]})()
         guard = QuorumGuard(lambda: self.inventory, lambda: cast(Any, cluster), self.memory, bare)
         site = dataclasses.replace(
@@ -459,7 +459,7 @@ class Unseen:
         self.services = ("chainfire",)
         self.memory = Memory(cast(Any, FakeJournal()))
         self.told: RaftGroup = RaftGroup("chainfire", unknown={"n1": "no connection to port 2379 in time"})
-        bare = UndeclaredMembers(lambda node: self.states.get(node) or NodeState(node), self.power)
+        bare = PossibleRaftMemberFinder(lambda node: self.states.get(node) or NodeState(node), self.power)
         self.guard = QuorumGuard(lambda: self.inventory, lambda: cast(Any, self), self.memory, bare)
 
     def nodes_of(self, service: str) -> tuple[str, ...]:
@@ -532,7 +532,9 @@ async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeyp
         raise AssertionError
 
     monkeypatch.setattr("plasmatui.engine.health.possible_raft_members.POWER_READ_TIMEOUT", 0.01)
-    assert await UndeclaredMembers(NodeState, hang).possible_members(("n1",)) == ("n1 may be on: its power is unknown",)
+    assert await PossibleRaftMemberFinder(NodeState, hang).possible_members(("n1",)) == (
+        "n1 may be on: its power is unknown",
+    )
 
 
 async def test_workloads_are_still_asked_about_a_machine_whose_firmware_found_nothing_to_boot() -> None:
@@ -540,7 +542,7 @@ async def test_workloads_are_still_asked_about_a_machine_whose_firmware_found_no
         return Power.ON
 
     stage = StageState(Stage.FIRMWARE, 1.0, state="failed", outcome="stopped", nothing_boots=True)
-    members = UndeclaredMembers(lambda node: NodeState(node, stage=stage), on)
+    members = PossibleRaftMemberFinder(lambda node: NodeState(node, stage=stage), on)
     assert (await members.possible_members(("n1",)), await members.nodes_without_running_system(frozenset({"n1"}))) == (
         (),
         frozenset(),

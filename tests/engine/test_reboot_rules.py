@@ -18,16 +18,25 @@ from plasmatui.operations.reboot.reboot_need import RebootNeed
 from plasmatui.operations.runner import plan_assumptions
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote import detached_command, detached_command_scripts
-from plasmatui.remote.detached_command import ChildProcess, CommandOutput, CommandReading, CommandState, NodeCommand
+from plasmatui.remote.detached_command import (
+    ChildProcess,
+    CommandOutput,
+    CommandProgress,
+    CommandState,
+    DetachedCommand,
+)
 from tests.support.stepwork import StepWork, answer, failure_of
 
 YES, NO, UNKNOWN = (RebootNeed(each, "a reason") for each in (Reboot.YES, Reboot.NO, Reboot.UNKNOWN))
 PLAIN, IF_NEEDED = RebootOrder(), RebootOrder(if_needed=True)
 RUN, BOTH = RebootOrder(run="flash", run_timeout=10), RebootOrder(run="flash", if_needed=True)
 NIXOS = SystemFacts(1.0, SystemKind.NIXOS, running="a", booted="a", next="a", base="a")
-RUNS, ENDED = CommandReading(CommandState.RUNS, output=CommandOutput(("writing",))), CommandReading(CommandState.ENDED)
-CHILD = CommandReading(CommandState.RUNS, children=(ChildProcess(7, "flash"),))
-FAILED_WITH_CHILD = CommandReading(CommandState.RUNS, 3, children=CHILD.children)
+RUNS, ENDED = (
+    CommandProgress(CommandState.RUNS, output=CommandOutput(("writing",))),
+    CommandProgress(CommandState.ENDED),
+)
+CHILD = CommandProgress(CommandState.RUNS, children=(ChildProcess(7, "flash"),))
+FAILED_WITH_CHILD = CommandProgress(CommandState.RUNS, 3, children=CHILD.children)
 
 
 @pytest.fixture
@@ -42,7 +51,11 @@ def work(monkeypatch):
         "require_root",
     )
     answer(
-        monkeypatch, rolling_reboot, **dict.fromkeys(inert), in_maintenance=contextlib.nullcontext(), is_canary=False
+        monkeypatch,
+        rolling_reboot,
+        **dict.fromkeys(inert),
+        take_out_for_maintenance=contextlib.nullcontext(),
+        is_canary=False,
     )
     answer(
         monkeypatch,
@@ -60,7 +73,7 @@ def work(monkeypatch):
         read_reboot_need=NO,
     )
     answer(monkeypatch, run_command, require_no_running_command=None, read_boot_id="first", system_host=None)
-    answer(monkeypatch, NodeCommand, start=None, read=ENDED, stop_waiting_for_children=None)
+    answer(monkeypatch, DetachedCommand, start=None, read=ENDED, stop_waiting_for_children=None)
     monkeypatch.setattr(
         rolling_reboot, "with_waves_and_drains", AsyncMock(side_effect=lambda order, plans, _: (order, plans))
     )
@@ -80,18 +93,18 @@ def work(monkeypatch):
         (IF_NEEDED, [NO, YES], False, "", "not rebooted"),
         (IF_NEEDED, [YES, NO], False, "", "not rebooted"),
         (IF_NEEDED, [YES, YES, NO], True, "", "not rebooted"),
-        (IF_NEEDED, [UNKNOWN], False, "", rolling_reboot.NEED_UNKNOWN_ERROR),
+        (IF_NEEDED, [UNKNOWN], False, "", rolling_reboot.REBOOT_NEED_UNKNOWN_ERROR),
         (replace(IF_NEEDED, unneeded=("n1",)), [YES], False, "", "refused"),
         (RUN, [NO], True, "start-command reboot", "rebooted"),
         (BOTH, [YES], True, "start-command reboot", "rebooted"),
         (BOTH, [NO], True, "start-command", "not rebooted"),
-        (BOTH, [UNKNOWN], True, "start-command", rolling_reboot.NEED_UNKNOWN_ERROR),
+        (BOTH, [UNKNOWN], True, "start-command", rolling_reboot.REBOOT_NEED_UNKNOWN_ERROR),
     ],
 )
 async def test_node_is_rebooted_only_while_it_says_so(work, monkeypatch, order, needs, drains, acts, outcome):
     answer(monkeypatch, rolling_reboot, read_reboot_need=needs)
     error = await failure_of(rolling_reboot.reboot_in_turn(work, order))
-    assert (rolling_reboot.in_maintenance.called, work.acts) == (drains, acts.split())
+    assert (rolling_reboot.take_out_for_maintenance.called, work.acts) == (drains, acts.split())
     assert (error.id if error else work.record.after) == outcome
     assert work.site.boots.record_stage.called is (outcome == "rebooted")
 
@@ -185,7 +198,7 @@ async def test_only_the_expected_and_healthy_system_is_marked(work, monkeypatch,
         (BOTH, NO, Reboot.UNKNOWN),
         (IF_NEEDED, YES, Reboot.YES),
         (IF_NEEDED, NO, ("n1",)),
-        (IF_NEEDED, UNKNOWN, rolling_reboot.NEED_UNKNOWN_ERROR),
+        (IF_NEEDED, UNKNOWN, rolling_reboot.REBOOT_NEED_UNKNOWN_ERROR),
     ],
 )
 async def test_plan_says_whether_the_node_reboots(work, monkeypatch, order, need, expected):
@@ -223,10 +236,10 @@ async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_opti
     ("readings", "is_cancelled", "answers", "id_"),
     [
         ([RUNS, CommandError("ssh-lost", ""), ENDED], False, [], None),
-        ([CommandReading(CommandState.ENDED, 3)], False, [], "run-failed"),
-        ([CommandReading(CommandState.NOT_STARTED)], False, [], "run-failed"),
-        ([CommandReading(CommandState.LOST)], False, ["done"], None),
-        ([CommandReading(CommandState.LOST)], False, ["stop"], "run-unfinished"),
+        ([CommandProgress(CommandState.ENDED, 3)], False, [], "run-failed"),
+        ([CommandProgress(CommandState.NOT_STARTED)], False, [], "run-failed"),
+        ([CommandProgress(CommandState.LOST)], False, ["done"], None),
+        ([CommandProgress(CommandState.LOST)], False, ["stop"], "run-unfinished"),
         ([RUNS] * 15 + [ENDED], False, ["wait"], None),
         ([RUNS] * 15 + [ENDED], False, ["stop"], "run-unfinished"),
         ([RUNS, RUNS, ENDED], True, ["wait"], None),
@@ -237,7 +250,7 @@ async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_opti
     ],
 )
 async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, readings, is_cancelled, answers, id_):
-    answer(monkeypatch, NodeCommand, read=readings)
+    answer(monkeypatch, DetachedCommand, read=readings)
     work.is_cancelled, work.answers = is_cancelled, list(answers)
     error = await failure_of(rolling_reboot.reboot_in_turn(work, RUN))
     assert (error and error.id, work.answers, "reboot" in work.acts) == (id_, [], id_ is None)
@@ -245,10 +258,10 @@ async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, re
 
 
 async def test_override_does_not_skip_the_children_of_its_own_command(work, monkeypatch):
-    answer(monkeypatch, NodeCommand, read=[CHILD, CHILD, CHILD, ENDED])
+    answer(monkeypatch, DetachedCommand, read=[CHILD, CHILD, CHILD, ENDED])
     work.hazard_check.ignores_busy_node = True
     await run_command.run_command(work, RUN)
-    assert (NodeCommand.read.call_count, NodeCommand.stop_waiting_for_children.called) == (4, False)
+    assert (DetachedCommand.read.call_count, DetachedCommand.stop_waiting_for_children.called) == (4, False)
 
 
 @pytest.mark.parametrize("is_accepted", [True, False])
@@ -257,7 +270,7 @@ async def test_next_command_starts_beside_leftover_processes_only_if_accepted(wo
     work.hazard_check.ignores_busy_node = is_accepted
     work.hazard_check.require_not_busy.side_effect = NodeFailedError("refused", "n1 is busy")
     await failure_of(run_command.run_command(work, RUN))
-    assert (run_command.release_earlier_command.called, NodeCommand.start.called) == (is_accepted, is_accepted)
+    assert (run_command.release_earlier_command.called, DetachedCommand.start.called) == (is_accepted, is_accepted)
 
 
 async def test_next_engine_asks_again_and_does_not_repeat_the_command(work):
@@ -269,18 +282,18 @@ async def test_next_engine_asks_again_and_does_not_repeat_the_command(work):
 
 
 async def test_command_may_have_started_only_if_the_connection_was_lost(work, monkeypatch):
-    answer(monkeypatch, NodeCommand, start=CommandError("ssh-lost", ""))
+    answer(monkeypatch, DetachedCommand, start=CommandError("ssh-lost", ""))
     await run_command.run_command(work, RUN)
-    answer(monkeypatch, NodeCommand, start=CommandError("sudo-refused", ""))
+    answer(monkeypatch, DetachedCommand, start=CommandError("sudo-refused", ""))
     with pytest.raises(CommandError):
         await run_command.run_command(work, RUN)
 
 
 async def test_failure_shows_the_true_last_lines_and_marks_each_gap(work, monkeypatch):
-    last = CommandReading(
+    last = CommandProgress(
         CommandState.ENDED, 1, CommandOutput(("10%\r90%\r", "", "cause"), missed_bytes=5), is_output_truncated=True
     )
-    answer(monkeypatch, NodeCommand, read=[RUNS, last])
+    answer(monkeypatch, DetachedCommand, read=[RUNS, last])
     error = await failure_of(rolling_reboot.reboot_in_turn(work, RUN))
     assert [line[:11] for line in error.evidence] == ["writing", "... 5 bytes", "90%", "cause", "... the res"]
 
@@ -288,7 +301,7 @@ async def test_failure_shows_the_true_last_lines_and_marks_each_gap(work, monkey
 async def reading_of(monkeypatch, boot="first", claim="yes", unit="inactive", status="0", children="", output=""):
     printed = (boot, claim, unit, status, children, output, "no")
     answer(monkeypatch, detached_command, run_batch_with_retries=tuple(Completed(0, each.encode()) for each in printed))
-    return await NodeCommand("mark", "first").read(None, 100)
+    return await DetachedCommand("mark", "first").read(None, 100)
 
 
 @pytest.mark.parametrize(

@@ -45,13 +45,13 @@ class Recovery(StepWork):
         self.repairs, self.conditions = [], [WELL]
         self.unattended = False
         self.site.monitoring.seconds_without_sign_of_life.return_value = MAX_SELF_TEST_SECONDS
-        self.bmc.order_power = self._repair("on")
+        self.bmc.request_power_action = self._repair("on")
         host = AsyncMock(run=self._systemctl)
         inert = (
             "remember_current_boot",
             "wait_for_voters",
             "wait_for_boot",
-            "send_to_disk",
+            "tell_boot_service_installed",
             "with_firmware_mode",
             "record_systems_with_host_keys",
         )
@@ -78,13 +78,16 @@ class Recovery(StepWork):
             choose_target_once=(None, None),
         )
         answer(
-            monkeypatch, recover, in_maintenance=contextlib.nullcontext(), pinned_against_gc=contextlib.nullcontext()
+            monkeypatch,
+            recover,
+            take_out_for_maintenance=contextlib.nullcontext(),
+            pinned_against_gc=contextlib.nullcontext(),
         )
         answer(
             monkeypatch,
             last_good_generation,
             describe_outcome="",
-            why_impossible="",
+            why_last_good_impossible="",
             why_cannot_netboot="",
             why_netboot_needs_consent="",
         )

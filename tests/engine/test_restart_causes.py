@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.engine.health.restart_causes import (
-    BootEnd,
+    PreviousBootEndEvidence,
     bmc_events_between_boots,
     find_final_panic,
     panic_lines_of_dump,
@@ -45,7 +45,9 @@ def test_flood_of_long_lines_stays_short():
 
 def test_panic_that_monitoring_has_missed_is_read_from_the_recording():
     console = (f"[  900.100000] {PANIC}", "[  900.200000] Call Trace:", "[  900.300000] Rebooting in 10 seconds..")
-    cause, _ = BootEnd(CrashTraces(), console=console[-1:], recorded_panic=find_final_panic(console)).evidence()
+    cause, _ = PreviousBootEndEvidence(
+        CrashTraces(), console=console[-1:], recorded_panic=find_final_panic(console)
+    ).evidence()
     assert PANIC in cause
     assert find_final_panic((*console, "[    0.000000] Linux version 6.12.41 (nixbld@localhost)", "n1 login: ")) == ""
 

@@ -64,7 +64,7 @@ async def test_power_is_cut_only_if_the_node_is_dead_or_ignores_the_button_in_si
     monkeypatch.setattr(unresponsive_node, "read_liveness", AsyncMock(return_value=LivenessReading(life_after_button)))
     monkeypatch.setattr(unresponsive_node, "cycle_or_power_on", AsyncMock())
     refused = await is_refused(unresponsive_node.restart_by_bmc(work, LivenessReading(life)))
-    assert (controller.order_power.called, unresponsive_node.cycle_or_power_on.called, refused) == (
+    assert (controller.request_power_action.called, unresponsive_node.cycle_or_power_on.called, refused) == (
         presses,
         restarts,
         not restarts,

@@ -13,7 +13,7 @@ from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule, StepResult
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.health_gate.gate import DEFAULT_SOAK_SECONDS, UnhealthyError
-from plasmatui.operations.health_gate.same_boot_check import UNEXPECTED_RESET_ERROR, SystemInBoot
+from plasmatui.operations.health_gate.same_boot_check import UNEXPECTED_RESET_ERROR, SystemAndBootId
 from plasmatui.operations.health_gate.verdict import GateFaults, HealthBaseline, HealthProblem
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
 from plasmatui.operations.rollback import automatic_rollback
@@ -64,7 +64,7 @@ def work(monkeypatch):
         automatic_rollback,
         system_host=Mock(),
         load_known_generations=Mock(marks={}),
-        system_on_trial=SystemInBoot("new", "first"),
+        system_on_trial=SystemAndBootId("new", "first"),
     )
     answer(
         monkeypatch,

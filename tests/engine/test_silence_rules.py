@@ -54,7 +54,7 @@ class Monitoring:
 async def test_node_is_down_only_on_a_second_sign(state, has_vanished, seconds, expected):
     monitoring = Monitoring()
     if has_vanished:
-        monitoring.silences.note_vanished("n1")
+        monitoring.silences.note_connection_died("n1")
     assert await monitoring.findings_after(seconds, state) == expected
 
 
@@ -69,7 +69,7 @@ async def test_refused_login_shows_that_the_machine_lives():
 @pytest.mark.parametrize(("has_logged_in", "expected"), [(False, "node-down"), (True, "")])
 async def test_silence_counts_from_that_of_the_bmc_unless_a_login_came_later(has_logged_in, expected):
     monitoring = Monitoring()
-    assert [monitoring.silences.has_just_become_suspect(each) for each in (node("n1"), CUT_OFF, CUT_OFF)] == [
+    assert [monitoring.silences.has_just_lost_bmc_or_services(each) for each in (node("n1"), CUT_OFF, CUT_OFF)] == [
         False,
         True,
         False,
@@ -114,7 +114,7 @@ async def test_node_is_dead_only_if_it_is_off_or_its_boot_has_ended(monkeypatch,
     answer(
         monkeypatch,
         unresponsive_node,
-        retry_until_answered=seen.get("login", CommandError("ssh-lost", "")),
+        retry_while_inconclusive=seen.get("login", CommandError("ssh-lost", "")),
         is_locked_in_initrd=False,
     )
     answer(monkeypatch, HealthChecks, node=(ServiceHealth("n1", "iam", **seen.get("service", {})),))

@@ -6,13 +6,15 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.operations.runner.guard_check import LONG_STEP_SECONDS, GuardCheck
-from plasmatui.operations.runner.interfaces import Refusal, RefusalEnds
+from plasmatui.operations.runner.interfaces import Refusal, RefusalEndCondition
 
 
 class Guard:
     """Refuses until the second `until`. The operation is held for the first `holds` answers that allow the step."""
 
-    def __init__(self, ends=RefusalEnds.WHEN_VOTER_RECOVERS, until=0, holds=0, *, taken=False, must_finish=False):
+    def __init__(
+        self, ends=RefusalEndCondition.WHEN_VOTER_RECOVERS, until=0, holds=0, *, taken=False, must_finish=False
+    ):
         self.now, self.said, self.left, self.asked = asyncio.get_running_loop().time, [], 0, 0
         self._ends, self._until, self._holds, self._begin = ends, until, [True] * holds, self.now()
         context = SimpleNamespace(
@@ -42,7 +44,7 @@ class Guard:
         self.left += 1
 
     async def wait_for_release(self, _):
-        return self._ends is RefusalEnds.WHEN_NODE_IS_RELEASED and await asyncio.sleep(1, True)
+        return self._ends is RefusalEndCondition.WHEN_NODE_IS_RELEASED and await asyncio.sleep(1, True)
 
     async def describe_risk(self, _):
         return "risk" if self.passed < self._until else ""
@@ -51,20 +53,20 @@ class Guard:
 @pytest.mark.parametrize(
     ("ends", "taken", "patience", "seconds", "refusal", "says"),
     [
-        (RefusalEnds.WHEN_PERSON_ACTS, False, 100, 0, "No.", ""),
-        (RefusalEnds.WHEN_VOTER_RECOVERS, False, 0, 0, "No.", ""),
+        (RefusalEndCondition.WHEN_PERSON_ACTS, False, 100, 0, "No.", ""),
+        (RefusalEndCondition.WHEN_VOTER_RECOVERS, False, 0, 0, "No.", ""),
         (
-            RefusalEnds.WHEN_VOTER_RECOVERS,
+            RefusalEndCondition.WHEN_VOTER_RECOVERS,
             False,
             9,
             10,
             "No. The step waited 10 s for this to change.",
             "waiting: risk",
         ),
-        (RefusalEnds.WHEN_VOTER_RECOVERS, False, 100, 20, "", "waiting: risk"),
-        (RefusalEnds.WHEN_NODE_IS_RELEASED, False, 0, 19, "", "waiting its turn: No."),
+        (RefusalEndCondition.WHEN_VOTER_RECOVERS, False, 100, 20, "", "waiting: risk"),
+        (RefusalEndCondition.WHEN_NODE_IS_RELEASED, False, 0, 19, "", "waiting its turn: No."),
         (
-            RefusalEnds.WHEN_NODE_IS_RELEASED,
+            RefusalEndCondition.WHEN_NODE_IS_RELEASED,
             True,
             8.5,
             9,

@@ -25,7 +25,7 @@ from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
 from plasmatui.operations.runner import guard_check as passage
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
-from plasmatui.operations.runner.interfaces import RefusalEnds
+from plasmatui.operations.runner.interfaces import RefusalEndCondition
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.pacing import BandwidthBudget, StartLimiter
 from plasmatui.operations.runner.runner import Runner, UnknownOperationError
@@ -221,7 +221,7 @@ async def test_an_engine_that_dies_before_it_does_a_step_again_leaves_it_to_the_
     kept = OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.RUNNING, nodes, Pace())
     second = Rig(world)
     second.guard.ends, second.guard.refusals["n1"] = (
-        RefusalEnds.WHEN_VOTER_RECOVERS,
+        RefusalEndCondition.WHEN_VOTER_RECOVERS,
         "chainfire can lose no more voters",
     )
     second.runner.resume(kept, 5.0)
@@ -523,7 +523,7 @@ async def test_the_guard_is_asked_right_before_each_disruptive_step(rig: Rig) ->
 async def test_a_group_that_may_be_well_again_is_waited_for(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(passage, "GUARD_POLL_INTERVAL", 0.01)
     risk = "chainfire can lose no more voters; n3 does not answer"
-    rig.guard.ends, rig.world.gates["copy"] = RefusalEnds.WHEN_VOTER_RECOVERS, asyncio.Event()
+    rig.guard.ends, rig.world.gates["copy"] = RefusalEndCondition.WHEN_VOTER_RECOVERS, asyncio.Event()
     rig.runner.start(ORDER, ("n1", "n2"), "anna")
     await until(lambda: rig.world.done.keys() == {"n1", "n2"})
     rig.guard.refusals = {"n1": risk, "n2": risk}
@@ -557,7 +557,7 @@ async def test_a_long_step_says_what_the_next_one_will_wait_for(rig: Rig, monkey
 
 
 async def test_a_group_that_is_not_well_when_the_order_is_given_is_refused_at_once(rig: Rig) -> None:
-    rig.guard.ends = RefusalEnds.WHEN_VOTER_RECOVERS
+    rig.guard.ends = RefusalEndCondition.WHEN_VOTER_RECOVERS
     rig.guard.refusals["n1"] = "chainfire can lose no more voters"
     rig.runner.start(ORDER, ("n1",), "anna")
     await rig.ended()

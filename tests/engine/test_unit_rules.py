@@ -3,11 +3,11 @@
 import pytest
 
 from plasmatui.engine.health.failed_units import UnitHistory
-from plasmatui.engine.health.part_faults import NodeParts, with_reading
+from plasmatui.engine.health.part_faults import NodeParts, merge_reading_into_parts
 from plasmatui.model.command import Completed
 from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.remote import unit_crash_detection
-from plasmatui.remote.unit_crash_detection import RunOutcomes
+from plasmatui.remote.unit_crash_detection import UnitRunOutcomes
 from plasmatui.remote.units import Unit, UnitsSnapshot
 from tests.support.stepwork import answer
 
@@ -27,13 +27,13 @@ class Node:
     def __init__(self, *faults, **fields):
         self.history, self.known = UnitHistory(), NodeParts(faults, **fields)
 
-    def read(self, second, units, ending=RunOutcomes, *, ignored=()):
+    def read(self, second, units, ending=UnitRunOutcomes, *, ignored=()):
         """Return the finding after a reading. `ending` makes the journal's answer from the number of restarts."""
         endings = {name: ending(count) for name, count in self.history.new_restarts(units).items()}
         self.reading = self.history.find_faults(
             units, endings, self.known, 1000.0 + second, ignored=ignored, explained=()
         )
-        self.known = with_reading(self.known, self.reading, 0.0)
+        self.known = merge_reading_into_parts(self.known, self.reading, 0.0)
         return " ".join(fault.finding for fault in self.known.faults)
 
 
@@ -97,12 +97,15 @@ def test_good_run_ends_a_series_of_crashes():
     node = Node()
     assert [node.read(0, job()), node.read(60, job(3))] == ["", WARNING]
     assert node.known.faults[0].text == "job keeps crashing, and systemd is restarting it"
-    assert (node.read(70, job(4), lambda _: RunOutcomes(has_good_run=True)), node.history.recheck_delay) == ("", None)
+    assert (node.read(70, job(4), lambda _: UnitRunOutcomes(has_good_run=True)), node.history.recheck_delay) == (
+        "",
+        None,
+    )
 
 
 def test_restarts_without_a_journal_stay_a_warning():
     node = Node()
-    found = [node.read(second, job(second), lambda _: RunOutcomes()) for second in (0, 60, 600)]
+    found = [node.read(second, job(second), lambda _: UnitRunOutcomes()) for second in (0, 60, 600)]
     assert (found, node.history.recheck_delay) == (["", WARNING, WARNING], None)
     assert "journal does not show" in node.known.faults[0].text
 

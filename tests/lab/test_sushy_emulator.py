@@ -145,12 +145,12 @@ async def test_power_on_cycle_and_off(emulator: Emulator) -> None:
     controller = emulator.controller()
     await controller.connect()
     assert await controller.power() is Power.OFF
-    await controller.order_power(PowerAction.ON)
+    await controller.request_power_action(PowerAction.ON)
     await reached(controller, Power.ON)
     assert "wait until PowerState is Off" in controller.describe(PowerAction.CYCLE)
-    await controller.order_power(PowerAction.CYCLE)
+    await controller.request_power_action(PowerAction.CYCLE)
     await reached(controller, Power.ON)
-    await controller.order_power(PowerAction.SOFT)
+    await controller.request_power_action(PowerAction.SOFT)
     await reached(controller, Power.OFF)
     await controller.close()
 

@@ -13,7 +13,7 @@ from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configured_nics import NETWORKS_NIX_FUNCTION as NETWORKS
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.zfs_import_check import pool_obstacles
+from plasmatui.nix.disks.zfs_import_check import pool_import_problems
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 from plasmatui.nix.reachability import ACCESS_NIX_FUNCTION as ACCESS
@@ -274,5 +274,5 @@ def test_pool_on_a_disk_without_a_serial_number_is_found_or_named(evaluate, tmp_
     found = evaluate(f"""map (module: ({query}) (rendered.n1.extendModules {{ modules = [ module ]; }}).config)
       [ {{ }} ({{ options, ... }}: {{ boot.zfs.devNodes = options.boot.zfs.devNodes.default; }}) ]""")
     systems = [parse_configuration(json.dumps(each).encode()) for each in found]
-    lost = [list(pool_obstacles(each.pool_folders, each.layout, [Disk("vda", "/dev/vda")])) for each in systems]
+    lost = [list(pool_import_problems(each.pool_folders, each.layout, [Disk("vda", "/dev/vda")])) for each in systems]
     assert [len(each) for each in lost] == [0, 1]

@@ -91,7 +91,7 @@ class Node:
 
     @property
     def marks(self):
-        links = ((path, file) for path, file in self.system.files.walk(system_history.MARKS_DIR) if file.is_link)
+        links = ((path, file) for path, file in self.system.files.walk(system_history.SYSTEM_MARKS_DIR) if file.is_link)
         return {f"/nix/store/{path.rpartition('/')[2]}": file.data.decode() for path, file in links}
 
     async def has_booted(self):

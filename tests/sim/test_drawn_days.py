@@ -15,7 +15,7 @@ import time
 
 import pytest
 
-from plasmatui.engine.operations.next_step_checks import situation_of
+from plasmatui.engine.operations.next_step_checks import make_next_step_advisor
 from tests.support.days.day import new_day
 from tests.support.days.site import Shape
 from tests.support.operator import step_of
@@ -419,7 +419,9 @@ def test_no_step_is_proposed_between_a_failed_network_attempt_and_the_kernel():
     with new_day(1, Shape()) as day:
         site, commands = day.site, []
         day.story.fault("node01", "network-first")
-        site.every(0.5, lambda: commands.extend(situation_of(site.terminal.engine._store, "").candidate_commands()))
+        site.every(
+            0.5, lambda: commands.extend(make_next_step_advisor(site.terminal.engine._store, "").candidate_commands())
+        )
         site.outside(site.machines["node01"].leave, "reboot")
         day.story.wait(90)
         assert (site.runs("node01"), restarts_of(day), commands) == (True, 1, [])

@@ -8,7 +8,7 @@ import shlex
 
 import pytest
 
-from plasmatui.engine.operations.next_step_checks import situation_of
+from plasmatui.engine.operations.next_step_checks import make_next_step_advisor
 from plasmatui.model.hazards import HazardKind
 from plasmatui.model.next_step import ByHand, Wait
 from plasmatui.operations.runner.hazard_check import BUSY_TIMEOUT
@@ -677,7 +677,8 @@ def test_no_service_is_started_and_nothing_rebooted_again_after_a_boot_with_a_lo
     with scene_of(SERVICES) as scene:
         store, shown = scene.site.terminal.engine._store, []
         scene.site.every(
-            0.2, lambda: store.failed_operations and shown.append(situation_of(store, "").next_step(scene.node))
+            0.2,
+            lambda: store.failed_operations and shown.append(make_next_step_advisor(store, "").next_step(scene.node)),
         )
         said = fail_gate_for_a_locked_disk(scene, "reboot NODE")
         scene.story.wait(20)

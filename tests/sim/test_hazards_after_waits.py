@@ -110,7 +110,7 @@ def test_window_that_closes_during_a_hold_is_waited_for(monkeypatch):
 
 def start_slow_drain(scene, hook):
     """Start a reboot whose drain hook calls `hook`. Return when it is moving VMs, which takes a minute."""
-    empty = cordon_workloads._WorkloadStepRunner.cordon_until_empty
+    empty = cordon_workloads._CordonStepRunner.cordon_until_empty
 
     async def empty_slowly(loop, workload, step, begin):
         await asyncio.sleep(60 if step.service else 0)
@@ -119,8 +119,8 @@ def start_slow_drain(scene, hook):
     async def run_hook(_, step, __):
         hook(step)
 
-    scene.site.patch.setattr(cordon_workloads._WorkloadStepRunner, "cordon_until_empty", empty_slowly)
-    scene.site.patch.setattr(cordon_workloads._WorkloadStepRunner, "_run_hook", run_hook)
+    scene.site.patch.setattr(cordon_workloads._CordonStepRunner, "cordon_until_empty", empty_slowly)
+    scene.site.patch.setattr(cordon_workloads._CordonStepRunner, "_run_hook", run_hook)
     with scene.site.quick.inventory.open("a") as inventory:
         inventory.write("hooks: {drain: ['true'], undrain: ['true']}\n")
     number = scene.start("reboot NODE")

@@ -11,7 +11,7 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import DrainOrder, RecoverOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
-from plasmatui.nix.system_history import MARKS_DIR
+from plasmatui.nix.system_history import SYSTEM_MARKS_DIR
 from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.sim.host.system import InstalledSystem, make_toplevel
 from plasmatui.sim.servers import boot_files
@@ -76,7 +76,7 @@ class Node:
         return self.operator.ended(self.operator.start(RecoverOrder(), self.name), LONG)
 
     def mark_path(self, number):
-        return f"{MARKS_DIR}/{self.system.generations[number].build.path.rpartition('/')[2]}"
+        return f"{SYSTEM_MARKS_DIR}/{self.system.generations[number].build.path.rpartition('/')[2]}"
 
     def mark(self, number):
         return self.system.files.find(self.mark_path(number), follow=False).data.decode()
@@ -274,7 +274,7 @@ def test_generation_that_boots_but_is_bad_is_not_kept(site, fault):
     if fault == "unhealthy":
         node.spoil(2, "unhealthy")
     else:
-        node.system.files.mkdir(MARKS_DIR, parents=True)
+        node.system.files.mkdir(SYSTEM_MARKS_DIR, parents=True)
         node.system.files.link(node.mark_path(2), "rejected")
     node.stop_booting()
     (row,) = node.recover().nodes

@@ -282,7 +282,7 @@ def test_a_machine_that_waits_for_an_answer_is_in_no_loop() -> None:
         patch.setattr(
             address_learning,
             "evidence_for",
-            lambda each, _: dict.fromkeys(each, mac_learning_state.OwnerEvidence(frozenset(), "")),
+            lambda each, _: dict.fromkeys(each, mac_learning_state.NicOwnerEvidence(frozenset(), "")),
         )
         lab.question(lab.operator.start(BootOrder(), "node01"))
         lab.site.do(asyncio.sleep(100))

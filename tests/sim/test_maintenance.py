@@ -17,7 +17,7 @@ from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.drain import rolling_steps
 from plasmatui.operations.reboot import reboot_need, rolling_reboot
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.remote.detached_command import NodeCommand
+from plasmatui.remote.detached_command import DetachedCommand
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Done
@@ -117,7 +117,7 @@ def test_request_of_a_failed_command_reboots_nothing_unless_a_person_says_so(rac
         monkeypatch.setattr(rolling_reboot, "_complete_node_plan", AsyncMock(return_value=earlier_plan.nodes[0]))
     ran = rack.cli("reboot", "node04", "-y", "--if-needed", "--json")
     error = ran.json()["nodes"]["node04"]["error"]["id"]
-    assert (error, rebooted(rack)) == (rolling_reboot.NEED_UNKNOWN_ERROR if is_queued else "skipped", [])
+    assert (error, rebooted(rack)) == (rolling_reboot.REBOOT_NEED_UNKNOWN_ERROR if is_queued else "skipped", [])
     assert 1 in failed_operations(rack)
     assert operator.run(order(), "node04").state is DONE
     assert (rebooted(rack), failed_operations(rack)) == (["node04"], [])
@@ -283,7 +283,7 @@ def test_command_runs_once_although_the_engine_is_killed(rack, step):
 
 
 def test_start_whose_answer_is_lost_is_repeated_and_the_command_is_not(rack, monkeypatch):
-    start, calls = NodeCommand.start, []
+    start, calls = DetachedCommand.start, []
 
     async def lose_first_answer(command, host, text):
         await start(command, host, text)
@@ -291,7 +291,7 @@ def test_start_whose_answer_is_lost_is_repeated_and_the_command_is_not(rack, mon
         if len(calls) == 1:
             raise CommandError("ssh-lost", "the connection broke")
 
-    monkeypatch.setattr(NodeCommand, "start", lose_first_answer)
+    monkeypatch.setattr(DetachedCommand, "start", lose_first_answer)
     record = Operator(rack).run(order(COUNT), "node04")
     assert (record.state, len(calls), runs(rack, "node04")) == (DONE, 2, 1), told(record)
 

@@ -65,7 +65,7 @@ def ending(site, prepare, unanswered, question):
     record = operator.wait(operator.begin(plan), "its end", lambda each: each.state.ended or each.nodes[0].question)
     assert record.state is OperationState.DONE, f"{question}: {told(record)}"
     (row,), system, seen = record.nodes, system_of(site, NODE), (list(unanswered.asked), unanswered.waiting is None)
-    marks = {file.data.decode() for _, file in system.files.walk(system_history.MARKS_DIR) if file.is_link}
+    marks = {file.data.decode() for _, file in system.files.walk(system_history.SYSTEM_MARKS_DIR) if file.is_link}
     found = {
         "plan": (plan.nodes[0].consequences.reboots, plan.nodes[0].consequences.way_back),
         "result": re.sub(r"\d+", "N", f"{row.after}; {row.message}"),

@@ -76,7 +76,7 @@ def update(rack, node, **options):
 
 def marks(rack, node):
     files = system_of(rack, node).files
-    return [file.data.decode() for _, file in files.walk(system_history.MARKS_DIR) if file.is_link]
+    return [file.data.decode() for _, file in files.walk(system_history.SYSTEM_MARKS_DIR) if file.is_link]
 
 
 def boots(rack, node):

@@ -55,7 +55,7 @@ class Watched:
         await self.wait(lambda: self.state.status is BmcStatus.UP)
 
     async def open(self, seconds: float = 30.0) -> None:
-        self.keeper.set_wanted(frozenset({self.node}))
+        self.keeper.set_consoles_to_keep_open(frozenset({self.node}))
         await self.wait(lambda: self.console.status is ConsoleStatus.OPEN, seconds)
 
     async def recorded(self, write: Callable[[bytes], None], count: int, pause: float = 0.2) -> list[int]:

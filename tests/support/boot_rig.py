@@ -56,7 +56,7 @@ class BootRig:
     def new_marks(self):
         """The marks of all systems but the one that ran at first."""
         old_name = self.old.path.rpartition("/")[2]
-        files = self.system.files.walk(system_history.MARKS_DIR)
+        files = self.system.files.walk(system_history.SYSTEM_MARKS_DIR)
         return [file.data.decode() for path, file in files if file.is_link and not path.endswith(old_name)]
 
     @property

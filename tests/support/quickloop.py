@@ -23,7 +23,7 @@ from typing import Any, TypeVar
 
 import pytest
 
-from plasmatui.bmc.consoles import ConsoleKeeper
+from plasmatui.bmc.consoles import ConsoleSupervisor
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.ipmi import decoders
 from plasmatui.engine.boots import boot_tracker
@@ -176,7 +176,7 @@ def _awaited_really(call: Callable[..., Any]) -> Callable[..., Any]:
 def simulate_time(patch: pytest.MonkeyPatch) -> None:
     """Take the real clock from the parts that would go on using it: the journal's thread, and default arguments."""
     patch.setitem(Fleet.__init__.__kwdefaults__, "monotonic", lambda: time.monotonic())
-    for user in (Fleet, ConsoleKeeper):
+    for user in (Fleet, ConsoleSupervisor):
         patch.setitem(user.__init__.__kwdefaults__, "wall_clock", lambda: time.time())
     for name in ("open", "flush"):
         patch.setattr(SqliteJournal, name, _awaited_really(getattr(SqliteJournal, name)))

@@ -76,7 +76,7 @@ class Bmc:
         await self._answer()
         return Power.ON if self._machine.powered else Power.OFF
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         await self._answer()
         if action not in (PowerAction.ON, PowerAction.OFF) and not self._machine.powered:
             raise BmcError("rejected", f"{self._machine.name}: not in the present state")
@@ -212,8 +212,10 @@ class Bmcs:
     async def apply_inventory(self, inventory: Inventory) -> None:
         self._inventory = inventory
         wanted = frozenset(self._open.keys() & inventory.bmcs.keys())
-        self.set_wanted(frozenset(node for node in wanted if self._lines[node] is self._machine(node).line))
-        self.set_wanted(wanted)
+        self.set_consoles_to_keep_open(
+            frozenset(node for node in wanted if self._lines[node] is self._machine(node).line)
+        )
+        self.set_consoles_to_keep_open(wanted)
         self._look()
 
     def separate_session(self, node: str, password: Secret | None = None) -> Controller:
@@ -261,7 +263,7 @@ class Bmcs:
 
     # Consoles
 
-    def set_wanted(self, nodes: frozenset[str]) -> None:
+    def set_consoles_to_keep_open(self, nodes: frozenset[str]) -> None:
         for node in nodes - self._open.keys():
             reader = self._reader(node)
             self._open[node] = reader
@@ -480,7 +482,7 @@ class Engines:
         for record in self.engine._store.operations.values():
             for row in () if record.state.ended else record.nodes:
                 self._keep_row(record, row)
-        self.engine._store.on_row.append(self._keep_row)
+        self.engine._store.on_node_record_changed.append(self._keep_row)
         return self.engine
 
     @property
@@ -523,7 +525,7 @@ class Engines:
         engine, life = self._now
         await life.stop_for(seconds)
         engine._suspension_detector._suspensions.append((time.time(), seconds))
-        life.call(engine._on_suspension, seconds)
+        life.call(engine._on_host_suspended, seconds)
 
     async def close(self) -> None:
         engine, life = self._now

@@ -84,5 +84,5 @@ class States:
         record = OperationRecord(number, order, "ada", "", time.time(), row.state, (row,), Pace(), held=held)
         self.store.operations.put(record)
         self.set(operation=0 if row.state.ended else number)
-        for listener in self.store.on_row:
+        for listener in self.store.on_node_record_changed:
             listener(record, row)

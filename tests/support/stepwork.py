@@ -62,7 +62,7 @@ class StepWork:
         answers: what a person says to the next questions.
     """
 
-    node, operation_mark, cancel_reason_in_effect, times_lent = "n1", "mark", "", 0
+    node, unique_operation_mark, cancel_reason_in_effect, times_lent = "n1", "mark", "", 0
     committed = is_cancelled = False
     pause_timeout = defer_cancel = contextlib.nullcontext
 

@@ -52,7 +52,7 @@ class BootOptions:
 
     def __init__(self, bmc: CommandSender) -> None:
         self._bmc = bmc
-        self._reports_override: bool | None = None  # unknown until an override was set
+        self._can_report_override: bool | None = None  # unknown until an override was set
         self._manufacturer_id: int | None = None  # unknown until it is needed; -1 if the BMC does not say
 
     async def read(self) -> BootDevice | None:
@@ -61,8 +61,8 @@ class BootOptions:
         if flags is None:
             return None
         if flags[0] & _VALID_BIT:
-            self._reports_override = True
-        elif self._reports_override is False:
+            self._can_report_override = True
+        elif self._can_report_override is False:
             return None
         await self._read_manufacturer_id()
         found = decode_boot_flags(flags)
@@ -103,10 +103,10 @@ class BootOptions:
                 await self._set_optional_parameter(_SET_IN_PROGRESS, bytes([_COMMIT_WRITE]))
             await self._set_optional_parameter(_SET_IN_PROGRESS, bytes([_SET_COMPLETE]))
         self._bmc.check_reply(reply, NETFN_CHASSIS, _SET_BOOT_OPTIONS, "the boot device")
-        if boot.device is not Device.NONE and self._reports_override is None:
+        if boot.device is not Device.NONE and self._can_report_override is None:
             back = await self._read_boot_flags()
             # It stored the device but not the valid bit, so this BMC never sets it. With another device it does.
-            self._reports_override = back is not None and (
+            self._can_report_override = back is not None and (
                 bool(back[0] & _VALID_BIT) or back[1] & _DEVICE_SELECTOR_MASK != flags[1] & _DEVICE_SELECTOR_MASK
             )
 

@@ -167,7 +167,7 @@ class IpmiController(IpmiControllerBase):
         self._drop_session("the session was lost")
         self._session = session
         self._keep_alive = KeepAlive(session, lambda: self.command(NETFN_APP, GET_DEVICE_ID), self.target.node)
-        await self._stale_session.close_through(session)
+        await self._stale_session.close_using_session(session)
         return session
 
     async def _log_in(self, record: Record) -> Session:

@@ -164,7 +164,7 @@ class IpmiControllerBase(ABC):
             raise self.error("rejected", f"gives an empty chassis status{surprises.not_understood(data, 'empty')}")
         return data
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         number, name = _CHASSIS_CONTROL_BY_ACTION[action]
         reply = await self.command(
             NETFN_CHASSIS, _CHASSIS_CONTROL, bytes([number]), retransmit_for=POWER_RETRANSMIT_SECONDS

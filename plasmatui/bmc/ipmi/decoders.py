@@ -109,7 +109,7 @@ class CommandSender(Protocol):
     def error(self, id: str, what: str) -> BmcError: ...  # noqa: A002
 
 
-class _BridgedSession:
+class _PyghmiSessionAdapter:
     """Stands in for pyghmi's session in a decoder thread, and forwards each IPMI command to the controller on the event
     loop."""
 
@@ -186,13 +186,13 @@ class _BridgedSession:
             raise pyghmi_errors.IpmiException("stopped") from error
 
 
-class _BridgedCommand(pyghmi_command.Command):  # type: ignore[misc]
-    """pyghmi's `Command`, set up to use a `_BridgedSession`. The base constructor is skipped, because it would log
-    in."""
+class _PyghmiCommandAdapter(pyghmi_command.Command):  # type: ignore[misc]
+    """pyghmi's `Command`, set up to use a `_PyghmiSessionAdapter`. The base constructor is skipped, because it would
+    log in."""
 
     _sdr: Any
 
-    def __init__(self, session: _BridgedSession, name: str) -> None:
+    def __init__(self, session: _PyghmiSessionAdapter, name: str) -> None:
         self.ipmi_session = session
         self.bmc = name
         self.onlogon = None
@@ -255,8 +255,8 @@ class Helpers:
             raise self._bmc.error("unsupported", f"is not asked for its {what}: {error}") from error
         async with self._lock:
             loop = asyncio.get_running_loop()
-            session = _BridgedSession(self._bmc, loop)
-            command = _BridgedCommand(session, "bmc")
+            session = _PyghmiSessionAdapter(self._bmc, loop)
+            command = _PyghmiCommandAdapter(session, "bmc")
             command._sdr = self._sdr
             if self._sdr is not None:
                 self._sdr.ipmicmd = command

@@ -31,7 +31,7 @@ from plasmatui.bmc.ipmi.status_codes import (
 _INVALID_SESSION: Final = 0x02
 _ROLE_REFUSED_CODES: Final = (0x09, 0x0D)
 """Status codes of RAKP 2 for a user without the requested privilege level."""
-_MAX_UNANSWERED_OPENS: Final = 2
+_MAX_UNANSWERED_OPEN_REQUESTS: Final = 2
 """Number of unanswered Open Session requests after which the next cipher suite is proposed. Some BMCs ignore a request
 for a suite that they do not support."""
 _NAME_ONLY_LOOKUP: Final = 0x10
@@ -80,7 +80,7 @@ class LoginHandshake:
         self.privilege = privilege
         self.bmc_session_id = 0
         self.cipher: SessionCipher | None = None
-        self._unanswered_opens = 0
+        self._unanswered_open_requests = 0
         self._no_resources_status = 0
         self._expected_payload_type = packets.OPEN_SESSION_RESPONSE
         self._message_tag = 0
@@ -106,7 +106,7 @@ class LoginHandshake:
     def start(self) -> bytes:
         """Return the Open Session request that starts a new handshake. A retry also starts here, because BMCs do not
         accept RAKP 1 or 3 twice."""
-        self._unanswered_opens = 0
+        self._unanswered_open_requests = 0
         self._client_session_id = random.getrandbits(31) + 1  # tells sessions apart, protects nothing
         self._message_tag = (self._message_tag + 1) & 0xFF
         return self._open_session_request()
@@ -127,23 +127,23 @@ class LoginHandshake:
         answered any packet of this login."""
         if not self.awaits_open_response:
             return self.start()
-        self._unanswered_opens += 1
-        if not has_answered and self._unanswered_opens % 2:
+        self._unanswered_open_requests += 1
+        if not has_answered and self._unanswered_open_requests % 2:
             # It may speak IPMI 1.5 only. Do not ask in every login: it would take an eighth longer.
             question = packets.build_request(
                 NETFN_APP, _GET_CHANNEL_AUTH_CAPABILITIES, 0, bytes((0x8E, self.privilege))
             )
             self._trace("> Get Channel Authentication Capabilities")
             return packets.pack_sessionless_ipmi15(question)
-        if has_answered and self._unanswered_opens % _MAX_UNANSWERED_OPENS == 0:
+        if has_answered and self._unanswered_open_requests % _MAX_UNANSWERED_OPEN_REQUESTS == 0:
             return self._propose_next_suite()
         return self._open_session_request()  # the same request, so that a late answer to an earlier one counts
 
     def _propose_next_suite(self) -> bytes:
-        openings = self._unanswered_opens
+        openings = self._unanswered_open_requests
         self.suite = next(self._suite_cycle)
         packet = self.start()
-        self._unanswered_opens = openings
+        self._unanswered_open_requests = openings
         return packet
 
     def process_answer(self, kind: int, payload: bytes) -> bytes | None:

@@ -103,10 +103,10 @@ class EventLog:
         Raises:
             BmcError: only a part could be read, which would hide the newest records.
         """
-        last = await self._send_optional(_GET_SEL_ENTRY, _entry_request(_LAST_RECORD_ID))
+        last = await self._send_or_empty_if_refused(_GET_SEL_ENTRY, _sel_entry_request(_LAST_RECORD_ID))
         if self._cached_records and last[2:] == self._cached_records[-1]:
             return self._cached_records
-        answer = await self._send_optional(_GET_SEL_ENTRY, _entry_request(_FIRST_RECORD_ID))
+        answer = await self._send_or_empty_if_refused(_GET_SEL_ENTRY, _sel_entry_request(_FIRST_RECORD_ID))
         records: list[bytes] = []
         seen: set[bytes] = set()
         while answer:
@@ -119,15 +119,15 @@ class EventLog:
                 break
             if len(records) >= MAX_SEL_RECORDS:
                 raise BmcError("rejected", f"the event log has more than {MAX_SEL_RECORDS} records")
-            answer = await self._send(_GET_SEL_ENTRY, _entry_request(following))
+            answer = await self._send(_GET_SEL_ENTRY, _sel_entry_request(following))
         self._cached_records = records
         return records
 
     async def read_clock(self) -> float | None:
-        answer = await self._send_optional(_GET_SEL_TIME, b"")
+        answer = await self._send_or_empty_if_refused(_GET_SEL_TIME, b"")
         return int.from_bytes(answer[:4], "little") if len(answer) >= 4 else None
 
-    async def _send_optional(self, command: int, data: bytes) -> bytes:
+    async def _send_or_empty_if_refused(self, command: int, data: bytes) -> bytes:
         try:
             return await self._send(command, data)
         except BmcError as error:
@@ -136,6 +136,6 @@ class EventLog:
             return b""
 
 
-def _entry_request(number: int) -> bytes:
+def _sel_entry_request(number: int) -> bytes:
     """Return the data of Get SEL Entry for a whole record, which needs no reservation (section 31.5)."""
     return struct.pack("<HHBB", 0, number, 0, _READ_WHOLE_RECORD)

@@ -21,7 +21,7 @@ from plasmatui.trace import traced
 REQUEST_TIMEOUT: Final = 30.0
 """Seconds for a request, unless the inventory sets a longer `timeout`. pyghmi usually gives up before."""
 CLOSE_TIMEOUT: Final = 3.0
-_ERROR_KEYWORDS: Final = (
+_ERROR_IDS_WITH_KEYWORDS: Final = (
     ("bmc-auth", ("password", "unauthorized", "invalid role", "inactive session", "rakp2", "rakp4")),
     ("bmc-session-limit", ("insufficient resources",)),
     ("bmc-unreachable", ("timeout", "unreachable", "not known", "name resolution", "no longer connected")),
@@ -153,7 +153,7 @@ class PyghmiController(IpmiControllerBase):
         if "error" in answer:
             await self._stop_worker("")
             text = clean_line(answer["error"], 200)
-            ids = [id_ for id_, words in _ERROR_KEYWORDS if any(word in text.lower() for word in words)]
+            ids = [id_ for id_, words in _ERROR_IDS_WITH_KEYWORDS if any(word in text.lower() for word in words)]
             raise self.error(ids[-1] if ids else "unsupported", f"gives pyghmi no session: {text}")
 
     async def _send_and_receive(self, request: dict[str, object]) -> dict[str, Any]:

@@ -330,7 +330,7 @@ class SolConsole:
             if reply.code not in (_ACTIVE_ELSEWHERE, _ACTIVATION_LIMIT_REACHED):
                 raise self._activation_error(reply.code)
             # It is our own session if the answer to an earlier attempt was lost.
-            if not takeover and not await self._is_ours():
+            if not takeover and not await self._is_console_ours():
                 raise self._bmc.error("sol-in-use", "has its serial console open for another client")
             await self._bmc.command(NETFN_APP, _DEACTIVATE_PAYLOAD, _SOL_INSTANCE + bytes(4))
         raise self._bmc.error("sol-in-use", "has another client that takes the serial console back at once")
@@ -357,7 +357,7 @@ class SolConsole:
             return None
         return int.from_bytes(reply.data[:4], "little")
 
-    async def _is_ours(self) -> bool:
+    async def _is_console_ours(self) -> bool:
         owner, session = await self._read_owning_session(), self._bmc.session
         return session is not None and owner == session.id
 
@@ -379,13 +379,13 @@ class SolConsole:
         if self._has_ended:
             return
         if owner is not None and self._session is not None and owner != self._session.id:
-            self._report_lost_to(owner)
+            self._report_console_lost(owner)
             return
         self._owner_check_task = None
         self._last_packet_at = asyncio.get_running_loop().time()
         self._schedule_owner_check()
 
-    def _report_lost_to(self, owner: int) -> None:
+    def _report_console_lost(self, owner: int) -> None:
         if owner:
             self.report_down("sol-in-use", self._bmc.error("", "gave its serial console to another client").message)
         else:

@@ -31,7 +31,7 @@ _SHELL_PROMPT_RE: Final = re.compile(rb"[>#$%] ?\Z")
 LOGIN_IS_CONSOLE: Final = ("none",)
 """Value of the `enter` setting which says that the SSH session is already the console, whatever it prints first."""
 _OPENBMC_CONSOLE_PORT: Final = 2200
-_MAX_RECENT_KEYS: Final = 4
+_MAX_RECENT_KEYSTROKES: Final = 4
 """Number of typed keys to remember, to recognise the escape sequences that leave a console."""
 
 
@@ -126,7 +126,7 @@ class _ShellConsole:
         self._seen_prompts: set[bytes] = set()
         self._escape_sequences: tuple[bytes, ...] = ()
         self._started = False
-        self._recent_keys = b""
+        self._recent_keystrokes = b""
         self._console_exit_timer: asyncio.TimerHandle | None = None
 
     # --- until it is open --------------------------------------------------------------------------------------------
@@ -236,9 +236,9 @@ class _ShellConsole:
             return
         passed = bytearray()
         for byte in data:
-            typed = self._recent_keys + bytes([byte])
+            typed = self._recent_keystrokes + bytes([byte])
             if not typed.endswith(self._escape_sequences):
-                self._recent_keys = typed[-_MAX_RECENT_KEYS:]
+                self._recent_keystrokes = typed[-_MAX_RECENT_KEYSTROKES:]
                 passed.append(byte)
         self._write(bytes(passed))
 

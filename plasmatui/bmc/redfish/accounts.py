@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from plasmatui.bmc.controller import BmcError, PasswordChangeError
+from plasmatui.bmc.controller import BmcError, PasswordChangeRequiredError
 from plasmatui.bmc.redfish import parse, resources
 from plasmatui.bmc.redfish.conditional_patch import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
@@ -20,7 +20,7 @@ async def change_password(http: RedfishHttp, user: str, password: str) -> None:
     if not http.is_logged_in:
         try:
             await http.log_in()
-        except PasswordChangeError:
+        except PasswordChangeRequiredError:
             await http.use_basic_auth()
     try:
         await patch(http, await find_account_path(http, user), {"Password": password})

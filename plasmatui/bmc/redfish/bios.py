@@ -17,7 +17,7 @@ from plasmatui.model.quirks import DELL_JOB_EXISTS
 from plasmatui.text import clean_line
 
 MAX_SETTINGS: Final = 5000
-_SECRET_NAME_RE: Final = re.compile("passw|passphrase|secret|pwd", re.I)
+_SECRET_SETTING_NAME_RE: Final = re.compile("passw|passphrase|secret|pwd", re.I)
 _INACTIVE_FIRMWARE_RE: Final = re.compile("(?:Previous|Available)-")
 _VARYING_ID_PARTS_RE: Final = re.compile(r"^(?:Installed|Current)-.*?__|-serial-\w+")
 """Matches the parts of firmware ids that differ between identical machines: the version on an iDRAC
@@ -72,7 +72,7 @@ def _parse_settings(body: Json) -> dict[str, str]:
     attributes = parse.object_at(body, "Attributes")
     found = {}
     for name, value in list(attributes.items())[:MAX_SETTINGS]:
-        if isinstance(value, str | int | float) and not _SECRET_NAME_RE.search(name):
+        if isinstance(value, str | int | float) and not _SECRET_SETTING_NAME_RE.search(name):
             text = str(value).lower() if isinstance(value, bool) else parse.text_at(attributes, name, max_chars=200)
             found[clean_line(name, 120)] = text
     return found
@@ -122,7 +122,7 @@ async def change_settings(http: RedfishHttp, system: parse.ComputerSystem, wante
         linked = _settings_path(bios)
         if linked and "dell" in f"{system.manufacturer} {parse.text_at(http.service_root, 'Vendor')}".lower():
             changes = any(attributes[name] != value for name, value in values.items())
-            await _change_by_job(http, system, linked, request, needs_job=changes)
+            await _change_settings_via_idrac_job(http, system, linked, request, needs_job=changes)
         else:
             await _patch_first_supported(http, (linked, path) if linked else (path, _ami_settings_path(path)), request)
     if own:
@@ -146,7 +146,7 @@ async def _patch_first_supported(
     raise first
 
 
-async def _change_by_job(
+async def _change_settings_via_idrac_job(
     http: RedfishHttp, system: parse.ComputerSystem, settings: str, request: Mapping[str, object], *, needs_job: bool
 ) -> None:
     """Change the BIOS settings of an iDRAC, which applies pending values only through a configuration job. New iDRACs

@@ -34,8 +34,8 @@ _TARGETS_BY_DEVICE: Final = {
 """The possible `BootSourceOverrideTarget` values for each device. If a BMC supports several, the first is the one that
 boots a virtual CD."""
 _DEVICE_BY_TARGET: Final = {target: device for device, targets in _TARGETS_BY_DEVICE.items() for target in targets}
-_REDFISH_MODE_NAMES: Final = {True: "UEFI", False: "Legacy"}
-_DISPLAY_MODE_NAMES: Final = {True: "UEFI", False: "BIOS"}
+_REDFISH_BOOT_MODES: Final = {True: "UEFI", False: "Legacy"}
+_BOOT_MODE_LABELS: Final = {True: "UEFI", False: "BIOS"}
 
 
 @dataclass(frozen=True)
@@ -44,15 +44,15 @@ class BootOverride:
 
     Attributes:
         device: None if the BMC does not report it. uefi: the firmware mode, None if the BMC does not report it.
-        can_set_mode: the mode can be set. can_set_url: the URL for UEFI HTTP boot can be set.
+        can_set_boot_mode: the mode can be set. can_set_http_boot_url: the URL for UEFI HTTP boot can be set.
         allowed_targets, allowed_enabled_values, allowed_modes: the supported values, () if the BMC does not list them.
         prefers_usb_cd: it boots a virtual CD by `UsbCd`, even if it also lists `Cd`.
     """
 
     device: BootDevice | None = None
     uefi: bool | None = None
-    can_set_mode: bool = True
-    can_set_url: bool = False
+    can_set_boot_mode: bool = True
+    can_set_http_boot_url: bool = False
     allowed_targets: tuple[str, ...] = ()
     allowed_enabled_values: tuple[str, ...] = ()
     allowed_modes: tuple[str, ...] = ()
@@ -96,7 +96,7 @@ def check_supported(wanted: BootDevice, current: BootOverride, where: str) -> No
     if not _target_name(wanted, current):
         offered = clean_line(", ".join(current.allowed_targets), 200) or "pxe, disk, bios, cd"
         raise BmcError("unsupported", f"{where}: it cannot boot from {wanted.device}, only from {offered}")
-    if wanted.device is Device.HTTP and wanted.image and not current.can_set_url:
+    if wanted.device is Device.HTTP and wanted.image and not current.can_set_http_boot_url:
         raise BmcError(
             "unsupported", f"{where}: it does not accept a boot URL. Give the URL by DHCP, or in the firmware's setup"
         )
@@ -104,13 +104,13 @@ def check_supported(wanted: BootDevice, current: BootOverride, where: str) -> No
         raise BmcError("unsupported", f"{where}: it sets the boot device for the next boot only, not for every boot")
     if (
         wanted.uefi is not None
-        and current.can_set_mode
+        and current.can_set_boot_mode
         and current.allowed_modes
-        and _REDFISH_MODE_NAMES[wanted.uefi] not in current.allowed_modes
+        and _REDFISH_BOOT_MODES[wanted.uefi] not in current.allowed_modes
     ):
         offered = clean_line(", ".join(current.allowed_modes), 80)
         raise BmcError(
-            "unsupported", f"{where}: it cannot boot in {_DISPLAY_MODE_NAMES[wanted.uefi]} mode, only in {offered}"
+            "unsupported", f"{where}: it cannot boot in {_BOOT_MODE_LABELS[wanted.uefi]} mode, only in {offered}"
         )
 
 
@@ -127,7 +127,7 @@ def candidate_patches(wanted: BootDevice, current: BootOverride) -> list[BootPat
     """Return alternative PATCH bodies that set the `wanted` override, best first. If the BMC refuses one, the caller
     tries the next."""
     uefi = current.uefi if wanted.uefi is None else wanted.uefi
-    mode = {MODE_PROPERTY: _REDFISH_MODE_NAMES[uefi]} if uefi is not None and current.can_set_mode else {}
+    mode = {MODE_PROPERTY: _REDFISH_BOOT_MODES[uefi]} if uefi is not None and current.can_set_boot_mode else {}
     if wanted.device is not Device.NONE:
         body = {
             TARGET_PROPERTY: _target_name(wanted, current) or str(wanted.device),
@@ -137,7 +137,11 @@ def candidate_patches(wanted: BootDevice, current: BootOverride) -> list[BootPat
         # The firmware's setup is the same in both modes.
         may_leave_out = uefi == current.uefi or wanted.device is Device.BIOS
         return _unique_patches(
-            [{**body, **mode}, *([body] if may_leave_out else []), *_patches_without_enabled(wanted, current, body)]
+            [
+                {**body, **mode},
+                *([body] if may_leave_out else []),
+                *_patches_omitting_enabled_field(wanted, current, body),
+            ]
         )
     ways = [{TARGET_PROPERTY: "None", ENABLED_PROPERTY: "Disabled"}, {ENABLED_PROPERTY: "Disabled"}]
     if current.allowed_enabled_values and "Disabled" not in current.allowed_enabled_values:
@@ -147,7 +151,9 @@ def candidate_patches(wanted: BootDevice, current: BootOverride) -> list[BootPat
     return _unique_patches([each for way in ways for each in ({**way, **mode}, way)])
 
 
-def _patches_without_enabled(wanted: BootDevice, current: BootOverride, body: dict[str, str]) -> list[dict[str, str]]:
+def _patches_omitting_enabled_field(
+    wanted: BootDevice, current: BootOverride, body: dict[str, str]
+) -> list[dict[str, str]]:
     """Return `body` without `BootSourceOverrideEnabled` as a fallback, or [] if that property or the firmware mode must
     change. Some BMCs refuse to set it to its current value (ironic, redfish/management.py, story 2007355)."""
     now = current.device
@@ -166,9 +172,9 @@ def explain_refusal(wanted: BootDevice, current: BootOverride, error: RefusedErr
     clearer message if the firmware mode cannot be changed."""
     if wanted.uefi is None or wanted.uefi == current.uefi or MODE_PROPERTY not in error.reason:
         return error
-    now = f" is {_DISPLAY_MODE_NAMES[current.uefi]} and" if current.uefi is not None else ""
+    now = f" is {_BOOT_MODE_LABELS[current.uefi]} and" if current.uefi is not None else ""
     return BmcError(
         "rejected",
-        f"{where}: its firmware mode{now} cannot be changed by the BMC. Choose {_DISPLAY_MODE_NAMES[wanted.uefi]} in "
+        f"{where}: its firmware mode{now} cannot be changed by the BMC. Choose {_BOOT_MODE_LABELS[wanted.uefi]} in "
         "the firmware's setup (`plasmatui bootdev bios` opens it), or run the command without a mode",
     )

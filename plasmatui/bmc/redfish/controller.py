@@ -73,7 +73,7 @@ class RedfishController:
         self._lock = asyncio.Lock()
         self._call_timeout: asyncio.Timeout | None = None
         self._close_count = 0
-        self._drives_with_foreign_media: set[str] = set()
+        self._drives_with_preexisting_media: set[str] = set()
         self._system_path = ""
         self._cached_system: parse.ComputerSystem | None = None
         self._system_read_at = 0.0
@@ -95,7 +95,7 @@ class RedfishController:
     async def power(self) -> Power:
         return (await self._run_exclusive("power status", self._read_system)).power
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         """Send a power command. If the BMC supports no cycle or reset, send ForceOff, wait until the machine is off,
         and send On."""
         try:
@@ -103,7 +103,7 @@ class RedfishController:
         except BmcError as error:
             # A BMC without a correct list of types refuses only now. Nothing has happened yet.
             unknown = error.id == "unsupported" or (isinstance(error, RefusedError) and error.status == 400)
-            if action not in parse.OFF_AND_ON_ACTIONS or not unknown or error.temporary:
+            if action not in parse.ACTIONS_EMULATED_BY_OFF_ON or not unknown or error.temporary:
                 raise
             if action is PowerAction.RESET and await self.power() is not Power.ON:
                 raise
@@ -140,7 +140,7 @@ class RedfishController:
         await wait_for_task(
             self._http, answer, f"reset {kind}", SHUTDOWN_TASK_TIMEOUT if action is PowerAction.SOFT else None
         )
-        return parse.SUBSTITUTE_RESET_NOTICES.get((action, kind), "")
+        return parse.RESET_FALLBACK_NOTICES.get((action, kind), "")
 
     async def _allowed_reset_types(self, system: parse.ComputerSystem) -> tuple[str, ...]:
         if system.reset_types or not system.reset_action_info_path:
@@ -172,7 +172,7 @@ class RedfishController:
     def _boot_override_of(self, system: parse.ComputerSystem, pending: RedfishResponse | None) -> boots.BootOverride:
         found = boots.parse_override(system.boot, parse.object_at(pending.body, "Boot") if pending else {})
         if NO_BOOT_OVERRIDE.applies(self.target.quirks):
-            return boots.BootOverride(can_set_mode=False)
+            return boots.BootOverride(can_set_boot_mode=False)
         return replace(found, prefers_usb_cd=USB_CD.applies(self.target.quirks, system.manufacturer, system.model))
 
     async def _read_pending_settings(self, system: parse.ComputerSystem) -> RedfishResponse | None:
@@ -206,7 +206,7 @@ class RedfishController:
             if boot.image == "":
                 await media.eject(self._http, system)
             elif boot.image and boot.device is Device.NONE:
-                await media.eject(self._http, system, boot.image, self._drives_with_foreign_media)
+                await media.eject(self._http, system, boot.image, self._drives_with_preexisting_media)
                 if current is Device.CD:
                     # Firmware passes over an empty drive, so it does no harm if the BMC cannot clear the override.
                     with contextlib.suppress(BmcError):
@@ -219,11 +219,11 @@ class RedfishController:
                     system,
                     boot.image,
                     self.target.node,
-                    self._drives_with_foreign_media,
+                    self._drives_with_preexisting_media,
                     idrac.boot_drive_id if idrac else "",
                 )
                 if idrac is not None:
-                    if current is not Device.NONE or (has.can_set_mode and boot.uefi not in (None, has.uefi)):
+                    if current is not Device.NONE or (has.can_set_boot_mode and boot.uefi not in (None, has.uefi)):
                         await self._set_override(BootDevice(Device.NONE, uefi=boot.uefi), has, path, match)
                     await dell_virtual_cd.boot_virtual_cd_once(self._http, idrac)
                     return
@@ -461,10 +461,10 @@ class RedfishController:
             allowed = system.reset_types if system else ()
             wanted = parse.RESET_TYPES[action]
             kind = next((one for one in wanted if one in allowed), wanted[0])
-            if action in parse.OFF_AND_ON_ACTIONS and allowed and kind not in allowed:
+            if action in parse.ACTIONS_EMULATED_BY_OFF_ON and allowed and kind not in allowed:
                 steps = (json.dumps({"ResetType": "ForceOff"}), json.dumps({"ResetType": "On"}))
                 return f"POST {reset} {steps[0]}, wait until PowerState is Off, POST {reset} {steps[1]}, {to}"
-            either = " (or ForceOff, wait, On)" if action in parse.OFF_AND_ON_ACTIONS and not allowed else ""
+            either = " (or ForceOff, wait, On)" if action in parse.ACTIONS_EMULATED_BY_OFF_ON and not allowed else ""
             return f"POST {reset} {json.dumps({'ResetType': kind})}{either} {to}"
         if action in ("set-bios", "set-password"):
             return f"PATCH {f'the settings of {path}/Bios' if action == 'set-bios' else 'the own account'} {to}"
@@ -515,10 +515,10 @@ class RedfishController:
             if error.status == 404:
                 self._system_path = ""  # its id has changed: search for it the next time
             raise
-        found = parse.computer_system(self._system_path, answer.if_match_etag, answer.body)
+        found = parse.parse_computer_system(self._system_path, answer.if_match_etag, answer.body)
         if found.power is Power.UNKNOWN:
             state = excerpt(json.dumps(answer.body.get("PowerState")))
-            self._http.report_not_understood(self._system_path, f"the PowerState {state} is not understood")
+            self._http.trace_unparsable_resource(self._system_path, f"the PowerState {state} is not understood")
         if known is not None and known.reset_types and not found.reset_types:
             found = replace(found, reset_types=known.reset_types, reset_action_info_path="")
         if self._on_boot_progress and known is not None and found.boot_progress not in ("", known.boot_progress):

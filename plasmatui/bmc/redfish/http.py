@@ -24,7 +24,7 @@ import httpx
 
 from plasmatui.base import masking
 from plasmatui.base.tls import causes
-from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeError
+from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeRequiredError
 from plasmatui.bmc.credentials import read_password
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.shared_sessions import Session, SharedSessions
@@ -121,7 +121,7 @@ class RefusedError(BmcError):
         return any(each.endswith(suffixes) for each in self.message_ids)
 
 
-class _DroppedError(Exception):
+class _ConnectionDroppedError(Exception):
     def __init__(self) -> None:
         super().__init__("the connection closed before the answer was complete")
 
@@ -230,7 +230,7 @@ class RedfishHttp:
         if sessions or not readable:
             login = _LoginBody(UserName=username, Password=password)
             answer = await self._request("POST", sessions or SESSIONS_PATH, login, {})
-            if self._accept_session(answer):
+            if self._store_session_if_granted(answer):
                 return True
             # A service that accepts the login but returns no token (DMTF's mock-up) needs the password each time.
             # One that wants Basic authentication even for its root gives 401 before it has looked at this request.
@@ -240,7 +240,7 @@ class RedfishHttp:
                 and (readable or answer.status != 401)
             ):
                 session_error = self._login_error(answer)
-                if not _are_sessions_broken(answer, session_error):
+                if not _should_try_basic_auth(answer, session_error):
                     raise session_error
         auth = _basic_auth_header(username, password)
         systems = parse.link_at(self.service_root, "Systems") or SYSTEMS_PATH
@@ -277,7 +277,7 @@ class RedfishHttp:
                 if session and session.path and last:
                     with withheld("logout"):  # the path may contain the token
                         await self._send_traced(client, "DELETE", session.path, None, auth)
-        except (BmcError, _DroppedError, TimeoutError):
+        except (BmcError, _ConnectionDroppedError, TimeoutError):
             pass  # the BMC is down or slow: it ends the idle session itself later
         finally:
             await client.aclose()
@@ -293,12 +293,12 @@ class RedfishHttp:
         for _ in range(_MAX_REQUESTS_WITH_REDIRECTS):
             try:
                 answer = await self._send_traced(client, method, path, body, headers)
-            except _DroppedError:
+            except _ConnectionDroppedError:
                 if method != "GET" or not self._has_answered:
                     raise self._dropped_connection_error(method, path) from None
                 try:
                     answer = await self._send_traced(client, method, path, body, headers)
-                except (_DroppedError, BmcError) as error:
+                except (_ConnectionDroppedError, BmcError) as error:
                     if isinstance(error, BmcError) and error.id != "bmc-unreachable":
                         raise
                     raise self._dropped_connection_error(method, path) from None
@@ -386,7 +386,7 @@ class RedfishHttp:
                 found = BmcError(
                     "bmc-old-tls",
                     f"{self.message_prefix}: its TLS is too old "
-                    f"({_system_error_text(error)}): use driver ipmi, or tls: legacy",
+                    f"({_os_error_text(error)}): use driver ipmi, or tls: legacy",
                 )
             raise found from error
         self._has_answered = True
@@ -441,7 +441,7 @@ class RedfishHttp:
 
     # --- what went wrong ---------------------------------------------------------------------------------------
 
-    def report_not_understood(self, path: str, problem: str) -> None:
+    def trace_unparsable_resource(self, path: str, problem: str) -> None:
         """Record in the trace that part of the resource at `path` could not be interpreted. Does not raise."""
         message = self._not_understood_error(f"{self.message_prefix}: GET {clean_line(path, 120)}: {problem}").message
         surprises.tolerated(self._target.node, f"GET {path}", message)
@@ -449,9 +449,9 @@ class RedfishHttp:
     def _not_understood_error(self, message: str) -> BmcError:
         return BmcError("rejected", f"{message}. Try `driver: ipmi`. {surprises.how_to_report(self._target.node)}")
 
-    def _network_error(self, error: BaseException, what: str) -> BmcError | _DroppedError:
-        """Convert a network or TLS exception to a `BmcError`, or to `_DroppedError` if the connection closed during the
-        request."""
+    def _network_error(self, error: BaseException, what: str) -> BmcError | _ConnectionDroppedError:
+        """Convert a network or TLS exception to a `BmcError`, or to `_ConnectionDroppedError` if the connection closed
+        during the request."""
         for cause in causes(error):
             if reason := why_untrusted(cause):
                 return BmcError("certificate-untrusted", f"{self.message_prefix}: {reason}")
@@ -465,10 +465,10 @@ class RedfishHttp:
         if isinstance(error, httpx.TimeoutException):
             return BmcError("bmc-unreachable", f"{what}: no answer within {TCP_ACK_TIMEOUT:.0f} s")
         if isinstance(error, httpx.ConnectError | OSError | UnicodeError | httpx.InvalidURL):
-            return BmcError("bmc-unreachable", f"{self.message_prefix}: no connection: {_system_error_text(error)}")
+            return BmcError("bmc-unreachable", f"{self.message_prefix}: no connection: {_os_error_text(error)}")
         ended = isinstance(error, httpx.RemoteProtocolError) and _CONNECTION_CLOSED_RE.search(str(error))
         if ended or isinstance(error, httpx.NetworkError):
-            return _DroppedError()
+            return _ConnectionDroppedError()
         return self._not_understood_error(f"{what}: the answer is not valid HTTP: {clean_line(str(error), 120)}")
 
     def _may_need_legacy_tls(self, error: BaseException) -> bool:
@@ -527,7 +527,7 @@ class RedfishHttp:
 
     # --- session -----------------------------------------------------------------------------------------------
 
-    def _accept_session(self, answer: RedfishResponse) -> bool:
+    def _store_session_if_granted(self, answer: RedfishResponse) -> bool:
         token = answer.header("x-auth-token")
         if answer.status not in (200, 201, 202) or not token:
             return False
@@ -548,7 +548,7 @@ class RedfishHttp:
             )
         if any(one.endswith(PASSWORD_CHANGE_MESSAGES) for one in ids):
             cure = f"it demands a new password. Run `plasmatui set-bmc-password {self._target.node}`"
-            return PasswordChangeError("bmc-auth", f"{self.message_prefix}: {cure}{text}")
+            return PasswordChangeRequiredError("bmc-auth", f"{self.message_prefix}: {cure}{text}")
         # Supermicro's X10 boards refuse all of Redfish without a licence, whatever the password.
         unlicensed = answer.status == 403 and "licen" in f"{ids} {explanation}".lower()
         if (answer.status in (401, 403) and not unlicensed) or any(
@@ -567,7 +567,7 @@ class RedfishHttp:
         return session is not None and self._shared_sessions.leave(self._target, session, expired=expired)
 
 
-def _are_sessions_broken(answer: RedfishResponse, error: BmcError) -> bool:
+def _should_try_basic_auth(answer: RedfishResponse, error: BmcError) -> bool:
     """Whether a session login failed for a reason other than the password or a busy BMC, so that Basic authentication
     is worth trying. After 401 or 403, that would only double the attempts with a wrong password."""
     return answer.status not in (401, 403) and isinstance(error, RefusedError) and not error.temporary
@@ -585,7 +585,7 @@ def _retry_after(answer: RedfishResponse) -> float:
     return float(text) if text.isdigit() and len(text) < 6 else 0.0
 
 
-def _system_error_text(error: BaseException) -> str:
+def _os_error_text(error: BaseException) -> str:
     """Return the system's error text ("Connection refused") instead of the library's ("All connection attempts
     failed")."""
     for cause in reversed(causes(error)):

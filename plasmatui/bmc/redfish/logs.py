@@ -24,7 +24,7 @@ _AUDIT_LOG_NAMES: Final = ("audit", "security", "lifecycle", "lclog")
 """Names of audit logs, which are read only if the hardware logs contain nothing."""
 _DEBUG_LOG_NAMES: Final = ("dump", "journal", "debug", "diagnostic", "postcode", "hostlogger")
 """Names of the BMC's debug logs, which are read only if no other log can be read."""
-_WORST_RANK: Final = len(_HARDWARE_LOG_NAMES) + 2
+_DEBUG_LOG_RANK: Final = len(_HARDWARE_LOG_NAMES) + 2
 
 
 class LogRecord(NamedTuple):
@@ -52,7 +52,7 @@ async def read_newest_entries(http: RedfishHttp, system: parse.ComputerSystem) -
     read = 0
     failed: BmcError | None = None
     for rank in sorted(set(logs.values())):
-        if rank == _WORST_RANK and failed is None and min(logs.values()) < _WORST_RANK:
+        if rank == _DEBUG_LOG_RANK and failed is None and min(logs.values()) < _DEBUG_LOG_RANK:
             break
         for path in (path for path, its in logs.items() if its == rank):
             try:
@@ -94,7 +94,7 @@ def _rank_log(path: str, body: Json) -> int:
         return 0
     name = (parse.text_at(body, "Id") or path.rstrip("/").rsplit("/", 1)[-1]).lower()
     if any(word in name for word in _DEBUG_LOG_NAMES):
-        return _WORST_RANK
+        return _DEBUG_LOG_RANK
     if any(word in name for word in _AUDIT_LOG_NAMES):
         return len(_HARDWARE_LOG_NAMES) + 1
     return next((rank for rank, word in enumerate(_HARDWARE_LOG_NAMES) if word in name), len(_HARDWARE_LOG_NAMES))

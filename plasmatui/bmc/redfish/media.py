@@ -12,7 +12,7 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from plasmatui.bmc.controller import BmcError, NoDriveError
+from plasmatui.bmc.controller import BmcError, NoVirtualCdError
 from plasmatui.bmc.redfish import parse, resources
 from plasmatui.bmc.redfish.conditional_patch import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
@@ -41,11 +41,11 @@ async def insert(
         only: the id of the drive to use, if the BMC has that one.
 
     Raises:
-        BmcError: `NoDriveError`, or the BMC's first refusal.
+        BmcError: `NoVirtualCdError`, or the BMC's first refusal.
     """
     drives = await _read_cd_drives(http, system)
     if not drives:
-        raise NoDriveError("unsupported", f"{http.message_prefix}: it offers no virtual CD")
+        raise NoVirtualCdError("unsupported", f"{http.message_prefix}: it offers no virtual CD")
     media = {
         path: _file_name_of(_image_of(drive))
         for path, drive in drives
@@ -54,7 +54,8 @@ async def insert(
     foreign.clear()
     foreign.update(media)
     if any(
-        _is_attached_by_person(drive) and _file_name_of(_image_of(drive)) == _file_name_of(url) for _, drive in drives
+        _is_attached_in_web_console(drive) and _file_name_of(_image_of(drive)) == _file_name_of(url)
+        for _, drive in drives
     ):
         return
     drives = [each for each in drives if only and parse.text_at(each[1], "Id") == only] or drives
@@ -110,7 +111,7 @@ async def eject(http: RedfishHttp, system: parse.ComputerSystem, url: str = "", 
         ours = (
             path not in foreign
             and _file_name_of(_image_of(drive)) in ("", _file_name_of(url))
-            and not _is_attached_by_person(drive)
+            and not _is_attached_in_web_console(drive)
         )
         if _has_medium(drive) and (ours or not url):
             await _call_drive_action(http, path, drive, _EJECT_ACTION, {"Image": None, "Inserted": False})
@@ -131,7 +132,7 @@ def _file_name_of(image: str) -> str:
     return image.replace("\\", "/").rpartition("/")[2]
 
 
-def _is_attached_by_person(drive: Json) -> bool:
+def _is_attached_in_web_console(drive: Json) -> bool:
     """Whether a person has attached a file in the BMC's web console."""
     return _has_medium(drive) and parse.text_at(drive, "ConnectedVia") == "Applet" and "://" not in _image_of(drive)
 

@@ -46,11 +46,11 @@ RESET_TYPES: Final = {
     PowerAction.RESET: ("ForceRestart", "PowerCycle"),
 }
 """Possible reset types for each power action: the first that the BMC supports is sent."""
-SUBSTITUTE_RESET_NOTICES: Final = {
+RESET_FALLBACK_NOTICES: Final = {
     (PowerAction.SOFT, "PushPowerButton"): "the BMC offers no soft shutdown: its power button was pressed",
     (PowerAction.RESET, "PowerCycle"): "the BMC offers no reset: its power was cycled",
 }
-OFF_AND_ON_ACTIONS: Final = (PowerAction.CYCLE, PowerAction.RESET)
+ACTIONS_EMULATED_BY_OFF_ON: Final = (PowerAction.CYCLE, PowerAction.RESET)
 """Power actions that are replaced by off and on if the BMC does not support them."""
 _HEALTH_BY_STATUS: Final = {"OK": "ok", "Warning": "warning", "Critical": "critical"}
 _MIN_PLAUSIBLE_TIMESTAMP: Final = datetime(2000, 1, 1, tzinfo=UTC).timestamp()
@@ -208,7 +208,7 @@ class ComputerSystem:
     bios_path: str = ""
 
 
-def computer_system(path: str, etag: str, body: Json) -> ComputerSystem:
+def parse_computer_system(path: str, etag: str, body: Json) -> ComputerSystem:
     action = object_at(body, "Actions", "#ComputerSystem.Reset")
     console = object_at(body, "SerialConsole", "IPMI")
     enabled = console.get("ServiceEnabled")
@@ -322,7 +322,7 @@ def is_absent(item: Json) -> bool:
     return text_at(item, "Status", "State") == "Absent"
 
 
-def make_reading(item: Json, name: str, kind: str, value: float | None = None, units: str = "") -> SensorReading:
+def make_sensor_reading(item: Json, name: str, kind: str, value: float | None = None, units: str = "") -> SensorReading:
     state = text_at(item, "Status", "State")
     health = _HEALTH_BY_STATUS.get(text_at(item, "Status", "Health"), "unknown")
     states = (state,) if state and state != "Enabled" else ()
@@ -339,29 +339,33 @@ def redundancy_readings(body: Json, field: str, kind: str) -> Iterable[SensorRea
     """Yield a reading for each redundancy group of power supplies or fans in `body[field]`."""
     for item in objects_at(body, field):
         if not is_absent(item) and text_at(item, "Status", "Health"):
-            yield msgspec.structs.replace(make_reading(item, text_at(item, "Name"), kind), redundancy=True)
+            yield msgspec.structs.replace(make_sensor_reading(item, text_at(item, "Name"), kind), redundancy=True)
 
 
 def thermal_readings(body: Json) -> Iterable[SensorReading]:
     """Return the readings in a chassis' Thermal resource."""
     for item in objects_at(body, "Temperatures"):
         if not is_absent(item):
-            yield make_reading(item, text_at(item, "Name"), "temperature", number_at(item, "ReadingCelsius"), "C")
+            yield make_sensor_reading(
+                item, text_at(item, "Name"), "temperature", number_at(item, "ReadingCelsius"), "C"
+            )
     for item in objects_at(body, "Fans"):
         if not is_absent(item):
             value = number_at(item, "Reading")
             value = number_at(item, "ReadingRPM") if value is None else value
             units = {"Percent": "%"}.get(text_at(item, "ReadingUnits"), "RPM")
-            yield make_reading(item, text_at(item, "Name") or text_at(item, "FanName"), "fan", value, units)
+            yield make_sensor_reading(item, text_at(item, "Name") or text_at(item, "FanName"), "fan", value, units)
 
 
 def power_readings(body: Json) -> Iterable[SensorReading]:
     """Return the readings in a chassis' Power resource."""
     for item in objects_at(body, "PowerControl"):
-        yield make_reading(item, text_at(item, "Name") or "Power", "power", number_at(item, "PowerConsumedWatts"), "W")
+        yield make_sensor_reading(
+            item, text_at(item, "Name") or "Power", "power", number_at(item, "PowerConsumedWatts"), "W"
+        )
     for item in objects_at(body, "Voltages"):
         if not is_absent(item):
-            yield make_reading(item, text_at(item, "Name"), "voltage", number_at(item, "ReadingVolts"), "V")
+            yield make_sensor_reading(item, text_at(item, "Name"), "voltage", number_at(item, "ReadingVolts"), "V")
     supplies = objects_at(body, "PowerSupplies")
     names = [text_at(item, "Name") for item in supplies]
     for item, name in zip(supplies, names, strict=True):
@@ -369,7 +373,7 @@ def power_readings(body: Json) -> Iterable[SensorReading]:
             value = number_at(item, "PowerInputWatts")
             value = number_at(item, "LastPowerOutputWatts") if value is None else value
             # On some BMCs, the type is the name of all of them.
-            yield make_reading(
+            yield make_sensor_reading(
                 item, name + _bay_suffix(item) if names.count(name) > 1 else name, "power supply", value, "W"
             )
         elif names.count(name) > 1:
@@ -393,7 +397,7 @@ def sensor_reading(item: Json) -> SensorReading | None:
     kind = text_at(item, "ReadingType")
     units = text_at(item, "ReadingUnits", max_chars=12)
     kind = _KIND_BY_READING_TYPE.get(kind, kind.lower() or "sensor")
-    return make_reading(
+    return make_sensor_reading(
         item,
         text_at(item, "Name") or text_at(item, "Id"),
         kind,
@@ -408,7 +412,9 @@ def fan_reading(item: Json) -> SensorReading | None:
         return None
     rpm = number_at(item, "SpeedPercent", "SpeedRPM")
     value = number_at(item, "SpeedPercent", "Reading") if rpm is None else rpm
-    return make_reading(item, text_at(item, "Name") or text_at(item, "Id"), "fan", value, "%" if rpm is None else "RPM")
+    return make_sensor_reading(
+        item, text_at(item, "Name") or text_at(item, "Id"), "fan", value, "%" if rpm is None else "RPM"
+    )
 
 
 def power_supply_reading(item: Json, metrics: Json) -> SensorReading | None:
@@ -417,7 +423,7 @@ def power_supply_reading(item: Json, metrics: Json) -> SensorReading | None:
         return None
     value = number_at(metrics, "InputPowerWatts", "Reading")
     value = number_at(metrics, "OutputPowerWatts", "Reading") if value is None else value
-    return make_reading(
+    return make_sensor_reading(
         item, text_at(item, "Name") or text_at(item, "Id"), "power supply", value, "" if value is None else "W"
     )
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError, BmcTarget
 
-SHARED_REFUSAL_SECONDS: Final = 30.0
+REFUSED_LOGIN_BLOCK_SECONDS: Final = 30.0
 """Seconds for which a refused login also blocks the other machines of the same BMC. It is longer than the gap between
 their polls, and shorter than the first retry delay (`retries.RELOGIN_DELAYS`)."""
 
@@ -79,7 +79,7 @@ class SharedSessions:
             except BmcError as error:
                 if error.id == "bmc-auth":
                     self._refused_logins[key] = _RefusedLogin(
-                        target.node, password, loop.time() + SHARED_REFUSAL_SECONDS
+                        target.node, password, loop.time() + REFUSED_LOGIN_BLOCK_SECONDS
                     )
                 raise
 

@@ -65,7 +65,7 @@ async def _read_standard_storage(http: RedfishHttp, system: parse.ComputerSystem
             for _, volume in await read_members(http, parse.link_at(body, "Volumes")):
                 if volume:
                     title = f"Volume {parse.text_at(volume, 'Id')} of {name}"
-                    yield replace(parse.make_reading(volume, title, "volume"), redundancy=True)
+                    yield replace(parse.make_sensor_reading(volume, title, "volume"), redundancy=True)
 
 
 async def _read_legacy_storage(http: RedfishHttp, system: parse.ComputerSystem) -> AsyncIterator[SensorReading]:
@@ -89,7 +89,7 @@ def _drive_reading(body: Json, controller: str) -> SensorReading:
     share."""
     label = parse.text_at(body, "PhysicalLocation", "PartLocation", "ServiceLabel")
     bay = label or parse.text_at(body, "Location") or parse.text_at(body, "Id") or parse.text_at(body, "Name")
-    reading = parse.make_reading(body, f"Drive {bay.removeprefix('Drive ')} of {controller}", "drive")
+    reading = parse.make_sensor_reading(body, f"Drive {bay.removeprefix('Drive ')} of {controller}", "drive")
     if body.get("FailurePredicted") is True:
         health = "critical" if reading.health == "critical" else "warning"
         return replace(reading, health=health, states=(*reading.states, "failure predicted"))

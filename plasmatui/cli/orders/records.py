@@ -22,7 +22,7 @@ from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import operation as report
 from plasmatui.report import pipeline
-from plasmatui.report.failure_cause import is_advised_by_diagnosis
+from plasmatui.report.failure_cause import diagnosis_replaces_remedy
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.next_steps import NextStepAdvisor
@@ -99,7 +99,7 @@ def print_outcome(
 def _print_remedies(record: OperationRecord, situation: NextStepAdvisor) -> None:
     def is_advised(node: NodeRecord) -> bool:
         state = situation.state_by_node.get(node.node)
-        return state is not None and is_advised_by_diagnosis(state, node, record.end)
+        return state is not None and diagnosis_replaces_remedy(state, node, record.end)
 
     failed = (node for node in record.nodes if node.state is OperationState.FAILED and node.remedy)
     for group in group_messages(
@@ -273,7 +273,7 @@ def phase_lines(record: OperationRecord) -> list[TextLine]:
     if not any(node.phases for node in record.nodes):
         return []
     rows = pipeline.group_into_rows(record.nodes, PIPELINE_ROWS)
-    return pipeline.pipeline_lines(PLAIN_GLYPHS, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
+    return pipeline.phase_table_lines(PLAIN_GLYPHS, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
 
 
 def holds(record: OperationRecord) -> dict[str, str]:

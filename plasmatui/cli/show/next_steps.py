@@ -10,7 +10,7 @@ from plasmatui.cli.output import clean, note
 from plasmatui.cli.sets import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
-from plasmatui.report.failure_cause import aftermaths_of_finding
+from plasmatui.report.failure_cause import describe_failures_from_finding
 from plasmatui.report.fault_text import build_fault_text, fact_with_evidence, without_shown_facts
 from plasmatui.report.faults import faults_to_show
 from plasmatui.report.lost_majority import QUORUM_LOST, list_site_problems
@@ -62,7 +62,7 @@ def _line(
         if faults and len(nodes) == 1:
             evidence = build_fault_text(state, faults, situation.now).details
         if len(nodes) == 1:
-            stopped = aftermaths_of_finding(state, situation.failed_operations, problem.finding.id)
+            stopped = describe_failures_from_finding(state, situation.failed_operations, problem.finding.id)
     rest = without_shown_facts(step, (problem.finding.id,), (problem.operation,))
     if isinstance(step, ByHand) and rest is not step and (problem.operation or not evidence):
         evidence = step.basis.evidence or evidence

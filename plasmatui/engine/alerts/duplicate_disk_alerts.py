@@ -12,7 +12,7 @@ from plasmatui.model.judgement import Fault
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.report.alert_message import AlertSubject
 
-_FINDINGS_BY_DETAIL: Final = (DISK_FAILING, MIRROR_DEGRADED, PART_FAILED)
+_DISK_FINDINGS_BY_PRIORITY: Final = (DISK_FAILING, MIRROR_DEGRADED, PART_FAILED)
 """The findings about disks, the most informative first."""
 
 _MIN_SERIAL_CHARS: Final = 6
@@ -23,14 +23,14 @@ def find_duplicate_faults(faults: Mapping[AlertSubject, Fault], alerted: Collect
     an alert and are never returned."""
     by_node: dict[str, dict[AlertSubject, Part]] = {}
     for subject, fault in faults.items():
-        if subject.id in _FINDINGS_BY_DETAIL and fault.part is not None:
+        if subject.id in _DISK_FINDINGS_BY_PRIORITY and fault.part is not None:
             by_node.setdefault(subject.node, {})[subject] = fault.part
     return {subject for parts in by_node.values() for subject in _duplicates_on_node(parts, alerted)}
 
 
 def _duplicates_on_node(parts: Mapping[AlertSubject, Part], alerted: Collection[AlertSubject]) -> set[AlertSubject]:
     disks = [subject for subject, part in parts.items() if part.kind is PartKind.DISK or part.serial]
-    disks.sort(key=lambda subject: (subject not in alerted, _FINDINGS_BY_DETAIL.index(subject.id)))
+    disks.sort(key=lambda subject: (subject not in alerted, _DISK_FINDINGS_BY_PRIORITY.index(subject.id)))
     originals: list[AlertSubject] = []
     found = set()
     for subject in disks:

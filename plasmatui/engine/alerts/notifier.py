@@ -18,7 +18,7 @@ from plasmatui.engine.alerts.scheduler import RELAPSE_WINDOW as REMEMBERED  # no
 from plasmatui.engine.alerts.scheduler import RESOLVE_DELAYS_BY_RELAPSES as STEADY  # noqa: F401 - released here
 from plasmatui.engine.alerts.scheduler import AlertScheduler
 from plasmatui.engine.health.machine_monitor import MachineMonitor
-from plasmatui.engine.operations.next_step_checks import situation_of
+from plasmatui.engine.operations.next_step_checks import make_next_step_advisor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
@@ -26,10 +26,10 @@ from plasmatui.report.alert_message import MAX_EVIDENCE_LINES as MAX_EVIDENCE  #
 from plasmatui.report.alert_message import ended_fault_lines, format_alert_message, problem_lines
 from plasmatui.text import clean_line
 
-UNSENT_KEY: Final = "unsent-message"
-HOOK_SINCE_KEY: Final = "notify-since"
-"""Journal keys. `UNSENT_KEY` stores the messages that the hook has not accepted yet, and `HOOK_SINCE_KEY` the Unix time
-at which a hook was configured."""
+UNSENT_ALERTS_KEY: Final = "unsent-message"
+HOOK_CONFIGURED_AT_KEY: Final = "notify-since"
+"""Journal keys. `UNSENT_ALERTS_KEY` stores the messages that the hook has not accepted yet, and
+`HOOK_CONFIGURED_AT_KEY` the Unix time at which a hook was configured."""
 
 POLL_INTERVAL: Final = 5.0
 RETRY_DELAYS: Final = (30.0, 60.0, 300.0)
@@ -61,8 +61,8 @@ class Notifier:
         it is resolved."""
         inventory = self._inventory()
         has_hook = "notify" in inventory.hooks
-        if has_hook != bool(self._memory.get(HOOK_SINCE_KEY)):
-            self._memory.put(HOOK_SINCE_KEY, str(time.time()).encode() if has_hook else b"")
+        if has_hook != bool(self._memory.get(HOOK_CONFIGURED_AT_KEY)):
+            self._memory.put(HOOK_CONFIGURED_AT_KEY, str(time.time()).encode() if has_hook else b"")
         if await asyncio.to_thread(self._failed_start_hook.save_hook, inventory):
             self._queue_message(
                 ("", "RESOLVED engine: cannot start", "  The engine runs, and monitors the nodes again.")
@@ -72,10 +72,10 @@ class Notifier:
         """Queue the alerts that are due, until cancelled."""
         while True:
             await asyncio.sleep(POLL_INTERVAL)
-            hook_since = self._memory.get(HOOK_SINCE_KEY)
+            hook_since = self._memory.get(HOOK_CONFIGURED_AT_KEY)
             alerts = self._scheduler.pop_due_alerts(float(hook_since)) if hook_since else None
             if alerts is not None:
-                situation = situation_of(self._store, self._inventory().cluster)
+                situation = make_next_step_advisor(self._store, self._inventory().cluster)
                 problems = problem_lines(alerts.faults, time.time(), situation)
                 self._queue_message((*problems, *ended_fault_lines(alerts.endings, alerts.restarts)))
 
@@ -93,27 +93,27 @@ class Notifier:
                 raise
             failures = failures + 1 if why else 0
             self._store.set_notice(
-                UNSENT_KEY, why and f"The hook `notify` failed, and will be retried: {clean_line(why, 400)}"
+                UNSENT_ALERTS_KEY, why and f"The hook `notify` failed, and will be retried: {clean_line(why, 400)}"
             )
 
     async def _send_unsent(self) -> str:
         """Pass the queued messages to the hook, and dequeue them unless it fails. Return the reason if it fails, else
         an empty string."""
-        hook, text, why = self._inventory().hooks.get("notify"), self._memory.get(UNSENT_KEY), ""
+        hook, text, why = self._inventory().hooks.get("notify"), self._memory.get(UNSENT_ALERTS_KEY), ""
         if text and hook:
             why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text)
         if text and not why:
-            self._memory.put(UNSENT_KEY, (self._memory.get(UNSENT_KEY) or b"").removeprefix(text))
+            self._memory.put(UNSENT_ALERTS_KEY, (self._memory.get(UNSENT_ALERTS_KEY) or b"").removeprefix(text))
         return why
 
     def _queue_message(self, lines: Sequence[str]) -> None:
         if not lines:
             return
-        unsent = (self._memory.get(UNSENT_KEY) or b"") + format_alert_message(
+        unsent = (self._memory.get(UNSENT_ALERTS_KEY) or b"") + format_alert_message(
             self._inventory().cluster, time.time(), lines
         )
         if len(unsent) > MAX_UNSENT_BYTES:
             unsent = (
                 unsent[:MAX_UNSENT_BYTES].rpartition(b"\n")[0] + b"\nThere is more. Run `plasmatui health --systems`.\n"
             )
-        self._memory.put(UNSENT_KEY, unsent)
+        self._memory.put(UNSENT_ALERTS_KEY, unsent)

@@ -52,10 +52,10 @@ RELAPSE_WINDOW: Final = 86400.0
 """`RESOLVE_DELAYS_BY_RELAPSES` holds the seconds for which a fault must be gone to count as resolved, indexed by how
 often it has recurred within `RELAPSE_WINDOW` seconds."""
 MIN_STORAGE_FAULT_SECONDS: Final = 120.0
-MIN_REPAIR_SECONDS: Final = 45.0
+RECOVERY_CONFIRMATION_SECONDS: Final = 45.0
 """After a recent change on a node, a storage fault must last `MIN_STORAGE_FAULT_SECONDS` to raise an alert, and a fault
-must be gone for `MIN_REPAIR_SECONDS` to count as resolved. This hides the transient states that the change probe sees
-while an administrator works, such as a remount. Failed units have their own grace period."""
+must be gone for `RECOVERY_CONFIRMATION_SECONDS` to count as resolved. This hides the transient states that the change
+probe sees while an administrator works, such as a remount. Failed units have their own grace period."""
 
 _STORAGE_FINDINGS: Final = (STORAGE_MISSING, DISK_FULL, FILE_SYSTEM_FAILED, MIRROR_DEGRADED)
 _UNREACHABLE_FINDINGS: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
@@ -113,7 +113,7 @@ class AlertScheduler:
         self._worse_since: dict[AlertSubject, float] = {}
         self._better_since: dict[AlertSubject, float] = {}
         self._gone_since: dict[AlertSubject, float] = {}
-        self._ready_since: dict[AlertSubject, float] = {}
+        self._ready_to_send_since: dict[AlertSubject, float] = {}
 
     def pop_due_alerts(self, hook_since: float) -> DueAlerts | None:
         """Return the alerts that are due, or None, and record them as sent. Operations that failed before the Unix time
@@ -121,19 +121,21 @@ class AlertScheduler:
         stored = self._load_last_alerts()
         faults = dict((*self._node_faults(), *self._operation_faults(hook_since)))
         notified = _upgrade_old_records(stored, faults)
-        self._lower_improved_levels(notified, faults)
+        self._lower_levels_of_improved_faults(notified, faults)
         open_alerts = {subject: last for subject, last in notified.items() if not last.ended}
-        endings = self._endings_ready_to_send(faults, open_alerts)
+        endings = self._ended_faults_ready_to_send(faults, open_alerts)
         restarts = _restarts_in_outages(faults, open_alerts)
         for outage in restarts:
             del faults[AlertSubject(outage.node, RESTARTED)]
         of_endings = {outage: restart for outage, restart in restarts.items() if outage in endings}
         alerts = DueAlerts(self._faults_ready_to_send(faults, open_alerts), endings, of_endings)
-        self._ready_since = _listed_since(self._ready_since, [*alerts.faults, *alerts.endings])
+        self._ready_to_send_since = _update_first_seen_times(
+            self._ready_to_send_since, [*alerts.faults, *alerts.endings]
+        )
         is_due = self._is_message_due()
         if is_due:
-            notified = _records_after_message(notified, alerts)
-            self._ready_since = {}
+            notified = _last_alerts_after_sending(notified, alerts)
+            self._ready_to_send_since = {}
         if notified != stored:
             self._save_last_alerts(notified)
         return alerts if is_due else None
@@ -174,13 +176,13 @@ class AlertScheduler:
                 for node in problem.nodes or ("",):
                     yield AlertSubject(node, state, operation=problem.operation), fault
 
-    def _lower_improved_levels(
+    def _lower_levels_of_improved_faults(
         self, notified: dict[AlertSubject, _LastAlert], faults: Mapping[AlertSubject, Fault]
     ) -> None:
         """Lower the severity level in `notified` for each fault that has stayed less severe for a while, so that it
         raises a new alert if it gets worse again."""
         common = notified.keys() & faults.keys()
-        self._better_since = _listed_since(
+        self._better_since = _update_first_seen_times(
             self._better_since, [each for each in common if _level_increase(faults[each], notified[each]) < 0]
         )
         for subject, since in self._better_since.items():
@@ -198,7 +200,7 @@ class AlertScheduler:
             each for each in unreported if self._is_status_reliable(each) and not self._is_symptom_of_other_fault(each)
         ]
         worse = [each for each in worse if each not in of_same_disk]
-        self._worse_since = _listed_since(self._worse_since, worse)
+        self._worse_since = _update_first_seen_times(self._worse_since, worse)
         now = time.monotonic()
         return {
             each: faults[each]
@@ -217,11 +219,11 @@ class AlertScheduler:
         if subject.id in _SERVICE_FINDINGS:
             # Kubernetes misses a node before we know that its machine is down.
             is_cut_off = state.bmc.finding in _UNREACHABLE_FINDINGS
-            return OUTAGE_GRACE_PERIOD if is_cut_off or self._may_elect_leader(subject.node) else 0.0
+            return OUTAGE_GRACE_PERIOD if is_cut_off or self._may_await_leader_election(subject.node) else 0.0
         is_of_boot = (fault := boot_fault(state)) is not None and fault.finding.id == subject.id
         return NETWORK_ATTEMPT if is_of_boot and state.may_go_on_to_disk else 0.0
 
-    def _may_elect_leader(self, node: str) -> bool:
+    def _may_await_leader_election(self, node: str) -> bool:
         """Whether `node` is a voter and another voter is unhealthy, so that its service may only be waiting for a
         leader election."""
         members = (member for group in self._store.raft_group_states for member in group.members)
@@ -251,15 +253,15 @@ class AlertScheduler:
         is_of_hardware = bool(subject.part) or subject.id in _BMC_FINDINGS
         return not expected.is_changing or (expected is Expected.HELD and is_of_hardware)
 
-    def _endings_ready_to_send(
+    def _ended_faults_ready_to_send(
         self, faults: Mapping[AlertSubject, Fault], open_alerts: Mapping[AlertSubject, _LastAlert]
     ) -> dict[AlertSubject, FaultEnding]:
         endings = {}
         for subject in open_alerts.keys() - faults.keys():
-            ending = self._ending_of(subject) if self._is_status_reliable(subject) else None
+            ending = self._why_fault_ended(subject) if self._is_status_reliable(subject) else None
             if ending is not None:
                 endings[subject] = ending
-        self._gone_since = _listed_since(self._gone_since, list(endings))
+        self._gone_since = _update_first_seen_times(self._gone_since, list(endings))
         now = time.monotonic()
         if now - self._started_at < OUTAGE_GRACE_PERIOD:
             return {}
@@ -282,7 +284,7 @@ class AlertScheduler:
                 *_STORAGE_FINDINGS,
                 UNIT_FAILED,
             ) and self._machine_monitor.change_probes.has_changed_recently(subject.node):
-                wait = max(wait, MIN_REPAIR_SECONDS)
+                wait = max(wait, RECOVERY_CONFIRMATION_SECONDS)
             if now - self._gone_since[subject] >= wait:
                 ready[subject] = ending
         return ready
@@ -292,7 +294,7 @@ class AlertScheduler:
             subject.node, last.at
         )
 
-    def _ending_of(self, subject: AlertSubject) -> FaultEnding | None:
+    def _why_fault_ended(self, subject: AlertSubject) -> FaultEnding | None:
         """Return why a fault is no longer reported, or None if there is no evidence yet that it is over."""
         state = self._store.states.get(subject.node)
         if subject.operation or subject.id == RESTARTED:
@@ -307,7 +309,7 @@ class AlertScheduler:
         if needs_system and not is_up(state):  # its fault has only made way for another, or for a boot
             return FaultEnding.OUT_OF_SERVICE if is_meant_to_be_away else None
         if subject.id in _SERVICE_FINDINGS:
-            return self._ending_of_service(subject)
+            return self._why_service_fault_ended(subject)
         if subject.id == "quorum-lost" and not all(group.readable for group in self._store.raft_group_states):
             return None
         if subject.id in _BMC_FINDINGS and state.bmc.status is not BmcStatus.UP:
@@ -320,7 +322,7 @@ class AlertScheduler:
             return None  # it was restarted, and has failed again
         return FaultEnding.PART_REMOVED if subject.part in parts.removed else FaultEnding.RESOLVED
 
-    def _ending_of_service(self, subject: AlertSubject) -> FaultEnding | None:
+    def _why_service_fault_ended(self, subject: AlertSubject) -> FaultEnding | None:
         known = self._store.services.get(subject.node)
         services = [each for each in (known.services if known else ()) if subject.part in ("", each.service)]
         if not services:
@@ -330,7 +332,7 @@ class AlertScheduler:
         return FaultEnding.RESOLVED if do_work else None
 
     def _is_message_due(self) -> bool:
-        ages = [time.monotonic() - since for since in self._ready_since.values()]
+        ages = [time.monotonic() - since for since in self._ready_to_send_since.values()]
         return bool(ages) and (min(ages) >= BATCH_QUIET_PERIOD or max(ages) >= MAX_BATCH_DELAY)
 
 
@@ -353,7 +355,9 @@ def _restarts_in_outages(
     return found
 
 
-def _listed_since(since: Mapping[AlertSubject, float], subjects: list[AlertSubject]) -> dict[AlertSubject, float]:
+def _update_first_seen_times(
+    since: Mapping[AlertSubject, float], subjects: list[AlertSubject]
+) -> dict[AlertSubject, float]:
     """Map each of `subjects` to the monotonic time at which it appeared: its value in `since`, or now if it is new."""
     now = time.monotonic()
     return {subject: since.get(subject, now) for subject in subjects}
@@ -384,7 +388,7 @@ def _upgrade_old_records(
     return notified
 
 
-def _records_after_message(
+def _last_alerts_after_sending(
     notified: Mapping[AlertSubject, _LastAlert], alerts: DueAlerts
 ) -> dict[AlertSubject, _LastAlert]:
     now = time.time()

@@ -33,7 +33,7 @@ _WEIGHT_BY_SEVERITY = {"critical": FATAL, "warning": ERROR}
 EventLogReader = Callable[[str], Awaitable[Sequence[SelEntry]]]
 
 
-class EventLogs:
+class BootSelReader:
     """Reads a node's BMC event log at most twice per boot: when the boot stalls, and when it has a finding that broken
     hardware may have caused.
 

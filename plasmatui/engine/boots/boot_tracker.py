@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
-from plasmatui.engine.boots.bmc_event_logs import EventLogs
+from plasmatui.engine.boots.bmc_event_logs import BootSelReader
 from plasmatui.engine.boots.findings import BootFindings
 from plasmatui.engine.boots.journal_write_buffer import MAX_PENDING_SIGNALS, PendingWrites
-from plasmatui.engine.boots.line_owners import LineOwners
+from plasmatui.engine.boots.line_owners import NodeByAddressIndex
 from plasmatui.engine.boots.power_events import PowerEvents
 from plasmatui.engine.boots.power_on_tracking import PowerCommands
 from plasmatui.engine.boots.signal_ordering import SignalOrdering
@@ -78,7 +78,7 @@ class BootTracker:
     def __init__(
         self, nodes: Iterable[Node], store: Store, journal: BootJournal, on_line_owner: Callable[[Evidence, str], None]
     ) -> None:
-        self._on_line_owner = on_line_owner
+        self._on_log_line_attributed = on_line_owner
         self.on_signal: Callable[[str, Signal, float], None] = lambda _, __, ___: None
         self.stage_durations = StageDurations()
         self._store = store
@@ -89,14 +89,14 @@ class BootTracker:
         self._published_boots: dict[str, BootTimeline] = {}
         self._change_events: dict[str, asyncio.Event] = {}
         self._findings = BootFindings(store, EVENT_SOURCE)
-        self._last_ended_number: dict[str, int] = {}  # number of the last finished boot
+        self._last_ended_boot_number: dict[str, int] = {}  # number of the last finished boot
         self._boot_number_offset: dict[str, int] = {}  # boots before those that the correlator knows
         self._dirty_nodes: dict[str, None] = {}
         self._recheck_schedule: dict[str, tuple[float, float]] = {}  # node -> next check, without progress since
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._power_commands = PowerCommands(store, self._power_events, self._current_boot_number, self._mark_dirty)
-        self.on_row = self._power_commands.on_row
+        self.on_node_record_changed = self._power_commands.on_node_record_changed
         self._signal_ordering = SignalOrdering(self._process_signal)
         self._unknown_clients_changed = False
         self._dhcp_offers = BootOffers()
@@ -105,7 +105,7 @@ class BootTracker:
         self._correlator.last_login = self._last_ssh_identity
         self._correlator.clock = lambda: time.time()
         self._site_rules: Rulebook | None = None
-        self.event_logs = EventLogs(self.console_rules, self._on_event_log_record)
+        self.event_logs = BootSelReader(self.console_rules, self._on_event_log_record)
         self.on_power_off: Callable[[str], None] = lambda _: None
         self.adopted_at: Callable[[str], float] = lambda _: 0.0
 
@@ -114,7 +114,7 @@ class BootTracker:
         identities = tuple(identity_of(node) for node in nodes)
         self.stage_durations.profile_by_node = {node.name: node.profile for node in nodes}
         self._node_lookup = Identity(identities)
-        self.line_owners = LineOwners(identities, self._node_lookup)
+        self.line_owners = NodeByAddressIndex(identities, self._node_lookup)
         return identities
 
     def console_rules(self) -> Rulebook:
@@ -124,7 +124,7 @@ class BootTracker:
         state = self._store.states.get(node)
         return None if state is None else state.facts.identity("ssh")
 
-    def use_site_findings(self, own: tuple[Entry, ...]) -> None:
+    def set_custom_finding_rules(self, own: tuple[Entry, ...]) -> None:
         """Match output against the site's custom finding rules in `own` from now on, in addition to the shipped
         rules."""
         self._site_rules = Rulebook(own) if own else None
@@ -154,7 +154,7 @@ class BootTracker:
             for table in (
                 self._published_boots,
                 self._boot_number_offset,
-                self._last_ended_number,
+                self._last_ended_boot_number,
                 self._recheck_schedule,
                 self._dirty_nodes,
             ):
@@ -163,7 +163,7 @@ class BootTracker:
         self._node_lookup.take_over(identity)
         self.line_owners.inherit_leases(owners)
         for node in added & stored.keys():  # it was in the inventory before: its boots keep their numbers
-            self._boot_number_offset[node] = self._last_ended_number[node] = stored[node].number
+            self._boot_number_offset[node] = self._last_ended_boot_number[node] = stored[node].number
         self._unknown_clients_changed = True
         self._wake.set()
 
@@ -193,7 +193,7 @@ class BootTracker:
                 continue
             alone = self._power_events.restore(boot)
             self._boot_number_offset[node] = boot.number - (self._correlator.number(node) or int(alone))
-            self._last_ended_number[node] = boot.number - 1
+            self._last_ended_boot_number[node] = boot.number - 1
             self._publish_boot(node, quietly=True)
 
     # --- in -------------------------------------------------------------------------------------------------------
@@ -226,7 +226,9 @@ class BootTracker:
         self.on_signal(node, signal, received_at)
         self._dhcp_offers.hear(signal, received_at)
         if signal.ip and not signal.mac and not signal.node:
-            self._on_line_owner(signal.evidence, node)  # unknown until now if the line was read before the DHCP lease
+            self._on_log_line_attributed(
+                signal.evidence, node
+            )  # unknown until now if the line was read before the DHCP lease
         if new and not is_saved:
             self._pending_writes.add_signal(node, received_at, signal)
 
@@ -259,7 +261,11 @@ class BootTracker:
                 )
             case PowerSeen(value=Power.ON) if before.power.value is Power.OFF:
                 self._power_events.record_power_on(
-                    node, timestamp, _evidence_from_event(event, f"power on{_by_suffix(payload.by)}"), shown, on=True
+                    node,
+                    timestamp,
+                    _evidence_from_event(event, f"power on{_by_user_suffix(payload.by)}"),
+                    shown,
+                    on=True,
                 )
             case PowerSeen(value=Power.OFF) if before.power.value is not Power.OFF:
                 self._power_events.record_power_off(node, shown)
@@ -268,7 +274,7 @@ class BootTracker:
                 # If the power state was unknown before (the BMC did not answer, or the engine was down), end only a
                 # boot that still seemed to run.
                 if published is not None and (before.power.value is Power.ON or published.outcome == "running"):
-                    evidence = _evidence_from_event(event, f"power off{_by_suffix(payload.by)}")
+                    evidence = _evidence_from_event(event, f"power off{_by_user_suffix(payload.by)}")
                     self.feed(
                         Signal(kind=SignalKind.POWER_OFF, evidence=evidence, wall=timestamp, node=node), timestamp
                     )
@@ -276,7 +282,7 @@ class BootTracker:
                 self.record_stage(node, Stage.FIRST_BOOT, "done", "its system accepts a login")
             case FactsSeen(system=system) if system is not None and _has_left_installer(before, system):
                 self.record_new_boot_id(node, math.inf)  # the id is not the installer's, whenever that has booted
-            case FactsSeen(system=system) if system is not None and _is_still_running(before, system):
+            case FactsSeen(system=system) if system is not None and _login_disproves_stopped_boot(before, system):
                 evidence = _evidence_from_event(event, "its system accepts a login")
                 self.feed(
                     Signal(kind=SignalKind.SSH_UP, evidence=evidence, wall=timestamp, node=node, code=STILL_RUNS),
@@ -288,7 +294,7 @@ class BootTracker:
                 return
             case FactsSeen(system=system) if system is not None and before.finding(OTHER_SYSTEM):
                 pass  # the first login shows that the system is the node's after all
-            case HealthSeen(health=health) if health is not Health.UNKNOWN and _has_booted_unseen(before):
+            case HealthSeen(health=health) if health is not Health.UNKNOWN and _has_booted_unobserved(before):
                 self.record_stage(node, Stage.FIRST_BOOT, "done", "the node answers")
             case _:
                 return
@@ -316,7 +322,7 @@ class BootTracker:
         """See `operations.runner.interfaces.BootObserver`."""
         return self._correlator.serial_ports(node)
 
-    def unfollowed_offers(self, since: float, own_address: str) -> list[BootOffer]:
+    def dhcp_offers_without_download(self, since: float, own_address: str) -> list[BootOffer]:
         """See `operations.runner.interfaces.BootObserver`."""
         return self._dhcp_offers.unfollowed(since, own_address)
 
@@ -401,7 +407,7 @@ class BootTracker:
 
     def write_to_journal(self, positions: dict[str, bytes] | None = None) -> None:
         """Write new signals to the journal, together with the log positions they were read at."""
-        for heard, signal in self._signal_ordering.take_unsaved():
+        for heard, signal in self._signal_ordering.take_unsaved_signals():
             owner = self.line_owners.node_of(signal)
             if owner:
                 self._pending_writes.add_unprocessed_signal(owner, heard, signal)
@@ -467,7 +473,7 @@ class BootTracker:
         self._published_boots[node] = boot
         if node in self._change_events:
             self._change_events[node].set()
-        if former is None or _essential_state(former) != _essential_state(boot):
+        if former is None or _boot_progress_signature(former) != _boot_progress_signature(boot):
             self._pending_writes.add_boot(boot)
         self._store.update_timeline(boot)
         if quietly:
@@ -515,15 +521,15 @@ class BootTracker:
             self._recheck_schedule.pop(node, None)
             return
         since = self._recheck_schedule.get(node, (0.0, now))[1]
-        if former is None or _essential_state(former) != _essential_state(boot):
+        if former is None or _boot_progress_signature(former) != _boot_progress_signature(boot):
             since = now
         self._recheck_schedule[node] = (now + max(1.0, (now - since) / 8), since)
 
     def _store_ended_boots(self, node: str, base: int) -> None:
         """Store boots in their final state once the next boot has begun."""
-        for old in self._correlator.history(node, self._last_ended_number.get(node, 0) - base):
+        for old in self._correlator.history(node, self._last_ended_boot_number.get(node, 0) - base):
             ended = self._power_events.merge_into_ended_boot(node, replace(old, number=old.number + base))
-            self._last_ended_number[node] = ended.number
+            self._last_ended_boot_number[node] = ended.number
             self._pending_writes.reset_signal_count(node)
             self._pending_writes.add_boot(ended)
             self._store.update_timeline(ended)
@@ -553,7 +559,7 @@ def _has_left_installer(state: NodeState, system: SystemFacts) -> bool:
     return has_booted and state.in_rescue and not state.expected.is_changing
 
 
-def _is_still_running(state: NodeState, system: SystemFacts) -> bool:
+def _login_disproves_stopped_boot(state: NodeState, system: SystemFacts) -> bool:
     """Whether this SSH login shows that the system is running, although its console output made the boot count as
     stopped."""
     last = state.facts.system
@@ -563,7 +569,7 @@ def _is_still_running(state: NodeState, system: SystemFacts) -> bool:
     return state.stage is not None and state.stage.outcome == "stopped"
 
 
-def _has_booted_unseen(state: NodeState) -> bool:
+def _has_booted_unobserved(state: NodeState) -> bool:
     """Whether a health report may be taken as the end of the node's running boot, because no console output will show
     that end. False if SSH login is lost or a workload reports the node as not ready, since the report may then only
     mean that the node is down."""
@@ -580,7 +586,7 @@ def _downloaded_bytes(boot: BootTimeline) -> int:
     return sum(span.bytes or 0 for span in boot.stages if span.stage in (Stage.HTTP_KERNEL, Stage.HTTP_INITRD))
 
 
-def _essential_state(boot: BootTimeline) -> tuple[object, ...]:
+def _boot_progress_signature(boot: BootTimeline) -> tuple[object, ...]:
     """Return the parts of a boot whose change must be written to the journal at once."""
     return (
         boot.number,
@@ -594,5 +600,5 @@ def _evidence_from_event(event: Event, text: str) -> Evidence:
     return Evidence(event.source, 0, text)
 
 
-def _by_suffix(who: str) -> str:
+def _by_user_suffix(who: str) -> str:
     return f" by {who}" if who else ""

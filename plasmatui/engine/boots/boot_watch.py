@@ -47,11 +47,11 @@ class BootWatchHub:
         self.on_console_data = self._console_feeds.on_data
         self.boots.on_power_off = self._console_feeds.on_power_off
         store.on_event = self.boots.on_event
-        store.on_row.append(self.boots.on_row)
+        store.on_node_record_changed.append(self.boots.on_node_record_changed)
 
     async def start(self) -> None:
         """Restore the state of the previous engine process and start reading."""
-        self._load_site_findings()
+        self._load_custom_finding_rules()
         recalled = await self._journal.recall()
         await self.boots.start(recalled)
         await self.log_feeds.apply_inventory(self.inventory, dict(recalled.positions))
@@ -65,7 +65,7 @@ class BootWatchHub:
     async def apply_inventory(self, inventory: Inventory) -> None:
         """Switch to another inventory."""
         self.inventory = inventory
-        self._load_site_findings()
+        self._load_custom_finding_rules()
         self._write_to_journal()
         await self.boots.replace_nodes(inventory.nodes.values())
         recalled = await self._journal.recall()
@@ -88,9 +88,9 @@ class BootWatchHub:
             return "console"
         return next((feed.inventory_entry.kind for feed in self.log_feeds.feeds if feed.name == source), "")
 
-    def _load_site_findings(self) -> None:
+    def _load_custom_finding_rules(self) -> None:
         own = read_own_findings(self.inventory.path)
-        self.boots.use_site_findings(own.entries)
+        self.boots.set_custom_finding_rules(own.entries)
         more = f" (and {len(own.problems) - 1} more: plasmatui check)" if own.problems[1:] else ""
         self._store.set_notice("findings", own.problems[0] + more if own.problems else "")
 

@@ -34,14 +34,14 @@ less than `signal_ordering.MIN_HOLD_SECONDS`, so that console signals are still 
 QUIET_CONSOLE_SECONDS = 5.0
 """Seconds without output after which a console's last line is taken as the last that it will print."""
 
-ArrivalStamps = tuple[tuple[float, int], ...]
+ChunkTimestamps = tuple[tuple[float, int], ...]
 """List of (Unix seconds, number of bytes received then)."""
 
 
 class Recordings(Protocol):
     """Read access to console recordings."""
 
-    def read_since(self, node: str, timestamp: float, max_bytes: int) -> Awaitable[tuple[bytes, ArrivalStamps]]:
+    def read_since(self, node: str, timestamp: float, max_bytes: int) -> Awaitable[tuple[bytes, ChunkTimestamps]]:
         """Return at most the last `max_bytes` bytes recorded since a time, and when they arrived."""
 
 
@@ -74,7 +74,7 @@ class ConsoleFeeds:
         self._on_lines = on_lines
         self._readers: dict[str, LineReader] = {}
         self._last_line_numbers: dict[str, int] = {}
-        self._batched_pieces: dict[str, list[TimedChunk]] = {}  # by busy console
+        self._batched_chunks: dict[str, list[TimedChunk]] = {}  # by busy console
         self._batch_timer: asyncio.TimerHandle | None = None
         self._quiet_timers: dict[str, asyncio.TimerHandle] = {}
         self._last_output_at: dict[str, float] = {}  # loop time of each console's last bytes
@@ -90,8 +90,8 @@ class ConsoleFeeds:
         self._restore_task = asyncio.create_task(self._restore_lines(recordings), name="console lines of before")
 
     async def close(self) -> None:
-        for node in tuple(self._batched_pieces):
-            self._parse_pieces(node, self._batched_pieces.pop(node))
+        for node in tuple(self._batched_chunks):
+            self._parse_console_chunks(node, self._batched_chunks.pop(node))
         if self._batch_timer is not None:
             self._batch_timer.cancel()
         for timer in self._quiet_timers.values():
@@ -104,25 +104,25 @@ class ConsoleFeeds:
     def on_data(self, node: str, data: bytes) -> None:
         """Parse new console output: at once if the console was quiet, else in a batch after at most `BATCH_DELAY`
         seconds."""
-        if (waiting := self._batched_pieces.get(node)) is not None:
+        if (waiting := self._batched_chunks.get(node)) is not None:
             waiting.append((time.time(), data))
         else:
             self._parse_and_start_batch(node, [(time.time(), data)])
 
     def _parse_and_start_batch(self, node: str, pieces: list[TimedChunk]) -> None:
-        self._parse_pieces(node, pieces)
+        self._parse_console_chunks(node, pieces)
         if not self._readers[node].is_timing_downloads:
-            self._batched_pieces[node] = []
+            self._batched_chunks[node] = []
             if self._batch_timer is None:
                 self._batch_timer = asyncio.get_running_loop().call_later(BATCH_DELAY, self._parse_batches)
 
     def _parse_batches(self) -> None:
-        waiting, self._batched_pieces, self._batch_timer = self._batched_pieces, {}, None
+        waiting, self._batched_chunks, self._batch_timer = self._batched_chunks, {}, None
         for node, pieces in waiting.items():
             if pieces:
                 self._parse_and_start_batch(node, pieces)
 
-    def _parse_pieces(self, node: str, pieces: list[TimedChunk]) -> None:
+    def _parse_console_chunks(self, node: str, pieces: list[TimedChunk]) -> None:
         if not pieces:
             return
         now = pieces[-1][0]
@@ -132,7 +132,7 @@ class ConsoleFeeds:
 
             reader = self._readers[node] = LineReader(node, CONSOLE_SOURCE_PREFIX + node)
         reader.rules = self._boots.console_rules()
-        for signal in reader.feed_pieces(pieces):
+        for signal in reader.feed_timed_chunks(pieces):
             self._boots.feed(signal, signal.wall or now)
         loop = asyncio.get_running_loop()
         self._last_output_at[node] = loop.time()
@@ -149,7 +149,7 @@ class ConsoleFeeds:
 
     def on_power_off(self, node: str) -> None:
         """Parse the node's batched output, and treat its next output as the start of a new boot."""
-        self._parse_pieces(node, self._batched_pieces.pop(node, []))
+        self._parse_console_chunks(node, self._batched_chunks.pop(node, []))
         if (reader := self._readers.get(node)) is not None:
             reader.lost_power()
 
@@ -185,7 +185,7 @@ class ConsoleFeeds:
                 self._store_lines(node, raws, wall)
             await asyncio.sleep(0)
 
-    def _replay_recording(self, node: str, data: bytes, stamps: ArrivalStamps) -> None:
+    def _replay_recording(self, node: str, data: bytes, stamps: ChunkTimestamps) -> None:
         found, offset = _LineCollector(), 0
         screen = SerialScreen(found)
         for wall, count in stamps:

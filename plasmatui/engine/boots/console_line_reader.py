@@ -30,7 +30,7 @@ class LineReader(ConsoleReader):
         one line, so only the arrival times of the bytes give its duration."""
         return self._phase == Phase.IPXE
 
-    def feed_pieces(self, pieces: Sequence[TimedChunk]) -> Sequence[Signal]:
+    def feed_timed_chunks(self, pieces: Sequence[TimedChunk]) -> Sequence[Signal]:
         """Parse several chunks at once, and return their signals. Each signal gets the time of the chunk that ended its
         line, or else of the last chunk."""
         first = self._screen.line

@@ -13,7 +13,7 @@ _MAC_RE = re.compile(r"(?<![0-9a-fA-F:])(?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2}(?![
 _TIMESTAMP_TOLERANCE = 1.0  # web servers log whole seconds
 
 
-class LineOwners:
+class NodeByAddressIndex:
     """Maps MAC addresses and currently leased IP addresses to nodes. Older leases are looked up in `Identity`."""
 
     def __init__(self, nodes: Iterable[NodeIdentity], identity: Identity) -> None:
@@ -22,7 +22,7 @@ class LineOwners:
         self._node_by_mac = {mac: node.name for node in nodes for mac in node.macs}
         self._lease_by_ip = {ip: (node.name, 0.0) for node in nodes for ip in node.ips}
 
-    def inherit_leases(self, former: LineOwners) -> None:
+    def inherit_leases(self, former: NodeByAddressIndex) -> None:
         """Keep the leases that were seen with an earlier inventory."""
         for ip, (_, since) in former._lease_by_ip.items():
             if since:

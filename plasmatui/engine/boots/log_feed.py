@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.engine.boots.boot_tracker import BootTracker
-from plasmatui.engine.boots.own_request_filter import OwnRequests
+from plasmatui.engine.boots.own_request_filter import OwnRequestLogFilter
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.journal.records import UNREADABLE
 from plasmatui.model.boot import Signal, SourceState
@@ -93,7 +93,7 @@ class LogFeed:
         self._on_lines = on_lines
         self._parser = make_parser(entry.format, name)
         self._prefix_reader = PrefixReader()
-        self._own_requests = OwnRequests(entry)
+        self._own_requests = OwnRequestLogFilter(entry)
         self._last_line_at = 0.0
         self._started_at = time.time()
         self._latest_received_at = 0.0
@@ -116,7 +116,7 @@ class LogFeed:
     @property
     def state(self) -> SourceState:
         """Return the current state for clients."""
-        state, doubt = self.source.state, self._format_problem()
+        state, doubt = self.source.state, self._describe_log_format_mismatch()
         return SourceState(
             name=self.name,
             kind=self.inventory_entry.kind,
@@ -130,7 +130,7 @@ class LogFeed:
             last=self._last_line_at,
         )
 
-    def _format_problem(self) -> str:
+    def _describe_log_format_mismatch(self) -> str:
         """Return an error message if many lines have arrived and the configured format's parser has recognized none,
         else an empty string."""
         if self._unrecognized_lines < MAX_UNRECOGNIZED_LINES:
@@ -235,7 +235,7 @@ class LogFeed:
         aside = self._last_non_boot_request
         if aside is not None and wall is None and self._parser.repeats(text):
             owner = self._boots.line_owners.node_of(aside) or self._boots.line_owners.node_by_mac_in(text)
-            return self._sort_time(aside.wall, arrived), owner
+            return self._time_to_sort_by(aside.wall, arrived), owner
         signals = self._parse_signals(self._parser, text, line.number)
         if not self._has_recognized_line:
             self._has_recognized_line = bool(signals)
@@ -253,9 +253,9 @@ class LogFeed:
             wall = signal.wall if wall is None else wall
         if wall is None and not signals:
             wall = self._prefix_reader.time(text)
-        return self._sort_time(wall, arrived), owner or self._boots.line_owners.node_by_mac_in(text)
+        return self._time_to_sort_by(wall, arrived), owner or self._boots.line_owners.node_by_mac_in(text)
 
-    def _sort_time(self, timestamp: float | None, arrived: float) -> float | None:
+    def _time_to_sort_by(self, timestamp: float | None, arrived: float) -> float | None:
         """Return the time to sort a line by: its `timestamp`, or None to sort by arrival if the timestamp is
         implausible or less precise than the arrival."""
         if timestamp is None or (timestamp.is_integer() and 0 <= arrived - timestamp < 1):

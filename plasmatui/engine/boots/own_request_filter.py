@@ -8,7 +8,7 @@ from plasmatui.base.cards import cards
 from plasmatui.inventory.inventory import LogSource
 
 
-class OwnRequests:
+class OwnRequestLogFilter:
     """Matches the log lines caused by plasmatui's own requests: by user agent in access logs, and by client address in
     TFTP logs and nginx's error log. Matching by address is safe, because no node boots with an address of this host."""
 

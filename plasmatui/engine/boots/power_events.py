@@ -37,12 +37,12 @@ class _PreBootEvents:
     was_commanded: bool = False
     is_still_running: bool = False
     is_switched_off_again: bool = False
-    override_span: StageSpan | None = None
-    power_on_span: StageSpan | None = None
+    boot_override_stage: StageSpan | None = None
+    power_on_stage: StageSpan | None = None
 
     @property
     def spans(self) -> tuple[StageSpan, ...]:
-        return tuple(span for span in (self.override_span, self.power_on_span) if span is not None)
+        return tuple(span for span in (self.boot_override_stage, self.power_on_stage) if span is not None)
 
 
 class PowerEvents:
@@ -60,7 +60,7 @@ class PowerEvents:
         is the number of the node's latest boot."""
         prelude = _PreBootEvents(self._last_boot_with_signals(node, shown))
         end = None if failed else timestamp
-        prelude.override_span = StageSpan(
+        prelude.boot_override_stage = StageSpan(
             Stage.OVERRIDE_SET, timestamp, end, "failed" if failed else "done", (evidence,)
         )
         self._unattached_events[node] = prelude
@@ -74,25 +74,25 @@ class PowerEvents:
         prelude, shown = self._unattached_events.get(node), self._last_boot_with_signals(node, shown)
         if prelude is not None and prelude.is_switched_off_again:
             prelude = self._unattached_events[node] = _PreBootEvents(shown)
-        if prelude is None and joined is not None and _is_running(joined[1].power_on_span):
+        if prelude is None and joined is not None and _is_running(joined[1].power_on_stage):
             prelude = joined[1]
         if prelude is None:
             prelude = self._unattached_events[node] = _PreBootEvents(shown)
         if (
-            prelude.override_span is not None
-            and timestamp - (prelude.override_span.begin or timestamp) > MAX_OVERRIDE_AGE
+            prelude.boot_override_stage is not None
+            and timestamp - (prelude.boot_override_stage.begin or timestamp) > MAX_OVERRIDE_AGE
         ):
-            prelude.override_span = None
+            prelude.boot_override_stage = None
         if not on:
-            if prelude.power_on_span is None:  # else the boot that is shown is this one already
+            if prelude.power_on_stage is None:  # else the boot that is shown is this one already
                 prelude.previous_boot_number = shown
             prelude.was_commanded, prelude.is_still_running = True, runs
-            prelude.power_on_span = StageSpan(Stage.POWERING_ON, timestamp, None, "running", (evidence,))
-        elif prelude.power_on_span is not None and prelude.power_on_span.state != "done":
-            power = prelude.power_on_span
-            prelude.power_on_span = replace(power, end=timestamp, state="done", evidence=(*power.evidence, evidence))
-        elif prelude.power_on_span is None:
-            prelude.power_on_span = StageSpan(Stage.POWERING_ON, timestamp, timestamp, "done", (evidence,))
+            prelude.power_on_stage = StageSpan(Stage.POWERING_ON, timestamp, None, "running", (evidence,))
+        elif prelude.power_on_stage is not None and prelude.power_on_stage.state != "done":
+            power = prelude.power_on_stage
+            prelude.power_on_stage = replace(power, end=timestamp, state="done", evidence=(*power.evidence, evidence))
+        elif prelude.power_on_stage is None:
+            prelude.power_on_stage = StageSpan(Stage.POWERING_ON, timestamp, timestamp, "done", (evidence,))
 
     def record_post_progress(self, node: str, evidence: Evidence, shown: int) -> None:
         """Add a POST progress report to the power-on stage of boot number `shown`. It shows where a machine without a
@@ -101,17 +101,21 @@ class PowerEvents:
         prelude = self._unattached_events.get(node) or (joined if number == shown else None)
         if (
             prelude is not None
-            and prelude.power_on_span is not None
-            and len(prelude.power_on_span.evidence) < MAX_EVIDENCE_LINES
+            and prelude.power_on_stage is not None
+            and len(prelude.power_on_stage.evidence) < MAX_EVIDENCE_LINES
         ):
-            prelude.power_on_span = replace(prelude.power_on_span, evidence=(*prelude.power_on_span.evidence, evidence))
+            prelude.power_on_stage = replace(
+                prelude.power_on_stage, evidence=(*prelude.power_on_stage.evidence, evidence)
+            )
 
     def record_power_off(self, node: str, shown: int) -> None:
         """Record that the machine has no power. Its boots up to number `shown` are over."""
         self._last_ended_boot[node] = self._last_boot_with_signals(node, shown)
         if (waiting := self._unattached_events.get(node)) is not None:
             waiting.is_still_running = False
-            waiting.is_switched_off_again = waiting.power_on_span is not None and not _is_running(waiting.power_on_span)
+            waiting.is_switched_off_again = waiting.power_on_stage is not None and not _is_running(
+                waiting.power_on_stage
+            )
 
     def _last_boot_with_signals(self, node: str, shown: int) -> int:
         """Return the number of the node's last boot that has sent a signal. A boot that consisted only of a power-on
@@ -119,20 +123,20 @@ class PowerEvents:
         waiting = self._unattached_events.get(node)
         return (
             min(shown, waiting.previous_boot_number)
-            if waiting is not None and waiting.power_on_span is not None
+            if waiting is not None and waiting.power_on_stage is not None
             else shown
         )
 
     def record_failed_power_on(self, node: str, evidence: Evidence) -> None:
         """Record that a power-on command failed. A boot that still runs is not affected."""
         prelude = self._unattached_events.get(node)
-        if prelude is None or prelude.power_on_span is None or not _is_running(prelude.power_on_span):
+        if prelude is None or prelude.power_on_stage is None or not _is_running(prelude.power_on_stage):
             return
         if prelude.is_still_running:
-            prelude.power_on_span = None
+            prelude.power_on_stage = None
         else:
-            prelude.power_on_span = replace(
-                prelude.power_on_span, state="failed", evidence=(*prelude.power_on_span.evidence, evidence)
+            prelude.power_on_stage = replace(
+                prelude.power_on_stage, state="failed", evidence=(*prelude.power_on_stage.evidence, evidence)
             )
         prelude.is_still_running = False
 
@@ -143,7 +147,9 @@ class PowerEvents:
         if not found:
             return False
         prelude = _PreBootEvents(
-            boot.number - 1, override_span=found.get(Stage.OVERRIDE_SET), power_on_span=found.get(Stage.POWERING_ON)
+            boot.number - 1,
+            boot_override_stage=found.get(Stage.OVERRIDE_SET),
+            power_on_stage=found.get(Stage.POWERING_ON),
         )
         alone = len(found) == len(boot.stages)
         if alone:
@@ -170,7 +176,7 @@ class PowerEvents:
         if waiting is not None:
             if boot is not None and _belongs_to_boot(waiting, boot, self._last_ended_boot.get(node, 0)):
                 self._attach_to_boot(node, boot.number, self._unattached_events.pop(node))
-            elif waiting.power_on_span is not None and not waiting.is_still_running:
+            elif waiting.power_on_stage is not None and not waiting.is_still_running:
                 return _boot_from_events_only(node, waiting)
         number, prelude = self._attached_events.get(node, (0, None))
         if boot is None or prelude is None or number != boot.number:
@@ -180,9 +186,9 @@ class PowerEvents:
     def _attach_to_boot(self, node: str, number: int, prelude: _PreBootEvents) -> None:
         joined, known = self._attached_events.get(node, (0, None))
         if known is not None and joined == number:
-            prelude.override_span = prelude.override_span or known.override_span
-            if known.power_on_span is not None:
-                prelude.power_on_span = known.power_on_span
+            prelude.boot_override_stage = prelude.boot_override_stage or known.boot_override_stage
+            if known.power_on_stage is not None:
+                prelude.power_on_stage = known.power_on_stage
         self._attached_events[node] = (number, prelude)
         if prelude.is_switched_off_again:
             self._last_ended_boot[node] = number
@@ -195,7 +201,7 @@ def _is_running(span: StageSpan | None) -> bool:
 def _belongs_to_boot(prelude: _PreBootEvents, boot: BootTimeline, over: int) -> bool:
     if boot.number > prelude.previous_boot_number:
         return True
-    begin = prelude.power_on_span.begin if prelude.power_on_span is not None else None
+    begin = prelude.power_on_stage.begin if prelude.power_on_stage is not None else None
     if boot.number != prelude.previous_boot_number or boot.number <= over or begin is None or boot.begin is None:
         return False
     return (

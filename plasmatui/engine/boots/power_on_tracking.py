@@ -31,7 +31,7 @@ class PowerCommands:
         self._on_change = on_change
         self._last_operation_by_node: dict[str, int] = {}  # the last operation checked for powering on a node
 
-    def on_row(self, record: OperationRecord, row: NodeRecord) -> None:
+    def on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
         """Mark a node as powering on once a power operation has sent it the command, and record if that then fails. An
         operation that is refused before sending begins no boot."""
         order = record.order

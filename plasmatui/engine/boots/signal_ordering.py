@@ -40,9 +40,9 @@ class SignalOrdering:
         self._on_release = on_release
         self._heap: list[HeldSignal] = []
         self._sequence_numbers = itertools.count()
-        self._last_saved_number = -1  # numbers up to this one were given out by `take_unsaved`
+        self._last_saved_number = -1  # numbers up to this one were given out by `take_unsaved_signals`
         self._last_pushed_number = -1
-        self._next_release_up_to = 0.0
+        self._next_release_cutoff = 0.0
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
 
@@ -66,7 +66,7 @@ class SignalOrdering:
             self._release_oldest()
         self._wake.set()
 
-    def take_unsaved(self) -> Iterator[tuple[float, Signal]]:
+    def take_unsaved_signals(self) -> Iterator[tuple[float, Signal]]:
         """Yield the held signals that are not saved yet, with their arrival times, and mark them as saved. When such a
         signal is released, the last argument of `on_release` is True."""
         new = sorted(held for held in self._heap if held[2] > self._last_saved_number)
@@ -97,6 +97,9 @@ class SignalOrdering:
             await self._wake.wait()
             self._wake.clear()
             while self._heap:
-                cutoff, self._next_release_up_to = self._next_release_up_to, max(heard for heard, _, _, _ in self._heap)
+                cutoff, self._next_release_cutoff = (
+                    self._next_release_cutoff,
+                    max(heard for heard, _, _, _ in self._heap),
+                )
                 await self._release_up_to(cutoff)
                 await asyncio.sleep(MIN_HOLD_SECONDS)

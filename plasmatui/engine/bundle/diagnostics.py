@@ -75,14 +75,14 @@ def with_stored_diagnostics(
     unique = {(each.begin, each.node, each.request): each for each in (*found, *recent) if each.end >= since}
     return replace(
         content,
-        exchanges=tuple(_without_unknown_arguments(unique[key], known_since) for key in sorted(unique)),
+        exchanges=tuple(_without_possibly_private_args(unique[key], known_since) for key in sorted(unique)),
         stacks=collect_stack_traces(paths.log, since),
         programs=program_versions(tool_path(inventory)),
         left_out=left_out,
     )
 
 
-def _without_unknown_arguments(exchange: Exchange, known_since: float) -> Exchange:
+def _without_possibly_private_args(exchange: Exchange, known_since: float) -> Exchange:
     if exchange.end >= known_since or exchange.protocol not in ("local", "ssh") or exchange.request.startswith("("):
         return exchange
     # A failed build is worth nothing without nix's errors, but those may repeat a secret option.

@@ -73,7 +73,7 @@ def public_json(value: object) -> object:
 
 def _struct_to_public_json(record: msgspec.Struct) -> dict[str, object]:
     kind = type(record)
-    unlisted, withheld = unlisted_fields(kind), _listed_fields(_WITHHELD_FIELDS, kind)
+    unlisted, withheld = unclassified_text_fields(kind), _listed_fields(_WITHHELD_FIELDS, kind)
     found: dict[str, object] = {}
     for name, encoded in msgspec.to_builtins(record).items():
         if name in withheld:
@@ -86,9 +86,9 @@ def _struct_to_public_json(record: msgspec.Struct) -> dict[str, object]:
 
 
 @cache
-def unlisted_fields(kind: type[msgspec.Struct]) -> frozenset[str]:
+def unclassified_text_fields(kind: type[msgspec.Struct]) -> frozenset[str]:
     """Return the fields that can hold text, and that nobody has listed as public or as withheld."""
-    with_text = {name for name, hint in typing.get_type_hints(kind).items() if _can_hold_text(hint)}
+    with_text = {name for name, hint in typing.get_type_hints(kind).items() if _type_can_hold_text(hint)}
     return frozenset(with_text - _listed_fields(_PUBLIC_FIELDS, kind) - _listed_fields(_WITHHELD_FIELDS, kind))
 
 
@@ -96,8 +96,8 @@ def _listed_fields(table: Mapping[type, str], kind: type) -> set[str]:
     return {name for base in kind.__mro__ for name in table.get(base, "").split()}
 
 
-def _can_hold_text(hint: object) -> bool:
+def _type_can_hold_text(hint: object) -> bool:
     """Whether a type hint allows text. A nested struct does not count, because its own fields are checked."""
     if arguments := typing.get_args(hint):
-        return any(map(_can_hold_text, arguments))
+        return any(map(_type_can_hold_text, arguments))
     return hint in (str, bytes, object, typing.Any, dict, list, tuple, msgspec.Raw)

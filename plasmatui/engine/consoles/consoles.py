@@ -84,12 +84,12 @@ class ConsoleHub:
         self.records_always = records_always
         self._store = store
         self._busy_nodes = busy
-        self._on_any_data = tap
+        self._on_any_console_output = tap
         self._recorder = ConsoleRecorder(
             directory, self._publish_state, lambda text: store.set_notice("recordings", text), make_files
         )
         self._consoles: dict[str, _NodeConsole] = {}
-        self._wanted_nodes: frozenset[str] = frozenset()
+        self._consoles_to_keep_open: frozenset[str] = frozenset()
         self._idle_close_timer: asyncio.TimerHandle | None = None
         self._refresh_timer: asyncio.Handle | None = None
 
@@ -111,7 +111,7 @@ class ConsoleHub:
         for name in sorted(names - self._consoles.keys()):
             self._consoles[name] = _NodeConsole()
         await self._recorder.replace_nodes(names)
-        self.update_wanted()
+        self.update_consoles_to_keep_open()
 
     async def close(self) -> None:
         """Stop the timers and flush the recordings to disk. The console connections are closed separately, by
@@ -148,14 +148,14 @@ class ConsoleHub:
         """Whether consoles are recorded permanently, so that the engine must not stop when it is idle."""
         return self.records_always and bool(self._consoles)
 
-    def update_wanted_soon(self) -> None:
-        """Schedule a single `update_wanted` call for a burst of changes. The delay grows with the number of consoles,
-        because that call visits every node."""
+    def schedule_open_consoles_update(self) -> None:
+        """Schedule a single `update_consoles_to_keep_open` call for a burst of changes. The delay grows with the number
+        of consoles, because that call visits every node."""
         if self._refresh_timer is None:
             delay = len(self._consoles) // 100 * 0.01
-            self._refresh_timer = asyncio.get_running_loop().call_later(delay, self.update_wanted)
+            self._refresh_timer = asyncio.get_running_loop().call_later(delay, self.update_consoles_to_keep_open)
 
-    def update_wanted(self) -> None:
+    def update_consoles_to_keep_open(self) -> None:
         """Update which consoles must be open, after readers or operations changed."""
         self._refresh_timer = None
         now = time.monotonic()
@@ -173,11 +173,11 @@ class ConsoleHub:
             if self._idle_close_timer is not None:
                 self._idle_close_timer.cancel()
             delay = max(1.0, soonest - now)
-            self._idle_close_timer = asyncio.get_running_loop().call_later(delay, self.update_wanted)
-        if wanted != self._wanted_nodes:
-            self._wanted_nodes = frozenset(wanted)
+            self._idle_close_timer = asyncio.get_running_loop().call_later(delay, self.update_consoles_to_keep_open)
+        if wanted != self._consoles_to_keep_open:
+            self._consoles_to_keep_open = frozenset(wanted)
             if self.open_consoles is not None:
-                self.open_consoles.set_wanted(self._wanted_nodes)
+                self.open_consoles.set_consoles_to_keep_open(self._consoles_to_keep_open)
             for name in self._consoles:
                 self._publish_state(name)
 
@@ -190,7 +190,7 @@ class ConsoleHub:
             return
         line.last_output_at = time.monotonic()
         offset = self._recorder.append(node, data)
-        self._on_any_data(node, data)
+        self._on_any_console_output(node, data)
         if not line.readers:
             return
         if not line.outgoing:
@@ -245,7 +245,7 @@ class ConsoleHub:
         # From here on nothing may wait, so that no byte comes between the past and the first push.
         self._send_to_readers(node)
         line.readers[client] = sink
-        self.update_wanted()
+        self.update_consoles_to_keep_open()
         self._publish_state(node)
         return wire.ConsoleOpened(self.state(node), offset, data)
 
@@ -278,7 +278,7 @@ class ConsoleHub:
         line.readers.pop(client, None)
         self.stop_typing(node, client)
         line.last_needed_at = time.monotonic()
-        self.update_wanted()
+        self.update_consoles_to_keep_open()
         self._publish_state(node)
 
     def remove_client(self, client: int) -> None:
@@ -323,7 +323,7 @@ class ConsoleHub:
         """Send bytes to the machine. They are never logged, because they may be a password."""
         line = self._require_writer(node, client)
         self._note_keystroke(node, line)
-        self._require_open_consoles().write(node, data)
+        self._require_console_connections().write(node, data)
         line.unaudited_bytes += len(data)
         if line.audit_timer is None:
             line.audit_timer = asyncio.get_running_loop().call_later(
@@ -332,7 +332,7 @@ class ConsoleHub:
 
     def send_break(self, node: str, client: ClientId) -> None:
         line = self._require_writer(node, client.number)
-        self._require_open_consoles().send_break(node)
+        self._require_console_connections().send_break(node)
         self._note_keystroke(node, line)
         self._store.audit(client.user, node, "sent a serial break", origin=client.origin)
 
@@ -342,8 +342,8 @@ class ConsoleHub:
         text = "takes the console over" if takeover else "reopens the console"
         self._store.audit(client.user, node, text, origin=client.origin)
         self._consoles[node].last_needed_at = time.monotonic()
-        self.update_wanted()
-        await self._require_open_consoles().reopen(node, takeover=takeover)
+        self.update_consoles_to_keep_open()
+        await self._require_console_connections().reopen(node, takeover=takeover)
         return self.state(node)
 
     def state(self, node: str) -> ConsoleState:
@@ -354,7 +354,7 @@ class ConsoleHub:
         return msgspec.structs.replace(
             line.connection_state,
             message=line.connection_state.message or problem,
-            recording=node in self._wanted_nodes and not problem,
+            recording=node in self._consoles_to_keep_open and not problem,
             readers=len(line.readers),
             pen=line.writer,
             typist=line.typist,
@@ -397,7 +397,7 @@ class ConsoleHub:
         line.typist = line.typing_timer = None
         self._publish_state(node)
 
-    def _require_open_consoles(self) -> OpenConsoles:
+    def _require_console_connections(self) -> OpenConsoles:
         assert self.open_consoles is not None, "started before clients are served"
         return self.open_consoles
 

@@ -70,7 +70,7 @@ class ConsoleRecorder:
         await self.flush()
         new = sorted(names - self._recordings.keys())
         files = [self._make_files(self._directory / name) for name in new]
-        extents = await self._run_in_disk_thread(lambda: [_load_extent(each) for each in files])
+        extents = await self._run_in_disk_thread(lambda: [_load_offset_range(each) for each in files])
         for name, each, extent in zip(new, files, extents, strict=True):
             self._recordings[name] = _NodeRecording(each, Recording(extent))
         for name in self._recordings.keys() - names:
@@ -207,7 +207,7 @@ class ConsoleRecorder:
         return await asyncio.get_running_loop().run_in_executor(self._disk_executor, work)
 
 
-def _load_extent(files: SegmentFiles) -> OffsetRange:
+def _load_offset_range(files: SegmentFiles) -> OffsetRange:
     try:
         return files.load()
     except OSError:

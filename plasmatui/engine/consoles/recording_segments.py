@@ -304,7 +304,7 @@ class Recording:
     def mark_written(self, chunk: Chunk, extent: OffsetRange) -> None:
         self.start_offset = extent.start
         end = chunk.offset + len(chunk.data)
-        self._drop_stamps(max(0, end - self._written_offset))
+        self._drop_unwritten_timestamps(max(0, end - self._written_offset))
         self._written_offset = max(self._written_offset, end)
         self._trim_memory()
 
@@ -328,13 +328,13 @@ class Recording:
         if self.unwritten_bytes > MAX_UNWRITTEN_BYTES:
             lost = self.unwritten_bytes - MAX_UNWRITTEN_BYTES
             self.dropped_bytes += lost
-            self._drop_stamps(lost)
+            self._drop_unwritten_timestamps(lost)
             self._written_offset += lost
         kept = max(MEMORY_TAIL_BYTES, self.unwritten_bytes)
         if len(self._tail) > kept + MEMORY_TAIL_BYTES // 4:
             del self._tail[: len(self._tail) - kept]
 
-    def _drop_stamps(self, count: int) -> None:
+    def _drop_unwritten_timestamps(self, count: int) -> None:
         """Drop the times of the first `count` unwritten bytes."""
         while count and self._unwritten_stamps:
             wall, length = self._unwritten_stamps[0]

@@ -66,7 +66,7 @@ class _NodeProbe:
     changed_subjects: set[str] = field(default_factory=set)
     changed_at: float = float("-inf")
     budget: _TokenBucket = field(default_factory=lambda: _TokenBucket(burst=20, period=60.0))
-    subject_budgets: dict[str, _TokenBucket] = field(default_factory=dict)
+    rate_limit_by_subject: dict[str, _TokenBucket] = field(default_factory=dict)
 
 
 class ChangeProbes:
@@ -111,7 +111,7 @@ class ChangeProbes:
         if node is None or not node.changed_subjects:
             return False
         now = time.monotonic()
-        budgets = {subject: each for subject, each in node.subject_budgets.items() if each.full_at > now}
+        budgets = {subject: each for subject, each in node.rate_limit_by_subject.items() if each.full_at > now}
         of_changes = [
             budgets.setdefault(subject, _TokenBucket(burst=10, period=180.0)) for subject in node.changed_subjects
         ]
@@ -120,7 +120,7 @@ class ChangeProbes:
             return False
         for budget in (node.budget, *available):
             budget.spend(now)
-        node.subject_budgets = budgets
+        node.rate_limit_by_subject = budgets
         node.changed_subjects.clear()
         return True
 
@@ -146,12 +146,12 @@ class ChangeProbes:
                 if section.endswith(ACTIVITY_SECTION_SUFFIX):
                     self.on_activity(host.node, section.decode(errors="replace"))
                 else:
-                    self._record_section(node, section)
+                    self._record_probe_section(node, section)
 
         with contextlib.suppress(CommandError):  # the periodic reading remains
             await host.run_in_background(PROBE_ARGV, on_output, script)
 
-    def _record_section(self, node: _NodeProbe, section: bytes) -> None:
+    def _record_probe_section(self, node: _NodeProbe, section: bytes) -> None:
         for subject in node.snapshot.update(section, self._inventory().policy.ignore_units):
             node.changed_at = time.monotonic()
             if len(node.changed_subjects) < MAX_CHANGED_SUBJECTS:

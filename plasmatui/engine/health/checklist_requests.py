@@ -29,7 +29,7 @@ _LAZY_MODULES = (
     "plasmatui.remote.hosts",
 )
 
-FIRST_POWER_TIMEOUT = 10.0
+FIRST_POWER_READ_TIMEOUT = 10.0
 """Seconds to wait for the power state from BMCs that were not polled yet, as when the command has just started the
 engine."""
 
@@ -121,7 +121,7 @@ class ChecklistRequests:
             if state.power.value is Power.UNKNOWN and state.bmc.status in (BmcStatus.UNKNOWN, BmcStatus.CONNECTING)
         ]
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(FIRST_POWER_TIMEOUT):
+            async with asyncio.timeout(FIRST_POWER_READ_TIMEOUT):
                 await asyncio.gather(*(self._query_bmc(name, "power") for name in unasked))
 
     def make_context(self) -> CheckContext:

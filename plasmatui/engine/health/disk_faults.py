@@ -12,7 +12,7 @@ from plasmatui.model.disk_health import DiskCondition, DiskHealth
 from plasmatui.model.health import DISK_FAILING, DISK_WARNING
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.storage.disk_contents import DiskContents
-from plasmatui.storage.smart import MAX_DISKS, SmartAnswer, SmartReport
+from plasmatui.storage.smart import MAX_DISKS, SmartQueryOutcome, SmartReport
 from plasmatui.text import clean_line
 
 SMART_SOURCE: Final = "smart"
@@ -42,7 +42,7 @@ def worst_report_by_disk(reports: Sequence[SmartReport]) -> dict[str, SmartRepor
     number."""
     answers: dict[str, SmartReport] = {}
     for report in sorted(reports, key=lambda each: tuple(DiskCondition).index(each.health.condition)):
-        if report.answer is SmartAnswer.STATUS:
+        if report.answer is SmartQueryOutcome.STATUS:
             answers.setdefault(stable_name_of(report.health), report)
     return answers
 

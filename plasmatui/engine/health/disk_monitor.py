@@ -21,7 +21,7 @@ from plasmatui.model.parts import Reading
 from plasmatui.remote.isolated_queries import QUERY_TIMEOUT, run_isolated_queries, why_failed
 from plasmatui.storage import smart
 from plasmatui.storage.disk_contents import StorageLayout, read_storage_layout
-from plasmatui.storage.smart import SmartAnswer, SmartDevice, SmartReport
+from plasmatui.storage.smart import SmartDevice, SmartQueryOutcome, SmartReport
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -162,7 +162,9 @@ class DiskMonitor:
         asked = [device for device in devices if device not in spared]
         reports = await smart.read_disk_reports(host, asked)
         node.hung_at_by_device |= {
-            device: now for device, each in zip(asked, reports, strict=True) if each.answer is SmartAnswer.TIMED_OUT
+            device: now
+            for device, each in zip(asked, reports, strict=True)
+            if each.answer is SmartQueryOutcome.TIMED_OUT
         }
         reports += [smart.parse_report(device, None) for device in spared]
         node.why_unusable = smart.why_unreadable(reports)
@@ -170,9 +172,9 @@ class DiskMonitor:
         for report in reports:
             # Many disks never have a status, such as virtual ones and the volumes of a RAID controller.
             has_lost_its_status = (
-                report.answer is SmartAnswer.NO_STATUS and report.health.device in node.last_health_by_device
+                report.answer is SmartQueryOutcome.NO_STATUS and report.health.device in node.last_health_by_device
             )
-            if report.answer is SmartAnswer.TIMED_OUT or has_lost_its_status:
+            if report.answer is SmartQueryOutcome.TIMED_OUT or has_lost_its_status:
                 problems.append(f"{report.health.device}: {report.health.reasons[0]}")
         return reports, problems
 
@@ -188,12 +190,12 @@ class DiskMonitor:
         if name not in self._store.nodes:  # the inventory was read again
             return
         node.last_health_by_device |= {disk.device: disk for disk in answered}
-        sleeping = [each.health for each in reports if each.answer is SmartAnswer.ASLEEP]
+        sleeping = [each.health for each in reports if each.answer is SmartQueryOutcome.ASLEEP]
         as_before = [
             node.last_health_by_device[disk.device] for disk in sleeping if disk.device in node.last_health_by_device
         ]
         without_status = [
-            each.health for each in reports if each.answer not in (SmartAnswer.STATUS, SmartAnswer.ASLEEP)
+            each.health for each in reports if each.answer not in (SmartQueryOutcome.STATUS, SmartQueryOutcome.ASLEEP)
         ]
         without_status += [disk for disk in sleeping if disk.device not in node.last_health_by_device]
         node.disks = tuple(

@@ -70,10 +70,10 @@ class Expectations:
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
         self._memory = memory
-        store.on_row.append(self._on_row)
+        store.on_node_record_changed.append(self._on_node_record_changed)
 
     def expected_of(self, state: NodeState) -> Expected:
-        row = self._active_row_of(state)
+        row = self._running_node_record_of(state)
         if row is not None and disrupts_machine(row):
             return Expected.HELD if self._is_held(state, row) else Expected.DISRUPTED
         is_installing = state.lifecycle in (Lifecycle.DEPLOYING, Lifecycle.JOINING)
@@ -92,7 +92,7 @@ class Expectations:
 
     def is_bmc_disrupted(self, state: NodeState) -> bool:
         """Whether an operation has begun to restart the node's BMC, or to change its password."""
-        row = self._active_row_of(state)
+        row = self._running_node_record_of(state)
         if row is None or not any(effect.changes for effect in _effects_of_begun_steps(row)):
             return False
         return traits_of(self._store.operations.header(state.operation).order).disrupts_bmc
@@ -105,7 +105,7 @@ class Expectations:
                 self._clear_request(SWITCHED_OFF_KEY_PREFIX, state.name)
             if state.stage is not None and state.stage.outcome == "healthy":
                 self.note_installed_system_running(state.name)
-        if self._memory.get(REBOOT_COMMAND_KEY_PREFIX + state.name) and self._is_healthy_after_command(state):
+        if self._memory.get(REBOOT_COMMAND_KEY_PREFIX + state.name) and self._is_healthy_after_reboot_command(state):
             self._memory.put(REBOOT_COMMAND_KEY_PREFIX + state.name, b"")
         self.publish(state)
 
@@ -125,7 +125,7 @@ class Expectations:
         ):
             self._memory.put(REBOOT_COMMAND_KEY_PREFIX + node, b"0")  # the login of this reading counts
 
-    def _is_healthy_after_command(self, state: NodeState) -> bool:
+    def _is_healthy_after_reboot_command(self, state: NodeState) -> bool:
         """Whether the node was found healthy after its `reboot --run` command. Only an SSH login after that command
         counts, because findings are suppressed during the operation."""
         has_logged_in = self._memory.get(REBOOT_COMMAND_KEY_PREFIX + state.name) not in (
@@ -144,7 +144,7 @@ class Expectations:
     def note_installed_system_running(self, node: str) -> None:
         self._memory.put(RESCUE_KEY_PREFIX + node, _NOT_REQUESTED)
 
-    def _active_row_of(self, state: NodeState) -> NodeRecord | None:
+    def _running_node_record_of(self, state: NodeState) -> NodeRecord | None:
         row = self._store.operations.row(state.operation, state.name) if state.operation else None
         return None if row is None or row.state.ended else row
 
@@ -173,7 +173,7 @@ class Expectations:
         if self._memory.get(prefix + node) == _REQUESTED:
             self._memory.put(prefix + node, _NOT_REQUESTED)
 
-    def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
+    def _on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
         order = record.order
         has_failed = row.state.ended and row.state is not OperationState.DONE
         if isinstance(order, PowerOrder) and (row.steps or row.state is OperationState.DONE):
@@ -191,7 +191,7 @@ class Expectations:
             elif disrupts_machine(row) and self._memory.get(STAGED_KEY_PREFIX + row.node):
                 self._memory.put(STAGED_KEY_PREFIX + row.node, b"")
         if state is not None and isinstance(order, RebootOrder) and order.run and disrupts_machine(row):
-            self._memory.put(REBOOT_COMMAND_KEY_PREFIX + row.node, _reboot_command_marker(row, state))
+            self._memory.put(REBOOT_COMMAND_KEY_PREFIX + row.node, _encoded_reboot_command_state(row, state))
         if state is not None:
             self.publish(state)
 
@@ -203,7 +203,7 @@ def _was_refused(row: NodeRecord) -> bool:
     return row.state.ended and row.state is not OperationState.DONE and not was_sent
 
 
-def _reboot_command_marker(row: NodeRecord, state: NodeState) -> bytes:
+def _encoded_reboot_command_state(row: NodeRecord, state: NodeState) -> bytes:
     if row.state is OperationState.DONE:
         return b""
     has_succeeded = any(each.phase is Phase.RUN and each.state is PhaseState.DONE for each in row.phases)

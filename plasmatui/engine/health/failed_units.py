@@ -13,7 +13,7 @@ from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.remote.unit_crash_detection import (
     MIN_RESTARTS_FOR_LOOP,
     STABLE_RUN_SECONDS,
-    RunOutcomes,
+    UnitRunOutcomes,
     restarts_between,
 )
 from plasmatui.remote.unit_restart_rate import RestartRateTracker
@@ -53,7 +53,7 @@ class _RestartSeries:
     first_seen_at: float = 0.0
     last_seen_at: float = 0.0
 
-    def add_reading(self, runs: int, endings: RunOutcomes | None, now: float) -> None:
+    def add_reading(self, runs: int, endings: UnitRunOutcomes | None, now: float) -> None:
         """Update the series with one reading of the unit. `runs` counts its restarts since the last reading. `endings`
         says how those runs ended, and is None if there were none."""
         if endings is None:
@@ -100,7 +100,7 @@ class UnitHistory:
     def find_faults(
         self,
         units: UnitsSnapshot,
-        endings: Mapping[str, RunOutcomes],
+        endings: Mapping[str, UnitRunOutcomes],
         known: NodeParts,
         now: float,
         *,
@@ -126,7 +126,7 @@ class UnitHistory:
         undecided = {name for name in better if _is_recovery_unproven(name, units)}
         # A job of Type=simple is active while it runs. If that restarted its grace, it could fail at every run
         # unnoticed.
-        running_again = {name for name in self._failed_since if _is_running_job(name, units)}
+        running_again = {name for name in self._failed_since if _is_running_timer_job(name, units)}
         if running_again:
             self._recheck_within(RECHECK_DELAY)
         unrecovered = (down & unhealthy) | undecided | running_again
@@ -168,7 +168,7 @@ class UnitHistory:
         } | self._restart_rate.in_restart_loop
 
     def _count_restarts(
-        self, units: UnitsSnapshot, endings: Mapping[str, RunOutcomes], now: float, alerted: Collection[str]
+        self, units: UnitsSnapshot, endings: Mapping[str, UnitRunOutcomes], now: float, alerted: Collection[str]
     ) -> None:
         before = self._restart_series
         self._restart_series = {}
@@ -217,13 +217,13 @@ def _grace_period_of(name: str, units: UnitsSnapshot) -> float:
     return TIMER_GRACE_PERIOD if unit is not None and unit.has_timer else GRACE_PERIOD
 
 
-def _is_running_job(name: str, units: UnitsSnapshot) -> bool:
+def _is_running_timer_job(name: str, units: UnitsSnapshot) -> bool:
     """Whether a unit is a timer's job whose current run may still fail. After `TIMER_GRACE_PERIOD` seconds of running,
     it counts as a working daemon."""
     unit = units.loaded.get(name)
     if unit is None or not unit.has_timer or unit.sub_state != "running":
         return False
-    age = units.run_age_of(unit)
+    age = units.seconds_since_unit_start(unit)
     return age is not None and age < TIMER_GRACE_PERIOD
 
 

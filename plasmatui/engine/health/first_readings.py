@@ -16,19 +16,19 @@ STARTUP_GRACE_PERIOD: Final = 15.0
 yet show that it runs a system."""
 
 
-class FirstReadings:
+class FirstInspectionTracker:
     """Tracks the nodes that this engine has not read yet, so that clients do not mistake their lack of findings for
     health."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
         self._started_at = time.monotonic()
-        self._unread_nodes = dict.fromkeys(store.nodes)
+        self._nodes_not_yet_inspected = dict.fromkeys(store.nodes)
         self._urgent_nodes: set[str] = set()
         self._already_expedited: set[str] = set()
 
     def publish(self) -> None:
-        self._store.set_unread_systems(tuple(self._unread_nodes))
+        self._store.set_nodes_not_yet_inspected(tuple(self._nodes_not_yet_inspected))
 
     def make_urgent(self, nodes: Iterable[str]) -> None:
         """Make these nodes' first readings urgent, unless the site is large."""
@@ -38,15 +38,17 @@ class FirstReadings:
     def pop_urgent(self, node: str) -> bool:
         """Return whether the node's first reading is urgent and should start now. Return True only once per node, so
         that a hanging login is not repeated."""
-        is_urgent = node in self._unread_nodes and node in self._urgent_nodes and node not in self._already_expedited
+        is_urgent = (
+            node in self._nodes_not_yet_inspected and node in self._urgent_nodes and node not in self._already_expedited
+        )
         if is_urgent:
             self._already_expedited.add(node)
         return is_urgent
 
     def mark_read(self, node: str) -> None:
         """Remove a node from the published list of unread nodes, after a reading or a failed login."""
-        if node in self._unread_nodes:
-            del self._unread_nodes[node]
+        if node in self._nodes_not_yet_inspected:
+            del self._nodes_not_yet_inspected[node]
             self.publish()
 
     def mark_skipped(self, node: str) -> None:

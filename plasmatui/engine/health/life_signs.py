@@ -51,7 +51,7 @@ MAX_FAILED_LOGIN_AGE: Final = 900.0
 """Seconds after which a failed login no longer counts towards an outage. A node that is still unreachable has a newer
 one, because monitoring retries every node more often than this, even a drained one."""
 
-REREAD_TIMEOUT: Final = 45.0
+REINSPECTION_TIMEOUT: Final = 45.0
 """Most seconds for which a node counts as awaiting a new reading, after a service has failed or the node has come
 back."""
 
@@ -77,7 +77,7 @@ class _UnreachablePeriod:
     is_in_initrd: bool = False
     has_failed_operation: bool = False
     outage_number: int = 0
-    last_grouped_at: float = -math.inf
+    last_in_shared_outage_at: float = -math.inf
 
 
 @dataclass
@@ -110,7 +110,7 @@ class LifeSignMonitor:
         last_console_line: returns the last line of text on it.
         request_login: asks monitoring to log in to a node.
         can_unlock_disk: whether plasmatui can unlock a node's encrypted disk unattended.
-        has_unread_boot: whether a node has booted since monitoring last inspected it.
+        has_booted_since_inspection: whether a node has booted since monitoring last inspected it.
     """
 
     def __init__(self, store: Store, memory: Memory, services_answer: Callable[[NodeState], bool]) -> None:
@@ -119,13 +119,13 @@ class LifeSignMonitor:
         self._any_service_answers = services_answer
         self._nodes: dict[str, _NodeActivity] = {}
         self._outage_numbers = itertools.count(1)
-        self._grouped_at = -math.inf
+        self._outages_grouped_at = -math.inf
         self.last_console_output_at: Callable[[str], float] = lambda _: -math.inf
         self.last_console_line: Callable[[str], str] = lambda _: ""
         self.request_login: Callable[[str], None] = lambda _: None
         self.can_unlock_disk: Callable[[str], bool] = lambda _: False
-        self.has_unread_boot: Callable[[NodeState], bool] = lambda _: False
-        store.on_row.append(self._on_row)
+        self.has_booted_since_inspection: Callable[[NodeState], bool] = lambda _: False
+        store.on_node_record_changed.append(self._on_node_record_changed)
 
     def _activity_of(self, name: str) -> _NodeActivity:
         return self._nodes.get(name) or self._nodes.setdefault(name, _NodeActivity())
@@ -151,12 +151,12 @@ class LifeSignMonitor:
         if reported - node.last_lockup_at > MAX_LOCKUP_REPORT_GAP:
             node.first_lockup_at = reported
         node.last_lockup_at = reported
-        self.publish_signs(name)
+        self.publish_life_signs(name)
 
     def _set_last_screen(self, node: str, screen: LastScreen | None) -> None:
         if screen is not self._last_screen_of(node):
             self._memory.put(LAST_SCREEN_KEY_PREFIX + node, (screen or "").encode())
-            self.publish_signs(node)
+            self.publish_life_signs(node)
 
     def _last_screen_of(self, node: str) -> LastScreen | None:
         stored = self._memory.get(LAST_SCREEN_KEY_PREFIX + node)
@@ -179,22 +179,22 @@ class LifeSignMonitor:
             max(node.last_login_at, node.came_back_at), time.monotonic()
         )
         if node.unreachable_period.last_failed_at < node.power_or_boot_changed_at:
-            self._grouped_at = -math.inf
+            self._outages_grouped_at = -math.inf
         node.unreachable_period.last_failed_at = time.monotonic()
         node.unreachable_period.refuses_connections = refuses_connections
         node.unreachable_period.is_denied = is_denied
         node.unreachable_period.is_in_initrd = is_in_initrd
         node.unreachable_period.has_failed_operation |= of_operation
-        self.publish_signs(name)
+        self.publish_life_signs(name)
 
     def note_successful_login(self, name: str) -> None:
         """Mark a node as reachable after an SSH login that read no system facts. Logins that read facts need no call,
         because the new facts are noticed in the store."""
         if name in self._store.states and self._activity_of(name).unreachable_period is not None:
             self._mark_reachable(name, self._activity_of(name))
-            self.publish_signs(name)
+            self.publish_life_signs(name)
 
-    def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
+    def _on_node_record_changed(self, _: OperationRecord, row: NodeRecord) -> None:
         """Update a node's life signs from its record in an operation: note a disruption, and note if the operation
         failed to log in. For a drained node, that failure is the only sign of trouble, because it gets no finding for
         being unreachable."""
@@ -208,7 +208,7 @@ class LifeSignMonitor:
     def seconds_without_sign_of_life(self, name: str) -> float:
         """Return the seconds for which an unreachable node has shown no login, console output, or change of power or
         boot state, or 0 if it is reachable. Also publishes its life signs."""
-        self.publish_signs(name)
+        self.publish_life_signs(name)
         node = self._activity_of(name)
         if node.unreachable_period is None:
             return 0.0
@@ -229,10 +229,10 @@ class LifeSignMonitor:
         """Whether other nodes have become unreachable without an explanation since about the last successful login to
         the node `name`."""
         node = self._activity_of(name)
-        others = (each for each in self._unexplained_periods() if each is not node.unreachable_period)
+        others = (each for each in self._unexplained_unreachable_periods() if each is not node.unreachable_period)
         return any(each.latest_start + SAME_OUTAGE_WINDOW >= node.last_login_at for each in others)
 
-    def publish_signs(self, name: str) -> None:
+    def publish_life_signs(self, name: str) -> None:
         """Recompute a node's life signs from known data, and publish them if they changed. The node is not
         contacted."""
         state = self._store.states.get(name)
@@ -277,7 +277,7 @@ class LifeSignMonitor:
     def _mark_reachable(self, name: str, node: _NodeActivity) -> None:
         if node.unreachable_period is not None:
             node.unreachable_period, node.came_back_at = None, time.monotonic()
-            self._grouped_at = -math.inf
+            self._outages_grouped_at = -math.inf
         self._set_last_screen(name, None)
 
     def _life_signs_of(self, state: NodeState, node: _NodeActivity) -> LifeSigns:
@@ -285,13 +285,15 @@ class LifeSignMonitor:
         printed = self.last_console_output_at(state.name)
         screen = self._last_screen_of(state.name)
         if silence is None:
-            is_unread = node.last_login_at < node.service_failed_at and now - node.service_failed_at < REREAD_TIMEOUT
-            is_back = bool(node.failed_services) and now - node.came_back_at < REREAD_TIMEOUT
+            is_unread = (
+                node.last_login_at < node.service_failed_at and now - node.service_failed_at < REINSPECTION_TIMEOUT
+            )
+            is_back = bool(node.failed_services) and now - node.came_back_at < REINSPECTION_TIMEOUT
             has_gone_on = (
                 node.boot_stopped_at is not None
                 and node.boot_stopped_at + TRAILING_OUTPUT_SECONDS < printed > now - MAX_CONSOLE_PAUSE
             )
-            awaits_reading = is_unread or is_back or self.has_unread_boot(state)
+            awaits_reading = is_unread or is_back or self.has_booted_since_inspection(state)
             return LifeSigns(console_moves=has_gone_on, last_screen=screen, awaits_reading=awaits_reading)
         failed = (
             silence.latest_start if node.boot_stopped_at is None else node.boot_stopped_at + TRAILING_OUTPUT_SECONDS
@@ -321,20 +323,22 @@ class LifeSignMonitor:
         """Give a common outage number to the nodes that may have become unreachable together. Runs at most once a
         second."""
         now = time.monotonic()
-        if now - self._grouped_at < 1.0:
+        if now - self._outages_grouped_at < 1.0:
             return
-        self._grouped_at = now
-        for group in _group_overlapping(sorted(self._unexplained_periods(), key=lambda each: each.earliest_start)):
+        self._outages_grouped_at = now
+        for group in _group_overlapping(
+            sorted(self._unexplained_unreachable_periods(), key=lambda each: each.earliest_start)
+        ):
             if len(group) > 1:
                 number = min(filter(None, (each.outage_number for each in group)), default=0) or next(
                     self._outage_numbers
                 )
                 for silence in group:
-                    silence.outage_number, silence.last_grouped_at = number, now
-            elif now - group[0].last_grouped_at >= NETWORK_CONVERGENCE_SECONDS:
+                    silence.outage_number, silence.last_in_shared_outage_at = number, now
+            elif now - group[0].last_in_shared_outage_at >= NETWORK_CONVERGENCE_SECONDS:
                 group[0].outage_number = 0
 
-    def _unexplained_periods(self) -> Iterator[_UnreachablePeriod]:
+    def _unexplained_unreachable_periods(self) -> Iterator[_UnreachablePeriod]:
         """Yield the unreachable periods that the node's own state does not explain. Skip a period whose last failed
         login is old or precedes the last boot."""
         oldest = time.monotonic() - MAX_FAILED_LOGIN_AGE

@@ -20,9 +20,14 @@ from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX, Expecta
 from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX as LOGGED_IN  # noqa: F401 - released here
 from plasmatui.engine.health.life_signs import LifeSignMonitor
 from plasmatui.engine.health.missed_updates import MissedUpdates
-from plasmatui.engine.health.part_faults import NodeParts, convert_legacy_findings, findings_by_id, with_reading
+from plasmatui.engine.health.part_faults import (
+    NodeParts,
+    convert_legacy_findings,
+    findings_by_id,
+    merge_reading_into_parts,
+)
 from plasmatui.engine.health.repair_attempts import RepairAttempts
-from plasmatui.engine.health.resource_usage import ActivityReadings
+from plasmatui.engine.health.resource_usage import ResourceUsageCache
 from plasmatui.engine.health.restart_monitor import RestartMonitor
 from plasmatui.engine.health.switch_ports import SwitchPorts
 from plasmatui.engine.state.store import Store
@@ -59,7 +64,7 @@ FINDINGS_KEY_PREFIX: Final = "findings:"
 MIN_FAILED_READINGS: Final = 3
 """Number of consecutive failed readings before a source can be reported as unreadable."""
 
-MAX_CRASHING_SECONDS: Final = 110.0
+CRASHING_CHECK_GRACE_SECONDS: Final = 110.0
 """Seconds for which a check may crash before that is a fault."""
 
 MAX_READING_AGE: Final = 3600.0
@@ -98,19 +103,19 @@ class MachineMonitor:
         self.restart_monitor = RestartMonitor(store, memory)
         self.restart_monitor.on_findings_changed = self.update_findings
         self.switch_ports = SwitchPorts(store, memory)
-        self.activity = ActivityReadings()
+        self.activity = ResourceUsageCache()
         self.change_probes = ChangeProbes(inventory)
         self.change_probes.on_activity = self.activity.record_cpu_and_memory
         self.missed_updates = MissedUpdates(store, memory)
         self._repair_attempts = RepairAttempts(store, memory)
         self.life_signs = LifeSignMonitor(store, memory, self.any_service_answers)
         self.life_signs.can_unlock_disk = self._can_unlock_disk
-        self.life_signs.has_unread_boot = self._has_booted_since_last_reading
+        self.life_signs.has_booted_since_inspection = self._has_booted_since_last_reading
         self._repair_attempts.was_read_since = self._was_read_since
         self._repair_attempts.request_reading = lambda node: self.life_signs.request_login(node)
         self._services_read_at: dict[str, float] = {}  # Unix seconds
         self._last_read_boot_ids: dict[str, str] = {}  # boot ids
-        store.on_row.append(self._on_row)
+        store.on_node_record_changed.append(self._on_node_record_changed)
         self._failed_readings: dict[tuple[str, str], _FailedReadings] = {}
         self._power_cycling_until: dict[str, float] = {}  # monotonic seconds
 
@@ -157,7 +162,9 @@ class MachineMonitor:
         stays unreadable for `max_unreadable_seconds` becomes a fault."""
         now = time.time()
         for reading in readings:
-            known = with_reading(known, self._with_source_fault(node, reading, max_unreadable_seconds), now)
+            known = merge_reading_into_parts(
+                known, self._with_unreadable_source_fault(node, reading, max_unreadable_seconds), now
+            )
         self._save_parts(node, known)
         self._publish_part_findings(node)
 
@@ -172,10 +179,10 @@ class MachineMonitor:
             return
         is_reported = any(reading.source in finding.parts for finding in state.findings)
         if reading.problem or is_reported or (node, reading.source) in self._failed_readings:
-            self.add_readings(node, self.known_parts(node), (reading,), MAX_CRASHING_SECONDS)
+            self.add_readings(node, self.known_parts(node), (reading,), CRASHING_CHECK_GRACE_SECONDS)
             self.update_findings(node)
 
-    def _with_source_fault(self, node: str, reading: Reading, max_unreadable_seconds: float) -> Reading:
+    def _with_unreadable_source_fault(self, node: str, reading: Reading, max_unreadable_seconds: float) -> Reading:
         """Count the consecutive failures of the reading's source. Return `reading` with the source marked as healthy,
         or with a fault once it has stayed unreadable for too long."""
         if not reading.problem:
@@ -279,7 +286,7 @@ class MachineMonitor:
         has_logged_in = state.lifecycle in INSTALLED or bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
         return has_logged_in and not self.is_excused_from_answering(state)
 
-    def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
+    def _on_node_record_changed(self, _: OperationRecord, row: NodeRecord) -> None:
         """Update a node's findings when its operation ends, because they are no longer suppressed. Clear "login lost"
         and "node down" if the operation has logged in since they were last confirmed."""
         state = self._store.states.get(row.node)
@@ -313,7 +320,7 @@ class MachineMonitor:
         self.set_finding(
             node, MISSED_UPDATE, (f"it was skipped by update {missed}",) if missed else (), operation=missed
         )
-        self.life_signs.publish_signs(node)
+        self.life_signs.publish_life_signs(node)
         self._repair_attempts.update(self._store.states[node])
         if (
             not self.has_services(node)

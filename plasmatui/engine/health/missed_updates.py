@@ -45,7 +45,7 @@ class MissedUpdates:
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
         self._memory = memory
-        store.on_row.append(self._on_row)
+        store.on_node_record_changed.append(self._on_node_record_changed)
 
     def note_skipped(self, record: OperationRecord, nodes: tuple[str, ...]) -> None:
         """Record that the plan of an update has skipped `nodes`, although they were selected. Do nothing for other
@@ -68,7 +68,7 @@ class MissedUpdates:
         self._save(state.name, replace(skip, system=system.base))
         return skip.missed if accepts_login(state) else 0
 
-    def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
+    def _on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
         if not isinstance(record.order, UpdateOrder) or row.state is not OperationState.DONE:
             return
         self._save(row.node, _SkipRecord())

@@ -44,7 +44,7 @@ class StorageComparison:
         """The mounts, arrays and pools that every boot of the node must bring up. Arrays and pools that a user has
         stopped or exported are excluded."""
         earlier = self.known_parts.holdings
-        stopped = {name for name in earlier.missing_arrays(self.present) if self._was_stopped_by_hand(name)}
+        stopped = {name for name in earlier.missing_arrays(self.present) if self._was_array_stopped_by_user(name)}
         # A pool that loses its disks stays listed until the next boot. Only a person takes it off the list.
         exported = {name for name in earlier.missing_pools(self.present) if self._was_healthy_in_this_boot(name)}
         still_expected = replace(
@@ -145,7 +145,7 @@ class StorageComparison:
             elif path in self._needed_mounts:
                 yield _not_mounted_fault(STORAGE_MISSING, path, disk)
 
-    def _was_stopped_by_hand(self, array: str) -> bool:
+    def _was_array_stopped_by_user(self, array: str) -> bool:
         has_its_disks = any(member in self.devices for member in self.known_parts.holdings.arrays[array])
         return has_its_disks and self._was_healthy_in_this_boot(array)
 

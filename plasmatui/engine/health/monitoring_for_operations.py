@@ -13,7 +13,7 @@ MAX_NEIGHBOURS_ASKED: Final = 4
 """Most other nodes that are probed by SSH to find out whether they are unreachable too."""
 
 
-async def _read_nothing(_: str) -> None:
+async def _skip_node_check(_: str) -> None:
     """Do nothing. This is the default for programs written for version 0.10.0, which pass only the `read` callback."""
 
 
@@ -26,8 +26,8 @@ class MonitoringForOperations:
         store: Store,
         signs: Callable[[], LifeSignMonitor],
         read: Callable[[str], Awaitable[None]],
-        read_why_off: Callable[[str], Awaitable[None]] = _read_nothing,
-        read_services: Callable[[str], Awaitable[None]] = _read_nothing,
+        read_why_off: Callable[[str], Awaitable[None]] = _skip_node_check,
+        read_services: Callable[[str], Awaitable[None]] = _skip_node_check,
     ) -> None:
         self._read_services = read_services
         self._read_why_off = read_why_off
@@ -67,5 +67,5 @@ class MonitoringForOperations:
             others = (name for name in signs.nodes_expected_to_answer() if name != node)
             nearest_first = sorted(others, key=lambda name: entries[name].rack != entries[node].rack)
             await asyncio.gather(*map(self._read_system, nearest_first[:MAX_NEIGHBOURS_ASKED]))
-        signs.publish_signs(node)
+        signs.publish_life_signs(node)
         return signs.are_neighbours_unreachable_too(node)

@@ -85,7 +85,7 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
     kept_mounts: dict[str, tuple[str, ...]] = {}
 
 
-def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:
+def merge_reading_into_parts(known: NodeParts, reading: Reading, now: float) -> NodeParts:
     """Return `known` with the faults of the reading's source updated from `reading`. Earlier faults of parts that could
     not be read stay open."""
     faults = [fault for fault in known.faults if fault.part.source != reading.source]

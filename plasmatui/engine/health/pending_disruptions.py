@@ -26,13 +26,13 @@ s to stop (DefaultTimeoutStopSec, systemd-system.conf(5))."""
 
 @dataclass
 class _PendingDisruption:
-    """A voter that is expected to go down. `since`, `until`: monotonic seconds. `seen_down_in_groups`: the groups in
-    which the voter was seen down."""
+    """A voter that is expected to go down. `since`, `until`: monotonic seconds. `seen_down_in_raft_groups`: the groups
+    in which the voter was seen down."""
 
     since: float
     until: float
     is_action_running: bool = False
-    seen_down_in_groups: set[str] = field(default_factory=set)
+    seen_down_in_raft_groups: set[str] = field(default_factory=set)
 
 
 class PendingDisruptions:
@@ -73,7 +73,7 @@ class PendingDisruptions:
         self._memory.put(PENDING_DISRUPTION_KEY_PREFIX + node, b"%d" % (time.time() + GO_DOWN_TIMEOUT))
         self._on_change()
 
-    def update_from_groups(self, groups: Iterable[RaftGroup], asked_at: float) -> None:
+    def update_from_raft_groups(self, groups: Iterable[RaftGroup], asked_at: float) -> None:
         """End the pending disruptions of nodes that `groups` have shown as down, that are not voters, or whose time has
         expired. `asked_at` is the monotonic time at which reading the groups began."""
         groups = tuple(groups)
@@ -81,16 +81,16 @@ class PendingDisruptions:
             members = ((group.name, group.member(node)) for group in groups)
             healthy = {name: member.healthy for name, member in members if member is not None and member.voter}
             if asked_at >= awaited.since:
-                awaited.seen_down_in_groups.update(name for name, well in healthy.items() if not well)
+                awaited.seen_down_in_raft_groups.update(name for name, well in healthy.items() if not well)
             no_voter = not healthy and all(group.readable for group in groups)
             back = not awaited.is_action_running and all(healthy.values())  # only one of its services was restarted
-            seen = bool(awaited.seen_down_in_groups and healthy) and (
-                awaited.seen_down_in_groups >= healthy.keys() or back
+            seen = bool(awaited.seen_down_in_raft_groups and healthy) and (
+                awaited.seen_down_in_raft_groups >= healthy.keys() or back
             )
             if no_voter or seen or (not awaited.is_action_running and time.monotonic() >= awaited.until):
-                self.stop_expecting(node)
+                self.clear_pending_disruption(node)
 
-    def stop_expecting(self, node: str) -> None:
+    def clear_pending_disruption(self, node: str) -> None:
         if self._pending_by_node.pop(node, None) is not None:
             self._memory.put(PENDING_DISRUPTION_KEY_PREFIX + node, b"")
             self._on_change()

@@ -58,7 +58,7 @@ class PeriodicChecks:
         self._started_at = time.monotonic()
         self._next_check_at = dict.fromkeys(store.nodes, self._started_at + min(first_delay, MAX_FIRST_CHECK_DELAY))
         self._nodes_being_checked: set[str] = set()
-        self._requested_until = float("-inf")
+        self._checks_requested_until = float("-inf")
 
     def check_within(self, node: str, seconds: float) -> None:
         """Schedule the node's next check for at most `seconds` from now."""
@@ -72,13 +72,13 @@ class PeriodicChecks:
     def request_one_round(self, urgent: Iterable[str]) -> None:
         """Keep checking for one full round even without a client or an alert channel, and make the `urgent` nodes due
         at once."""
-        self._requested_until = time.monotonic() + self._round_seconds
+        self._checks_requested_until = time.monotonic() + self._seconds_per_check_round
         for node in urgent:
             if node not in self._nodes_being_checked:
                 self.check_within(node, 0.0)
 
     @property
-    def _round_seconds(self) -> float:
+    def _seconds_per_check_round(self) -> float:
         """Seconds in which each node is checked once."""
         return max(self._interval, len(self._store.nodes) * MIN_SECONDS_PER_NODE)
 
@@ -87,14 +87,14 @@ class PeriodicChecks:
         async with asyncio.TaskGroup() as tasks:
             while True:
                 await asyncio.sleep(TICK_INTERVAL)
-                is_wanted = has_listeners() or time.monotonic() < self._requested_until
+                is_wanted = has_listeners() or time.monotonic() < self._checks_requested_until
                 for node in self._pop_due_nodes() if is_wanted else ():
                     self._nodes_being_checked.add(node)
                     tasks.create_task(self._check_with_crash_guard(node), name=f"periodic check of {node}")
 
     def _pop_due_nodes(self) -> list[str]:
         now, count = time.monotonic(), len(self._store.nodes)
-        interval = self._round_seconds
+        interval = self._seconds_per_check_round
         due = []
         for index, node in enumerate(self._store.nodes):
             if not self._is_eligible(node, now):

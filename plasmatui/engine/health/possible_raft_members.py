@@ -16,7 +16,7 @@ _WIPED_LIFECYCLES = frozenset({Lifecycle.READY, Lifecycle.DEPLOYING})
 """Lifecycles in which nothing is installed. A node without a known lifecycle has none of them."""
 
 
-class UndeclaredMembers:
+class PossibleRaftMemberFinder:
     """Finds the nodes that may run a raft member. A node is ruled out if it is off, in the installer, being installed,
     or has nothing to boot.
 

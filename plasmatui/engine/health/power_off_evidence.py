@@ -44,7 +44,7 @@ MAX_GAP_IF_STAYS_OFF: Final = 86400.0
 that it did. `MAX_GAP_IF_AUTO_POWER_ON` applies if it starts automatically when mains power returns, and
 `MAX_GAP_IF_STAYS_OFF` otherwise. Both values are our choice."""
 
-_LASTING_REASON_BY_FLAG: Final = {
+_STICKY_OFF_REASON_BY_FLAG: Final = {
     ChassisFlag.OVERLOAD: OffReason.POWER_FAULT,
     ChassisFlag.POWER_FAULT: OffReason.POWER_FAULT,
     ChassisFlag.CONTROL_FAULT: OffReason.POWER_FAULT,
@@ -53,7 +53,7 @@ _LASTING_REASON_BY_FLAG: Final = {
     ChassisFlag.COOLING_FAULT: OffReason.HEAT,
 }
 _OPEN_LID_FLAGS: Final = frozenset((ChassisFlag.INTRUSION, ChassisFlag.INTERLOCK, ChassisFlag.LAST_INTERLOCK))
-_LASTING_REASON_BY_EVENT: Final = {
+_STICKY_OFF_REASON_BY_EVENT: Final = {
     PowerEvent.OVERHEATED: OffReason.HEAT,
     PowerEvent.POWER_FAULT: OffReason.POWER_FAULT,
     PowerEvent.POWER_UNIT_FAILED: OffReason.POWER_FAULT,
@@ -62,13 +62,13 @@ _LASTING_REASON_BY_EVENT: Final = {
     PowerEvent.SHUTDOWN: OffReason.SHUTDOWN,
     PowerEvent.WATCHDOG: OffReason.WATCHDOG,
 }
-_REASON_BY_EVENT: Final = {
-    **_LASTING_REASON_BY_EVENT,
+_OFF_REASON_BY_EVENT: Final = {
+    **_STICKY_OFF_REASON_BY_EVENT,
     PowerEvent.MAINS_LOST: OffReason.MAINS,
     PowerEvent.LID_OPENED: OffReason.OPEN_LID,
 }
-_REASON_BY_FLAG: Final = {
-    **_LASTING_REASON_BY_FLAG,
+_OFF_REASON_BY_CHASSIS_FLAG: Final = {
+    **_STICKY_OFF_REASON_BY_FLAG,
     **dict.fromkeys(_OPEN_LID_FLAGS, OffReason.OPEN_LID),
     ChassisFlag.LAST_AC_FAILED: OffReason.MAINS,
 }
@@ -112,7 +112,7 @@ class PowerHistory(msgspec.Struct, frozen=True, omit_defaults=True):
     outage: PowerOutage | None = None
 
 
-def after_seen_on(history: PowerHistory, now: float) -> PowerHistory:
+def history_after_seen_on(history: PowerHistory, now: float) -> PowerHistory:
     if history.outage is not None:
         return PowerHistory(now, flags=history.flags)
     if history.running_since is None or history.unseen_since is not None:
@@ -120,7 +120,7 @@ def after_seen_on(history: PowerHistory, now: float) -> PowerHistory:
     return history
 
 
-def after_seen_off(history: PowerHistory, now: float, *, is_by_us: bool = False) -> PowerHistory:
+def history_after_seen_off(history: PowerHistory, now: float, *, is_by_us: bool = False) -> PowerHistory:
     last_seen = now if history.unseen_since is None else min(now, history.unseen_since)
     if history.outage is not None:
         outage = replace(history.outage, longest_gap=max(history.outage.longest_gap, now - last_seen))
@@ -135,7 +135,7 @@ def after_seen_off(history: PowerHistory, now: float, *, is_by_us: bool = False)
     return replace(history, unseen_since=None, outage=outage)
 
 
-def after_power_unknown(history: PowerHistory, since: float) -> PowerHistory:
+def history_after_power_unknown(history: PowerHistory, since: float) -> PowerHistory:
     """Return `history` updated for a power state that has been unknown since `since`. A later loss of mains power then
     does not explain a current outage, because the BMC may be losing power only now."""
     if history.unseen_since is not None or (history.running_since is None and history.outage is None):
@@ -144,7 +144,7 @@ def after_power_unknown(history: PowerHistory, since: float) -> PowerHistory:
     return replace(history, unseen_since=since, outage=outage)
 
 
-def with_running_flags(history: PowerHistory, flags: Mapping[ChassisFlag, bool], now: float) -> PowerHistory:
+def with_chassis_flags_while_on(history: PowerHistory, flags: Mapping[ChassisFlag, bool], now: float) -> PowerHistory:
     """Return the history with the flags that a BMC reports while its machine runs. A flag that is set at the first
     reading, or with which the machine has started, counts as always set."""
     known = dict(history.flags)
@@ -161,7 +161,7 @@ def with_running_flags(history: PowerHistory, flags: Mapping[ChassisFlag, bool],
 def explain_why_off(history: PowerHistory, report: PowerReport, now: float) -> tuple[PowerHistory, WhyOff]:
     """Work out from the BMC's `report` why a machine is off. Return `history` updated with the evidence to keep, and
     the reasons."""
-    history = _after_unseen_start(history, report, now)
+    history = _history_after_missed_power_on(history, report, now)
     outage = history.outage
     assert outage is not None
     records = _records_since_last_start(report.records)
@@ -170,17 +170,19 @@ def explain_why_off(history: PowerHistory, report: PowerReport, now: float) -> t
     records = _without_effects_of_mains_loss(
         [each for each in records if _may_be_logged_since(begin, each, report, now)], losses
     )
-    if report.flags.get(ChassisFlag.INTRUSION) and _was_long_set_while_running(ChassisFlag.INTRUSION, history, outage):
+    if report.flags.get(ChassisFlag.INTRUSION) and _was_flag_set_long_before_outage(
+        ChassisFlag.INTRUSION, history, outage
+    ):
         records = [each for each in records if not _is_repeated_intrusion(each, outage, report, now)]
     events = [each.event for each in records]
     new_flags = {
         flag
         for flag, is_set in report.flags.items()
-        if is_set and not _was_long_set_while_running(flag, history, outage)
+        if is_set and not _was_flag_set_long_before_outage(flag, history, outage)
     }
 
-    lasting = {_LASTING_REASON_BY_EVENT[event] for event in events if event in _LASTING_REASON_BY_EVENT}
-    lasting |= {_LASTING_REASON_BY_FLAG[flag] for flag in new_flags if flag in _LASTING_REASON_BY_FLAG}
+    lasting = {_STICKY_OFF_REASON_BY_EVENT[event] for event in events if event in _STICKY_OFF_REASON_BY_EVENT}
+    lasting |= {_STICKY_OFF_REASON_BY_FLAG[flag] for flag in new_flags if flag in _STICKY_OFF_REASON_BY_FLAG}
     shows_lost_mains = report.flags.get(ChassisFlag.LAST_AC_FAILED, False)
     was_clear = history.flags.get(ChassisFlag.LAST_AC_FAILED, 0.0) is None
     shows_open_lid = not _OPEN_LID_FLAGS.isdisjoint(new_flags)
@@ -222,16 +224,16 @@ def _without_effects_of_mains_loss(records: list[PowerRecord], losses: Sequence[
 
 def _why_off_with_evidence(reasons: set[OffReason], records: Sequence[PowerRecord], flags: set[ChassisFlag]) -> WhyOff:
     """Build a `WhyOff` in which each reason has its newest event log record as evidence, or else its chassis flags."""
-    newest = {_REASON_BY_EVENT.get(each.event): each for each in records if each.text}
+    newest = {_OFF_REASON_BY_EVENT.get(each.event): each for each in records if each.text}
     unrecorded = reasons - newest.keys()
     return WhyOff(
         tuple(each for each in OffReason if each in reasons),
         tuple(record for reason, record in newest.items() if reason in reasons),
-        tuple(flag for flag in sorted(flags) if _REASON_BY_FLAG[flag] in unrecorded),
+        tuple(flag for flag in sorted(flags) if _OFF_REASON_BY_CHASSIS_FLAG[flag] in unrecorded),
     )
 
 
-def _after_unseen_start(past: PowerHistory, report: PowerReport, now: float) -> PowerHistory:
+def _history_after_missed_power_on(past: PowerHistory, report: PowerReport, now: float) -> PowerHistory:
     """Return the history updated for a power-on that only the event log shows, if there is one. Observations from
     before that run do not explain the current outage."""
     outage = past.outage
@@ -279,7 +281,7 @@ def _may_be_logged_since(begin: float, record: PowerRecord, report: PowerReport,
     return at is not None and begin <= at <= now + TIMESTAMP_TOLERANCE
 
 
-def _was_long_set_while_running(flag: ChassisFlag, past: PowerHistory, outage: PowerOutage) -> bool:
+def _was_flag_set_long_before_outage(flag: ChassisFlag, past: PowerHistory, outage: PowerOutage) -> bool:
     since = past.flags.get(flag)
     return (
         since is not None and outage.ran_until is not None and outage.ran_until - since >= FLAG_IRRELEVANT_AFTER_SECONDS

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
 from plasmatui.engine.health.pending_disruptions import PendingDisruptions
-from plasmatui.engine.health.possible_raft_members import UndeclaredMembers
+from plasmatui.engine.health.possible_raft_members import PossibleRaftMemberFinder
 from plasmatui.engine.health.voter_reachability import why_no_leader_without
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
 from plasmatui.model.step import Step
-from plasmatui.operations.runner.interfaces import GuardJudgement, RaftAbsence, Refusal, RefusalEnds
+from plasmatui.operations.runner.interfaces import GuardJudgement, RaftAbsence, Refusal, RefusalEndCondition
 from plasmatui.workloads.guard import Leaving, WorkloadGuard, leaving
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ class QuorumGuard:
         inventory: Callable[[], Inventory],
         cluster: Callable[[], ClusterClients],
         memory: Memory,
-        undeclared_members: UndeclaredMembers,
+        undeclared_members: PossibleRaftMemberFinder,
         out_of_service: Callable[[], frozenset[str]] = frozenset,
         coordinator: Coordinator | None = None,
         workloads: WorkloadGuard | None = None,
@@ -71,7 +71,7 @@ class QuorumGuard:
         self._inventory = inventory
         self._cluster = cluster
         self._memory = memory
-        self._undeclared_members = undeclared_members
+        self._possible_raft_member_finder = undeclared_members
         self._out_of_service_nodes = out_of_service
         self._coordinator = coordinator or Alone()
         self._operations_by_reserved_node: dict[str, set[int]] = {}
@@ -103,7 +103,7 @@ class QuorumGuard:
         delayed = node in self._nodes_in_delayed_step
         self._nodes_in_delayed_step.discard(node)
         if delayed and effective is False:
-            self._pending_disruptions.stop_expecting(node)
+            self._pending_disruptions.clear_pending_disruption(node)
         elif (
             node in self._pending_disruptions.nodes
             if delayed
@@ -143,9 +143,9 @@ class QuorumGuard:
             return await self._check_retirement_plan(targets)
         from plasmatui.cluster.quorum import merged
 
-        groups, alone = await self._verdicts_for_losing([frozenset((node,)) for node in nodes], later=True)
+        groups, alone = await self._quorum_verdicts_without_nodes([frozenset((node,)) for node in nodes], later=True)
         verdicts = dict(zip(nodes, alone, strict=True))
-        together = self._cumulative_verdicts(
+        together = self._cumulative_quorum_verdicts(
             groups, [node for node, found in verdicts.items() if found.group and found.allowed]
         )
         if stay_out:
@@ -174,7 +174,7 @@ class QuorumGuard:
         )
         return GuardJudgement(" ".join(lines), notes, verdict)
 
-    def _cumulative_verdicts(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, Verdict]:
+    def _cumulative_quorum_verdicts(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, Verdict]:
         """Return the quorum verdict for each of `voters` after the first, assuming that the earlier allowed ones stay
         down. The caller passes only voters whose loss alone is allowed."""
         from plasmatui.cluster.quorum import verdict
@@ -214,11 +214,11 @@ class QuorumGuard:
         if not found:
             return None
         ends = (
-            RefusalEnds.WHEN_PERSON_ACTS
+            RefusalEndCondition.WHEN_PERSON_ACTS
             if found.lasting
-            else RefusalEnds.WHEN_NODE_IS_RELEASED
+            else RefusalEndCondition.WHEN_NODE_IS_RELEASED
             if self._is_other_node_reserved(node)
-            else RefusalEnds.WHEN_VOTER_RECOVERS
+            else RefusalEndCondition.WHEN_VOTER_RECOVERS
         )
         return Refusal(
             _join_sentences(f"the guard refuses it: {found.text}", *_override_hints(found.services)), ends, found.text
@@ -228,7 +228,7 @@ class QuorumGuard:
         """Judge whether the raft groups would keep quorum if all of `nodes` were retired."""
         from plasmatui.cluster.quorum import merged
 
-        found = self._verdict_for_retiring(await self._read_raft_groups(), nodes)
+        found = self._quorum_verdict_after_retiring(await self._read_raft_groups(), nodes)
         if found.allowed:
             return GuardJudgement(notes=merged((*found.reasons, *found.cautions)))
         lines = _as_sentences(found.reason, OVERRIDE_HINT)
@@ -256,9 +256,9 @@ class QuorumGuard:
                 text = f"{other}, and only one voter at a time may join or leave the raft groups."
                 return Refusal(
                     text,
-                    RefusalEnds.WHEN_NODE_IS_RELEASED
+                    RefusalEndCondition.WHEN_NODE_IS_RELEASED
                     if self._is_other_node_reserved(node)
-                    else RefusalEnds.WHEN_VOTER_RECOVERS,
+                    else RefusalEndCondition.WHEN_VOTER_RECOVERS,
                     other,
                 )
             refusal = None if override else await self._quorum_refusal(node, absence, restores=restores)
@@ -274,7 +274,7 @@ class QuorumGuard:
                 if not (override or restores):
                     return Refusal(
                         _join_sentences(f"{node} is a voter, and {error}", OVERRIDE_HINT),
-                        RefusalEnds.WHEN_VOTER_RECOVERS,
+                        RefusalEndCondition.WHEN_VOTER_RECOVERS,
                         str(error),
                     )
                 refusal = await find_refusal()
@@ -292,40 +292,40 @@ class QuorumGuard:
         if not self._may_be_voter(node):
             return None
         target = frozenset((node,))
-        groups, (found,) = await self._verdicts_for_losing([target], restores=restores)
+        groups, (found,) = await self._quorum_verdicts_without_nodes([target], restores=restores)
         if found.allowed and absence is RaftAbsence.RETIRES:
-            found = self._verdict_for_retiring(groups, target)
+            found = self._quorum_verdict_after_retiring(groups, target)
         if found.allowed:
             return None
         text = _join_sentences(f"the quorum guard refuses it: {found.reason}", self._refusal_hint(groups, target))
-        risk = "; ".join(filter(None, (found.risk, self._describe_foreign_reservations(target))))
+        risk = "; ".join(filter(None, (found.risk, self._describe_voters_held_elsewhere(target))))
         return Refusal(text, self._what_ends_refusal(groups, target, absence), risk)
 
     def _what_ends_refusal(
         self, groups: tuple[RaftGroup, ...], target: frozenset[str], absence: RaftAbsence
-    ) -> RefusalEnds:
+    ) -> RefusalEndCondition:
         """Return which event can lift a refusal: an operation releasing its node, a voter recovering, or only a user's
         action."""
         from plasmatui.cluster.quorum import recovered, rest, verdict
 
         others = self._nodes_counted_as_lost() - target
         turn = (
-            RefusalEnds.WHEN_NODE_IS_RELEASED
+            RefusalEndCondition.WHEN_NODE_IS_RELEASED
             if any(map(self._is_other_node_reserved, target))
-            else RefusalEnds.WHEN_VOTER_RECOVERS
+            else RefusalEndCondition.WHEN_VOTER_RECOVERS
         )
         if not self._memory.under(RAFT_SEEN_KEY_PREFIX):
-            return turn if others else RefusalEnds.WHEN_PERSON_ACTS
+            return turn if others else RefusalEndCondition.WHEN_PERSON_ACTS
         best, voters = recovered(groups, self._out_of_service_nodes() - others - target), self._inventory_voters()
         allowed = verdict(best, target, frozenset(), voters=voters).allowed
         if absence is RaftAbsence.RETIRES:
             allowed = allowed and rest(best, target, frozenset(), voters=voters).allowed
-        return RefusalEnds.WHEN_PERSON_ACTS if not allowed else turn
+        return RefusalEndCondition.WHEN_PERSON_ACTS if not allowed else turn
 
     def _refusal_hint(self, groups: tuple[RaftGroup, ...], targets: frozenset[str]) -> str:
         """Return a hint for a refusal: the engine or operation that holds another voter, or how to undrain a voter.
         Return "" if there is no hint."""
-        if elsewhere := self._describe_foreign_reservations(targets):
+        if elsewhere := self._describe_voters_held_elsewhere(targets):
             return elsewhere
         voting = {member.node for group in groups for member in group.voters}
         busy = {
@@ -345,7 +345,7 @@ class QuorumGuard:
         out = sorted((self._out_of_service_nodes() & missing) - self._nodes_counted_as_lost() - targets)
         return f"Run `plasmatui undrain {out[0]}` first" if out else ""
 
-    def _describe_foreign_reservations(self, targets: frozenset[str]) -> str:
+    def _describe_voters_held_elsewhere(self, targets: frozenset[str]) -> str:
         """Describe up to three voters besides `targets` that other engines have reserved, and who holds them. Return ""
         if there are none."""
         taken = [(node, holder) for node, holder in self._coordinator.away().items() if node not in targets]
@@ -402,10 +402,10 @@ class QuorumGuard:
             groups = await read_groups(self._cluster())
             self._last_listed_voters = frozenset(member.node for group in groups for member in group.voters)
             if away <= self._nodes_counted_as_lost():
-                self._pending_disruptions.update_from_groups(groups, asked)
+                self._pending_disruptions.update_from_raft_groups(groups, asked)
                 return groups
 
-    async def _verdicts_for_losing(
+    async def _quorum_verdicts_without_nodes(
         self, targets: list[frozenset[str]], *, restores: bool = False, later: bool = False
     ) -> tuple[tuple[RaftGroup, ...], list[Verdict]]:
         """Read the raft groups, and return them with a verdict on losing each node set in `targets`. With `later`,
@@ -424,7 +424,7 @@ class QuorumGuard:
         unknown = (
             ()
             if seen
-            else await self._undeclared_members.possible_members(self._voters_with_raft_service(groups) - away)
+            else await self._possible_raft_member_finder.possible_members(self._voters_with_raft_service(groups) - away)
         )
         forming = not seen and not unknown
         found = [
@@ -437,10 +437,10 @@ class QuorumGuard:
                 if split is not None:
                     found[index] = replace(found[index], allowed=False, reasons=(split,), risk=merged((split,))[0])
         return groups, [
-            each if each.allowed else replace(each, advice=_explain_possible_cluster(unknown)) for each in found
+            each if each.allowed else replace(each, advice=_explain_possibly_unseen_cluster(unknown)) for each in found
         ]
 
-    def _verdict_for_retiring(self, groups: tuple[RaftGroup, ...], leavers: frozenset[str]) -> Verdict:
+    def _quorum_verdict_after_retiring(self, groups: tuple[RaftGroup, ...], leavers: frozenset[str]) -> Verdict:
         from plasmatui.cluster.quorum import rest
 
         return rest(groups, leavers, self._nodes_counted_as_lost(), voters=self._inventory_voters())
@@ -497,7 +497,7 @@ def _override_hints(services: Iterable[str]) -> tuple[str, str]:
     return f"To skip only this check, add {options}", "To override every guard, add --override-quorum CLUSTER"
 
 
-def _explain_possible_cluster(unknown: tuple[str, ...]) -> str:
+def _explain_possibly_unseen_cluster(unknown: tuple[str, ...]) -> str:
     """Explain that the `unknown` voters may belong to a cluster that this engine has not seen, and how to rule that
     out. Return "" if there are none."""
     if not unknown:

@@ -55,7 +55,7 @@ class RepairAttempts:
         self._cause_at_operation_start: dict[tuple[int, str], Cause | None] = {}
         self.was_read_since: Callable[[NodeState, float], bool] = lambda _, __: True
         self.request_reading: Callable[[str], None] = lambda _: None
-        store.on_row.append(self._on_row)
+        store.on_node_record_changed.append(self._on_node_record_changed)
 
     def restore(self) -> None:
         stored = self._memory.read(ATTEMPTS_KEY_PREFIX, _DECODER, ())
@@ -72,7 +72,7 @@ class RepairAttempts:
         is_rented = bool(self._store.nodes[state.name].outside_address)
         return diagnose(evidence_of(state, self._store.raft_group_states, time.time(), is_rented=is_rented))
 
-    def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
+    def _on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
         """When an operation ends on a node, record it as a repair attempt for the cause that was diagnosed at its
         start. Cancelled and refused operations are not recorded, because they do not show whether the repair would
         help."""

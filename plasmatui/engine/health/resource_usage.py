@@ -32,7 +32,7 @@ class _CpuSample:
     taken_at: float  # monotonic seconds
 
 
-class ActivityReadings:
+class ResourceUsageCache:
     """The latest CPU, memory, temperature and wattage of each node. Nothing here reaches the store, so a reading causes
     no event and wakes no client."""
 

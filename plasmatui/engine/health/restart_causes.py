@@ -58,7 +58,7 @@ _TEXT_BY_POWER_EVENT: Final = {
 }
 
 
-class BootEnd(msgspec.Struct, frozen=True):
+class PreviousBootEndEvidence(msgspec.Struct, frozen=True):
     """The evidence of how a node's previous boot ended: from pstore, its watchdog, its console and its BMC.
 
     Attributes:

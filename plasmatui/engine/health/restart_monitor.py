@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.engine.health.expected_state import disrupts_machine
-from plasmatui.engine.health.restart_causes import BootEnd, bmc_events_between_boots, find_final_panic
+from plasmatui.engine.health.restart_causes import PreviousBootEndEvidence, bmc_events_between_boots, find_final_panic
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.health import KEEPS_RESTARTING, RESTARTED
@@ -115,7 +115,7 @@ class RestartMonitor:
         self.read_power_report: Callable[[str], Awaitable[PowerReport | None]] = _no_power_report
         self.on_findings_changed: Callable[[str], None] = lambda _: None
         self.read_console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = _no_console_output
-        store.on_row.append(self._on_row)
+        store.on_node_record_changed.append(self._on_node_record_changed)
 
     def _load(self, node: str) -> _RestartRecord:
         return self._memory.read_one(RESTARTS_KEY_PREFIX + node, _DECODER.decode, _RestartRecord()) or _RestartRecord()
@@ -123,7 +123,7 @@ class RestartMonitor:
     def _save(self, node: str, record: _RestartRecord) -> None:
         self._memory.put(RESTARTS_KEY_PREFIX + node, msgspec.msgpack.encode(record))
 
-    def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
+    def _on_node_record_changed(self, _: OperationRecord, row: NodeRecord) -> None:
         if disrupts_machine(row):
             self._save(row.node, replace(self._load(row.node), is_explained=True))
 
@@ -201,7 +201,9 @@ class RestartMonitor:
         seen_at = record.seen_at or time.time() - REPEAT_WINDOW  # version 0.10.0 has not stored it
         traces = await read_crash_traces(host, record.boot_id, time.time() - seen_at, record.dump_at)
         console = await self._console_lines_before_boot(node)
-        end = BootEnd(traces, panic, console[-CONSOLE_EVIDENCE_LINES:], recorded_panic=find_final_panic(console))
+        end = PreviousBootEndEvidence(
+            traces, panic, console[-CONSOLE_EVIDENCE_LINES:], recorded_panic=find_final_panic(console)
+        )
         if traces.dump is not None:
             record = replace(record, dump_at=traces.dump.at)
         # Some watchdogs also carry out a clean reboot, so without the journal only a panic proves a crash.
@@ -229,7 +231,9 @@ class RestartMonitor:
         _, output = await self.read_console_until(node, state.stage.begin - 0.001, MAX_CONSOLE_BYTES)
         return last_lines(cut_off_firmware_output(output).replace(b"\r", b"\n"), PANIC_SEARCH_LINES)
 
-    async def _add_bmc_evidence(self, node: str, end: BootEnd, seen_at: float, *, is_counted: bool) -> None:
+    async def _add_bmc_evidence(
+        self, node: str, end: PreviousBootEndEvidence, seen_at: float, *, is_counted: bool
+    ) -> None:
         """Add what the BMC has logged to the evidence of a restart. This is a task of its own, because a slow BMC must
         not hold up the logins to other nodes."""
         booted_at = max(seen_at, time.time() - end.traces.uptime)

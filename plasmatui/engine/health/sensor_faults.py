@@ -53,7 +53,7 @@ class SensorSample:
         self._unreadable_sensors = [each for each in readings if each.kind == UNREADABLE]
         self._sensors = self._by_unique_name([each for each in readings if each.kind != UNREADABLE])
         # A sensor that is unreadable by itself has its own name. Anything else may hide any part.
-        self._is_partial = not readings or any(each.present is None for each in self._unreadable_sensors)
+        self._is_sensor_list_incomplete = not readings or any(each.present is None for each in self._unreadable_sensors)
         self.expected_parts = self._find_expected_parts()
 
     def _by_unique_name(self, readings: Sequence[SensorReading]) -> dict[str, SensorReading]:
@@ -101,7 +101,9 @@ class SensorSample:
         unknown = named - healthy - faults.keys() - empty_bays
         needed = {name for kind in (PartKind.SUPPLY, PartKind.FAN) for name in self.expected_parts.get(kind, ())}
         needed |= {
-            name for name in self._already_failed_parts if self._is_partial or not self._is_measured(name, unknown)
+            name
+            for name in self._already_failed_parts
+            if self._is_sensor_list_incomplete or not self._is_measured(name, unknown)
         }
         hidden = needed - healthy - faults.keys()
         return Reading(
@@ -124,7 +126,7 @@ class SensorSample:
                 continue
             for name in self.expected_parts.get(kind, ()):
                 sensor = self._sensors.get(name)
-                is_unlisted = sensor is None and not self._is_partial and name not in unreadable
+                is_unlisted = sensor is None and not self._is_sensor_list_incomplete and name not in unreadable
                 if is_unlisted or (sensor is not None and sensor.present is False):
                     part = Part(name, kind, MISSING_PART_LEVEL, label=_part_label(name))
                     gone[name] = PartFault(PART_FAILED, part, f"{name}: no longer present")
@@ -175,7 +177,7 @@ class SensorSample:
             healthy |= {each.part.name for each in self._known_parts.faults if each.finding == HARDWARE_WARNING}
         # Drives and volumes are not read while their controllers and the system vouch for them.
         summaries = {each.health for each in self._sensors.values() if each.kind in (STORAGE, SUMMARY)}
-        is_vouched_for = summaries == {"ok"} or not (summaries or self._is_partial)
+        is_vouched_for = summaries == {"ok"} or not (summaries or self._is_sensor_list_incomplete)
         if is_vouched_for:
             stored = (
                 name

@@ -373,10 +373,10 @@ class ServiceMonitor:
         from plasmatui.engine.health.service_states import (
             SERVICE_FINDINGS,
             drain_findings,
-            has_entered_service,
-            is_absence_expected,
+            is_workload_downtime_expected,
             never_answered_findings,
             service_findings,
+            should_become_active,
             should_services_answer,
             summarize_unhealthy_services,
             to_node_services,
@@ -404,7 +404,7 @@ class ServiceMonitor:
             if each.askable and each.status is not Health.UNKNOWN and each.service not in down
         )
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
-        excused = down if is_absence_expected(state, expected, now) else set()
+        excused = down if is_workload_downtime_expected(state, expected, now) else set()
         judged = [each for each in found if each.service not in excused]
         findings = service_findings(judged, now, should_answer=wrong, is_out_of_service=out)
         findings |= drain_findings(expected, running, now)
@@ -421,7 +421,7 @@ class ServiceMonitor:
             node, [each.service for each in found if each.status in _WORKING_STATUSES]
         )
         self.machine_monitor.update_findings(node)
-        if has_entered_service(state, health):
+        if should_become_active(state, health):
             self._store.apply_event(node, EVENT_SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
 
     def _is_off(self, node: str) -> bool:

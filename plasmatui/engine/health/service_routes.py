@@ -25,7 +25,7 @@ from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.inventory.openings import is_store
 from plasmatui.model.command import CommandError
 from plasmatui.remote.hosts import Hosts
-from plasmatui.remote.node_firewall import read_allow_list, read_source_address
+from plasmatui.remote.node_firewall import read_firewall_allow_list, read_source_address
 from plasmatui.remote.port_forwards import PortForwards, connect_from_jump_host, connect_from_node
 from plasmatui.remote.target import Role, SshTarget
 
@@ -38,8 +38,8 @@ class ServiceRoutes:
         self._inventory = inventory
         self._hosts = hosts
         self._port_forwards = PortForwards()
-        self._known_direct_paths: set[tuple[str, IPv4Address | None]] = set()
-        self._known_allow_lists: set[tuple[str, int, frozenset[IPv4Network]]] = set()
+        self._seen_direct_ssh_routes: set[tuple[str, IPv4Address | None]] = set()
+        self._seen_firewall_rules: set[tuple[str, int, frozenset[IPv4Network]]] = set()
 
     async def find_route(self, endpoint: Endpoint) -> Route:
         node, port = endpoint.node, endpoint.port
@@ -85,13 +85,13 @@ class ServiceRoutes:
         if endpoint.has_answered_directly:
             return True
         path = address, source_towards(address)
-        if path in self._known_direct_paths:
+        if path in self._seen_direct_ssh_routes:
             return True
         service_answers, ssh_answers = await asyncio.gather(
             _accepts_connection(address, endpoint.port), _accepts_connection(address, target.port)
         )
         if ssh_answers:
-            self._known_direct_paths.add(path)
+            self._seen_direct_ssh_routes.add(path)
         return service_answers or ssh_answers
 
     async def _is_firewalled_on_purpose(self, endpoint: Endpoint, address: str, *, bypasses_jump: bool) -> bool:
@@ -106,20 +106,20 @@ class ServiceRoutes:
             return False
         host = self._hosts.system(node)
         host.disconnect_if_rerouted()
-        allowed = await read_allow_list(host, endpoint.port)
-        if not _admits_the_cluster(allowed, firewall, node):
+        allowed = await read_firewall_allow_list(host, endpoint.port)
+        if not _firewall_allows_cluster_nodes(allowed, firewall, node):
             return False
         source = source_towards(address) if bypasses_jump else await read_source_address(host, address)
         if source is None or any(source in network for network in allowed):
             return False
         # Rules that newly block this host against the inventory are a fault. A rollback brings back known ones.
         rules = node, endpoint.port, allowed
-        is_new = endpoint.has_answered_directly and rules not in self._known_allow_lists
+        is_new = endpoint.has_answered_directly and rules not in self._seen_firewall_rules
         if is_new and service not in await asyncio.to_thread(firewall.blocked, node, source):
             return False
         if await _accepts_connection(address, endpoint.port):  # by a rule of the user's
             return False
-        self._known_allow_lists.add(rules)
+        self._seen_firewall_rules.add(rules)
         return True
 
 
@@ -131,7 +131,7 @@ def _may_be_port_forwarded(inventory: Inventory, target: SshTarget) -> bool:
     return target.port != (inventory.ssh.port or DEFAULT_SSH_PORT)
 
 
-def _admits_the_cluster(allowed: frozenset[IPv4Network], firewall: Firewall, node: str) -> bool:
+def _firewall_allows_cluster_nodes(allowed: frozenset[IPv4Network], firewall: Firewall, node: str) -> bool:
     """Whether the firewall's `allowed` networks admit the cluster's nodes. Only the node's own network is tested,
     because its rules may predate other nodes."""
     own = firewall.openings.sources_of(node)

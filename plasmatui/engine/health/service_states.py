@@ -60,7 +60,7 @@ FOUND_RUNNING_GRACE_PERIOD: Final = 25.0
 checks."""
 
 
-def has_entered_service(state: NodeState, health: Health) -> bool:
+def should_become_active(state: NodeState, health: Health) -> bool:
     """Whether a node in the lifecycle `INSTALLED` or `READY` should become active, because it is idle and its services
     are healthy. Services that run in an installer do not count."""
     waits = state.lifecycle in (Lifecycle.INSTALLED, Lifecycle.READY) and not state.operation
@@ -84,7 +84,7 @@ def should_services_answer(state: NodeState, expected: Expected, answered_at: fl
     return expected is Expected.SERVING and (answered_at is not None or state.lifecycle is Lifecycle.ACTIVE)
 
 
-def is_absence_expected(state: NodeState, expected: Expected, now: float) -> bool:
+def is_workload_downtime_expected(state: NodeState, expected: Expected, now: float) -> bool:
     """Whether Kubernetes, Slurm or Ceph is expected to report the node as down: it is off or in rescue on purpose, is
     booting, or has just booted. A boot does not excuse a service that was already unhealthy."""
     stage = state.stage
@@ -264,9 +264,9 @@ def to_group_state(
             each.voter,
             each.healthy,
             clean_line(group.unknown.get(each.node, each.condition) if each.answers is False else each.condition, 200),
-            _keep_unless_changed_by(each.lag, old.lag if old is not None else None, 100),
-            _keep_unless_changed_by(each.database, old.database if old is not None else None, 1_000_000),
-            _keep_unless_changed_by(each.used, old.used if old is not None else None, 1_000_000),
+            _ignore_small_change(each.lag, old.lag if old is not None else None, 100),
+            _ignore_small_change(each.database, old.database if old is not None else None, 1_000_000),
+            _ignore_small_change(each.used, old.used if old is not None else None, 1_000_000),
             each.version,
         )
         for each, old in ((each, known.get(each.id)) for each in group.members)
@@ -300,7 +300,7 @@ def to_group_state(
     return replace(state, since=before.since) if same and before is not None else state
 
 
-def _keep_unless_changed_by(now: int | None, before: int | None, min_change: int) -> int | None:
+def _ignore_small_change(now: int | None, before: int | None, min_change: int) -> int | None:
     """Return `before` if `now` differs from it by less than `min_change`, else `now`. Every change wakes all
     clients."""
     return before if now is not None and before is not None and abs(now - before) < min_change else now

@@ -128,7 +128,7 @@ async def read_storage(host: Host, first: Sequence[Completed | None], context: S
         expected = expected_storage(present, known.holdings, data_disks)
         optional_units = units_of_optional_storage(expected, present)
         seen = replace(known.holdings, mounted=expected.mounted, came_up=expected.came_up)
-        unsettled = tuple(_with_unlisted_as_unknown(reading, known) for reading in readings)
+        unsettled = tuple(_with_unlisted_parts_as_unknown(reading, known) for reading in readings)
         return StorageReport(
             unsettled,
             disks,
@@ -168,7 +168,7 @@ async def read_storage(host: Host, first: Sequence[Completed | None], context: S
     )
 
 
-def _with_unlisted_as_unknown(reading: Reading, known: NodeParts) -> Reading:
+def _with_unlisted_parts_as_unknown(reading: Reading, known: NodeParts) -> Reading:
     """Return `reading` with the faulty parts that it does not list marked as unknown, so that their faults stay open.
     During a boot or a shutdown, an unlisted part may be neither missing nor repaired."""
     standing = {fault.part.name for fault in known.faults if fault.part.source == reading.source}

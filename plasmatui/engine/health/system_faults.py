@@ -23,7 +23,7 @@ from plasmatui.model.words import Lifecycle
 from plasmatui.operations.recover.service_units import find_down_units
 from plasmatui.remote.isolated_queries import why_failed
 from plasmatui.remote.reboot_blockers import read_command_blockers
-from plasmatui.remote.unit_crash_detection import RunOutcomes, read_run_outcomes, without_portless_gettys
+from plasmatui.remote.unit_crash_detection import UnitRunOutcomes, read_run_outcomes, without_portless_gettys
 from plasmatui.remote.unit_restart_rate import steady_seconds_by_unit
 from plasmatui.remote.units import UnitsSnapshot, is_ignored, units_argv, units_from_result
 from plasmatui.storage.expected_storage import Holdings
@@ -56,7 +56,7 @@ class SystemInspection:
     units: UnitsSnapshot | None
     units_problem: str
     is_settled: bool
-    unit_endings: Mapping[str, RunOutcomes]
+    unit_endings: Mapping[str, UnitRunOutcomes]
     has_reboot_command_ended: bool = False
 
     @property
@@ -128,7 +128,7 @@ class SystemInspector:
             holdings=storage.expected_at_boot,
             kept_mounts=storage.kept_mounts,
             boot_id=storage.boot_id,
-            inherited_units=self._inherited_units(node, inspection.units),
+            inherited_units=self._inherited_failed_units(node, inspection.units),
         )
         history = self._unit_history_of(node)
         if inspection.units is None:
@@ -173,7 +173,7 @@ class SystemInspector:
             self._unfinished_boots[node] = (boot_id, time.monotonic())
         return time.monotonic() - self._unfinished_boots[node][1] >= BOOT_TIMEOUT
 
-    def _inherited_units(self, node: str, units: UnitsSnapshot | None) -> tuple[str, ...] | None:
+    def _inherited_failed_units(self, node: str, units: UnitsSnapshot | None) -> tuple[str, ...] | None:
         """Return the units that had already failed before plasmatui began to alert on units, or None if that is not
         known yet. This keeps an upgrade of plasmatui from alerting on old failures."""
         known = self._machine_monitor.known_parts(node)

@@ -21,9 +21,9 @@ import msgspec
 from plasmatui.checks.filesystems import MAX_FILE_SYSTEMS, MIN_FREE_FRACTION
 from plasmatui.checks.node_to_node_ports import (
     PeerPort,
-    needed_ports,
     parse_probe,
     probe_argv,
+    required_peer_ports,
     running_voters,
     unreachable_lines,
 )
@@ -32,7 +32,7 @@ from plasmatui.engine.health.check_crash_guard import log_and_ignore_crash
 from plasmatui.engine.health.clock_skew import DATE_ARGV, ClockOffset, NodeClocks, parse_offset
 from plasmatui.engine.health.disk_faults import SMART_SOURCE
 from plasmatui.engine.health.disk_monitor import DiskMonitor
-from plasmatui.engine.health.first_readings import FirstReadings
+from plasmatui.engine.health.first_readings import FirstInspectionTracker
 from plasmatui.engine.health.machine_monitor import MachineMonitor
 from plasmatui.engine.health.part_faults import SENSORS_SOURCE
 from plasmatui.engine.health.periodic_checks import PeriodicChecks
@@ -134,9 +134,9 @@ class SystemMonitor:
             store, CHECK_INTERVAL, self._on_tick, self._run_periodic_check, machines.make_crash_guard("system check")
         )
         self._change_probes = machines.change_probes
-        self._first_readings = FirstReadings(store)
+        self._first_readings = FirstInspectionTracker(store)
         self._clocks = NodeClocks(store)
-        self._nodes_changed_per_probe: set[str] = set()  # their next reading is for the probe
+        self._nodes_with_probed_changes: set[str] = set()  # their next reading is for the probe
         machines.life_signs.request_login = lambda node: self._periodic_checks.check_within(node, 0.0)
         self._started_at = time.time()
         self._last_outage_sweep_at = float("-inf")
@@ -171,9 +171,9 @@ class SystemMonitor:
     def _should_check(self, node: str) -> bool:
         if not self._is_on_and_undisrupted(node):
             return False
-        return self._expects_login(node) or self._may_be_installed(node) or self._may_have_left_installer(node)
+        return self._expects_login(node) or self._may_be_installed(node) or self._may_have_booted_out_of_rescue(node)
 
-    def _may_have_left_installer(self, node: str) -> bool:
+    def _may_have_booted_out_of_rescue(self, node: str) -> bool:
         """Whether a node that was booted into the rescue installer may be running its installed system again. Such a
         node is still checked over SSH: without a console, a login that finds the installed system's host key is the
         only way to notice this."""
@@ -197,14 +197,14 @@ class SystemMonitor:
         if self._first_readings.pop_urgent(node) and not self._running_readings[node]:
             self._periodic_checks.check_urgently(node)
         if self._change_probes.pop_due_change(node):
-            self._nodes_changed_per_probe.add(node)
+            self._nodes_with_probed_changes.add(node)
             self._periodic_checks.check_urgently(node)
         has_booted = self._has_booted_since_reading(node, self._started_at) and self._expects_login(node)
-        if self._unreachable_nodes.has_just_become_suspect(state) or has_booted:
+        if self._unreachable_nodes.has_just_lost_bmc_or_services(state) or has_booted:
             self._periodic_checks.check_within(node, 0.0)
         if node in self._open_connections and not self._open_connections[node].is_connected:
             if self._open_connections.pop(node).has_stopped_answering:
-                self._unreachable_nodes.note_vanished(node)
+                self._unreachable_nodes.note_connection_died(node)
             last = self._store.systems.get(node)
             self._periodic_checks.check_within(
                 node, min(last.at - time.time(), 0.0) + UNREACHABLE_CHECK_INTERVAL if last else 0.0
@@ -415,7 +415,7 @@ class SystemMonitor:
                 and isinstance(error, ConnectError)
                 and error.why in (ConnectFailure.SILENT, ConnectFailure.UNREACHABLE)
             ):
-                self._unreachable_nodes.note_vanished(node)  # its keepalives would have shown that in a moment
+                self._unreachable_nodes.note_connection_died(node)  # its keepalives would have shown that in a moment
             refused = error.lasting or (isinstance(error, ConnectError) and error.why is ConnectFailure.DENIED)
             hangs = error.id == "ssh-timeout" and not isinstance(error, ConnectError)
             defect = login_defect(error)
@@ -464,7 +464,7 @@ class SystemMonitor:
             if recheck is not None:
                 self._periodic_checks.check_within(node, recheck)
             self._note_successful_login(node, result.logged_in_at)
-            self._report_system_findings(system, result.inspection)
+            self._update_system_findings(system, result.inspection)
             self._clocks.update_skew_finding(node, result.clock_offset, system.at)
         self._machine_monitor.update_findings(node)
 
@@ -476,7 +476,7 @@ class SystemMonitor:
                 self._periodic_checks.check_within(other, 0.0)
         self._machine_monitor.note_login(node)
 
-    def _report_system_findings(self, system: NodeSystem, inspection: SystemInspection) -> None:
+    def _update_system_findings(self, system: NodeSystem, inspection: SystemInspection) -> None:
         node = system.node
         skipped = inspection.storage.skipped_file_systems
         beyond_limit = f"{skipped} file systems beyond the first {MAX_FILE_SYSTEMS} are not read"
@@ -520,8 +520,8 @@ class SystemMonitor:
     async def _connect_and_read(self, node: str, *, keep_connected: bool) -> _CheckResult:
         self._change_probes.stop(node)
         # A change may be the start of a shutdown or a switch, during which a new login can be refused.
-        is_reused = node in self._nodes_changed_per_probe and self._open_connections.pop(node, None) is not None
-        self._nodes_changed_per_probe.discard(node)
+        is_reused = node in self._nodes_with_probed_changes and self._open_connections.pop(node, None) is not None
+        self._nodes_with_probed_changes.discard(node)
         self._close_kept_connection(node)  # only a new login shows that logins work
         host = self._hosts().system(node)
         of_others = host.is_connected and not is_reused and not self.disk_monitor.is_reading(node)
@@ -558,12 +558,14 @@ class SystemMonitor:
         serving = {
             each.name for each in healthy if not self._machine_monitor.expectations.expected_of(each).is_out_of_service
         }
-        ports = needed_ports(inventory, node, running_voters(inventory, serving)) if node in inventory.nodes else []
+        ports = (
+            required_peer_ports(inventory, node, running_voters(inventory, serving)) if node in inventory.nodes else []
+        )
         groups = self._raft_groups_to_join(node)
         programs = (
             USAGE_ARGV,
             probe_argv(ports),
-            _join_logs_argv(groups),
+            _raft_join_journalctl_argv(groups),
             PROBE_ARGV,
             LLDP_ARGV,
             DATE_ARGV,
@@ -602,7 +604,7 @@ class SystemMonitor:
             unreached=self._unreachable_peers(node, reached, ports),
         )
         with log_and_ignore_crash(f"the join units of {node}"):
-            system = msgspec.structs.replace(system, joins=_parse_joins(groups, output_of(joins)))
+            system = msgspec.structs.replace(system, joins=_parse_raft_join_logs(groups, output_of(joins)))
         with log_and_ignore_crash(f"the usage of {node}"):
             system = msgspec.structs.replace(system, usage=parse_usage(output_of(usage), storage.disk_usage))
             self._machine_monitor.activity.record_cpu_and_memory(node, output_of(usage))
@@ -639,7 +641,7 @@ class SystemMonitor:
         return [group for group in UNITS if group in self._services_of(node)]
 
 
-def _join_logs_argv(groups: list[str]) -> tuple[str, ...]:
+def _raft_join_journalctl_argv(groups: list[str]) -> tuple[str, ...]:
     from plasmatui.cluster.join import UNITS
 
     units = [f"--unit={UNITS[group]}" for group in groups]
@@ -648,7 +650,7 @@ def _join_logs_argv(groups: list[str]) -> tuple[str, ...]:
     )
 
 
-def _parse_joins(groups: list[str], output: str) -> tuple[JoinSeen, ...]:
+def _parse_raft_join_logs(groups: list[str], output: str) -> tuple[JoinSeen, ...]:
     from plasmatui.cluster.join import JoinState, progress
 
     found = [progress(group, output.splitlines()) for group in groups]

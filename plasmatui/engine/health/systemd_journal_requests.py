@@ -8,7 +8,7 @@ from plasmatui.engine.interfaces import ProblemError
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError
-from plasmatui.remote.failed_unit_logs import read_failed_runs
+from plasmatui.remote.failed_unit_logs import read_failed_unit_logs
 from plasmatui.remote.unit_journal import read_journal
 from plasmatui.text import clean_line, is_clean
 
@@ -32,7 +32,7 @@ async def read_node_journal(request: wire.AskJournal, inventory: Inventory, host
     try:
         host = hosts.system(request.node)
         if request.failed_runs and not request.service:
-            return await read_failed_runs(host, units, request.lines)
+            return await read_failed_unit_logs(host, units, request.lines)
         return await read_journal(host, groups, request.lines, previous_boot=request.previous_boot)
     except CommandError as error:
         raise ProblemError(error.id, clean_line(error.message)) from error

@@ -54,9 +54,9 @@ class UnreachableNodes:
     def __init__(self, machines: MachineMonitor) -> None:
         self._machine_monitor = machines
         self._login_failures: dict[str, _LoginFailure] = {}
-        self._suspected_since: dict[str, float] = {}  # since when something else is unreachable
+        self._bmc_or_services_lost_since: dict[str, float] = {}  # since when something else is unreachable
         self._last_login_at: dict[str, float] = {}
-        self._vanished_at: dict[str, float] = {}
+        self._connection_died_at: dict[str, float] = {}
         self._last_outage_at = float("-inf")  # when the last machine that is down became unreachable
 
     def __contains__(self, node: str) -> bool:
@@ -68,38 +68,38 @@ class UnreachableNodes:
 
     def forget(self, node: str) -> None:
         self._login_failures.pop(node, None)
-        self._suspected_since.pop(node, None)
-        self._vanished_at.pop(node, None)
+        self._bmc_or_services_lost_since.pop(node, None)
+        self._connection_died_at.pop(node, None)
 
-    def note_vanished(self, node: str) -> None:
+    def note_connection_died(self, node: str) -> None:
         """Note that a system has become unreachable without closing its connection."""
-        self._vanished_at.setdefault(node, time.monotonic())
+        self._connection_died_at.setdefault(node, time.monotonic())
 
     def note_successful_login(self, node: str, at: float) -> None:
         """Clear the node's login failures after a login at the monotonic time `at`. The time of the login is used
         instead of the current time, because the machine may have died during the commands that followed."""
-        self._vanished_at.pop(node, None)
+        self._connection_died_at.pop(node, None)
         self._login_failures.pop(node, None)
-        if node in self._suspected_since:
+        if node in self._bmc_or_services_lost_since:
             self._last_login_at[node] = at
 
-    def has_just_become_suspect(self, state: NodeState) -> bool:
+    def has_just_lost_bmc_or_services(self, state: NodeState) -> bool:
         """Record whether the node's BMC or services are unreachable, and return True only when that has just begun."""
         if not describe_unreachable_bmc_or_services(state):
-            self._suspected_since.pop(state.name, None)
+            self._bmc_or_services_lost_since.pop(state.name, None)
             return False
-        is_new = state.name not in self._suspected_since
-        self._suspected_since.setdefault(state.name, time.monotonic())
+        is_new = state.name not in self._bmc_or_services_lost_since
+        self._bmc_or_services_lost_since.setdefault(state.name, time.monotonic())
         return is_new
 
     def note_failed_login(self, node: str, problem: str, *, refused: bool, defect: Defect | None = None) -> None:
         failure = self._login_failures.get(node)
         if failure is None or failure.is_refused != refused:
             # In a large outage, a node waits for its turn. It has been unreachable for as long as its BMC.
-            since = self._suspected_since.get(node, time.monotonic())
+            since = self._bmc_or_services_lost_since.get(node, time.monotonic())
             if self._last_login_at.get(node, float("-inf")) >= since:
                 since = time.monotonic()
-            since = min(since, self._vanished_at.get(node, since))
+            since = min(since, self._connection_died_at.get(node, since))
             failure = self._login_failures[node] = _LoginFailure(since, is_refused=refused)
         failure.problem = problem
         failure.defect = defect
@@ -123,7 +123,7 @@ class UnreachableNodes:
             self._machine_monitor.set_finding(state.name, NODE_DOWN, ())
             return
         evidence = describe_unreachable_bmc_or_services(state)
-        if not evidence and not boots and state.name in self._vanished_at:
+        if not evidence and not boots and state.name in self._connection_died_at:
             evidence = "its system has stopped answering without a shutdown"
         if evidence and failing_for >= (REBOOT_GRACE_PERIOD if boots else NODE_DOWN_DELAY):
             self._last_outage_at = max(self._last_outage_at, failure.since)

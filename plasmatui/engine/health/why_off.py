@@ -32,7 +32,7 @@ POWER_HISTORY_KEY_PREFIX: Final = "power-past:"
 
 MIN_READ_INTERVAL: Final = 30.0
 MAX_READ_INTERVAL: Final = 300.0
-PAUSE_FACTOR: Final = 20
+READ_PAUSE_PER_READ_SECOND: Final = 20
 """The pause between two readings of a BMC is this many times the duration of the last reading, to spare BMCs with a
 long event log."""
 
@@ -68,22 +68,24 @@ class WhyOffMonitor:
         """Note that the power was not monitored for the last `downtime` seconds."""
         since = max(0.0, time.time() - downtime)
         for node in self._store.nodes:
-            self._save_history(node, power_off_evidence.after_power_unknown(self._load_history(node), since))
+            self._save_history(node, power_off_evidence.history_after_power_unknown(self._load_history(node), since))
 
     def on_power_changed(self, node: str) -> None:
         power, past, now = self._store.states[node].power, self._load_history(node), time.time()
         self._next_reading_at.pop(node, None)
         if power.value is Power.ON:
-            self._save_history(node, power_off_evidence.after_seen_on(past, now))
+            self._save_history(node, power_off_evidence.history_after_seen_on(past, now))
         elif power.value is Power.UNKNOWN:
-            self._save_history(node, power_off_evidence.after_power_unknown(past, now))
+            self._save_history(node, power_off_evidence.history_after_power_unknown(past, now))
         else:
-            self._save_history(node, power_off_evidence.after_seen_off(past, now, is_by_us=bool(power.by)))
+            self._save_history(node, power_off_evidence.history_after_seen_off(past, now, is_by_us=bool(power.by)))
             self._next_reading_at[node] = 0.0
             self._wake.set()
 
-    def record_running_flags(self, node: str, flags: Mapping[ChassisFlag, bool]) -> None:
-        self._save_history(node, power_off_evidence.with_running_flags(self._load_history(node), flags, time.time()))
+    def record_chassis_flags_while_on(self, node: str, flags: Mapping[ChassisFlag, bool]) -> None:
+        self._save_history(
+            node, power_off_evidence.with_chassis_flags_while_on(self._load_history(node), flags, time.time())
+        )
 
     def on_temperatures(self, node: str, is_too_hot: bool) -> None:
         self._save_history(node, replace(self._load_history(node), hot_at=time.time() if is_too_hot else None))
@@ -153,12 +155,12 @@ class WhyOffMonitor:
         if after is None or after.power != state.power:
             return
         if past.outage is None:  # the node has got the name of another one
-            past = power_off_evidence.after_seen_off(past, time.time())
+            past = power_off_evidence.history_after_seen_off(past, time.time())
         explained, why_off = power_off_evidence.explain_why_off(past, report or PowerReport(), time.time())
         if report is not None:
             self._save_history(node, explained)
         now = time.monotonic()
-        rest = min(PAUSE_FACTOR * (now - began), MAX_READ_INTERVAL) if report is not None else 0.0
+        rest = min(READ_PAUSE_PER_READ_SECOND * (now - began), MAX_READ_INTERVAL) if report is not None else 0.0
         self._next_reading_at[node] = now + max(MIN_READ_INTERVAL, rest)
         self._publish(node, why_off)
 

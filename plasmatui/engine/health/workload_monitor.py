@@ -44,7 +44,7 @@ class WorkloadMonitor:
         self._workloads = workloads
         self._has_clients = has_clients
         self._last_polled_at = float("-inf")
-        self._last_counted_at: dict[tuple[str, str], float] = {}
+        self._last_workload_count_at: dict[tuple[str, str], float] = {}
         self._poll_lock = asyncio.Lock()
         self._wake = asyncio.Event()
         workloads.on_facts = self.publish_facts
@@ -77,7 +77,7 @@ class WorkloadMonitor:
             kept = tuple(each for each in state.facts.workloads if self._workloads.runs(node, each.service))
             if kept != state.facts.workloads:
                 self._store.apply_event(node, EVENT_SOURCE, FactsSeen(workloads=kept))
-        self._last_counted_at.clear()
+        self._last_workload_count_at.clear()
         self._last_polled_at = float("-inf")
         self._wake.set()
 
@@ -90,11 +90,12 @@ class WorkloadMonitor:
             current = self._store.states[node].facts
             before, after = current.workload(service), facts
             if facts.count is not None:
-                self._last_counted_at[service, node] = now
+                self._last_workload_count_at[service, node] = now
             elif (
                 before
                 and not facts.problem
-                and now - self._last_counted_at.get((service, node), -INTERVAL_WITHOUT_CLIENTS) < INTERVAL_WITH_CLIENTS
+                and now - self._last_workload_count_at.get((service, node), -INTERVAL_WITHOUT_CLIENTS)
+                < INTERVAL_WITH_CLIENTS
             ):
                 after = replace(facts, count=before.count, work=before.work)  # a drain counts what a poll leaves out
             if before is None or replace(after, at=before.at) != before:

@@ -68,7 +68,7 @@ def machines_that_left_the_flake(inventory: Inventory) -> dict[str, Machine]:
     return {}
 
 
-def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> dict[str, Machine]:
+def replaced_machines_in_flake(inventory: Inventory, nodes: Collection[str]) -> dict[str, Machine]:
     """Find the `nodes` whose flake folder was generated for a different machine than their inventory entry now
     describes. Return those earlier machines by node name."""
     top = inventory.path.resolve().parent / "flake/nodes"

@@ -60,13 +60,13 @@ REASK_DELAY_AFTER_ANSWER: Final = 5.0
 REASK_DELAY_AFTER_NO_ANSWER: Final = 60.0
 """Seconds during which a system that did not answer is not asked again, so that an operation waits only once for it."""
 
-REASK_DELAY_WITHOUT_SSH_USE: Final = 300.0
+REASK_DELAY_FOR_BMC_OPERATIONS: Final = 300.0
 """Seconds before a system's identity is read again for an operation that does not use SSH itself."""
 
 FULL_CHECK_TIMEOUT: Final = 60.0
 """Time limit in seconds for reading the identities of all nodes for `check --online`."""
 
-SUSPECT_SEARCH_INTERVAL: Final = 5.0
+ALIVE_WHILE_OFF_CHECK_INTERVAL: Final = 5.0
 """Seconds between two searches for nodes whose services answer while they are off."""
 
 SERVICE_STATUS_LAG: Final = 30.0
@@ -102,7 +102,7 @@ class IdentityReader:
         uses_only_bmc = depth in (IdentityCheckDepth.QUICK, IdentityCheckDepth.BMC)
         if is_large and uses_only_bmc and len(nodes) > 1:
             # Each BMC is read at its node's turn instead.
-            await _wait_at_most(None, self._confirm_voters(depth))
+            await _wait_at_most(None, self._start_voter_identity_checks(depth))
             return
         # The UUID must not wait.
         readings = (
@@ -110,27 +110,31 @@ class IdentityReader:
             if depth is IdentityCheckDepth.FULL and operation_size <= MAX_NODES_FOR_FULL_CHECK
             else (False,)
         )
-        bmcs = [task for node in nodes for full in readings if (task := self._start_reading_bmc(node, full=full))]
+        bmcs = [
+            task for node in nodes for full in readings if (task := self._start_reading_bmc_identity(node, full=full))
+        ]
         # One slow BMC delays no other node.
         for_bmc = SLOW_SOURCE_TIMEOUT if len(nodes) == 1 and depth is not IdentityCheckDepth.SSH else NORMAL_TIMEOUT
         if operation_size > MAX_NODES_FOR_FULL_CHECK and depth in (IdentityCheckDepth.QUICK, IdentityCheckDepth.BMC):
-            await _wait_at_most(None, self._confirm_voters(depth))
+            await _wait_at_most(None, self._start_voter_identity_checks(depth))
             await _wait_at_most(for_bmc, bmcs)
             return
         if depth in (IdentityCheckDepth.SSH, IdentityCheckDepth.FULL):
-            await asyncio.gather(_wait_at_most(for_bmc, bmcs), self._read_due_systems(nodes, depth, needs_fresh=True))
+            await asyncio.gather(
+                _wait_at_most(for_bmc, bmcs), self._read_due_ssh_identities(nodes, depth, needs_fresh=True)
+            )
         else:  # without the BMC's answer there would be nothing to compare
             await _wait_at_most(for_bmc, bmcs)
-            await self._read_due_systems(
+            await self._read_due_ssh_identities(
                 [node for node in nodes if self._is_bmc_in_doubt(node)], depth, needs_fresh=False
             )
         if depth is not IdentityCheckDepth.SSH and (
             doubtful := [node for node in nodes if self._may_be_other_nodes_bmc(node)]
         ):
-            await self._find_bmc_owners(doubtful, set(nodes), depth)
+            await self._find_real_owners_of_bmcs(doubtful, set(nodes), depth)
 
     async def reread_bmc(self, node: str, since: float) -> None:
-        evidence = self._known_machines.rack_evidence.nodes.get(node)
+        evidence = self._known_machines.identity_evidence.nodes.get(node)
         for _ in range(2):  # one lost answer may be chance
             if evidence is None or not evidence.marks["bmc"] or self._bmcs.why_unusable(node) is not None:
                 return
@@ -142,7 +146,7 @@ class IdentityReader:
                 check_skipped(node, _BMC_CHECK_NAME, f"no answer within {SLOW_SOURCE_TIMEOUT:g} s")
                 return
 
-    def _confirm_voters(self, depth: IdentityCheckDepth) -> list[asyncio.Task[None]]:
+    def _start_voter_identity_checks(self, depth: IdentityCheckDepth) -> list[asyncio.Task[None]]:
         """Start reading the identities of the voters whose BMC is unconfirmed, and return the task to wait for, if any.
         A large operation logs in only to these voters, to make sure that none of the BMCs it will use belongs to a
         voter's machine. All nodes of the operation share one task."""
@@ -153,8 +157,8 @@ class IdentityReader:
                 for name, node in self._store.nodes.items()
                 if node.voter and not self._known_machines.is_bmc_confirmed(name)
             ][:MAX_NODES_FOR_FULL_CHECK]
-            bmcs = [task for node in voters if (task := self._start_reading_bmc(node))]
-            await self._read_due_systems(voters, depth, needs_fresh=False)
+            bmcs = [task for node in voters if (task := self._start_reading_bmc_identity(node))]
+            await self._read_due_ssh_identities(voters, depth, needs_fresh=False)
             await _wait_at_most(NORMAL_TIMEOUT, bmcs)
 
         if ("", "voters") not in self._reading_tasks and time.monotonic() < self._next_voter_check_at:
@@ -162,7 +166,7 @@ class IdentityReader:
         self._next_voter_check_at = time.monotonic() + REASK_DELAY_AFTER_ANSWER
         return [self._get_or_start_task("", "voters", ask)]
 
-    async def _find_bmc_owners(self, doubtful: list[str], asked: set[str], depth: IdentityCheckDepth) -> None:
+    async def _find_real_owners_of_bmcs(self, doubtful: list[str], asked: set[str], depth: IdentityCheckDepth) -> None:
         """Read the identities of other nodes, to find out whether the BMCs of the `doubtful` nodes belong to their
         machines."""
         unreachable = [node for node in doubtful if not self._has_system_answered(node)]
@@ -172,51 +176,53 @@ class IdentityReader:
             )
         if depth is IdentityCheckDepth.QUICK and not unreachable:
             depth = IdentityCheckDepth.BMC  # their systems answer, so this is no emergency
-        others = self._owner_candidates(asked, only_off=depth is IdentityCheckDepth.QUICK)
+        others = self._bmc_owner_candidates(asked, only_off=depth is IdentityCheckDepth.QUICK)
         for node in others:
-            self._start_reading_bmc(node)
-        await self._read_due_systems(
+            self._start_reading_bmc_identity(node)
+        await self._read_due_ssh_identities(
             others, depth, needs_fresh=False, wait_for_off=depth is not IdentityCheckDepth.QUICK
         )
-        rack = self._known_machines.rack_evidence
+        rack = self._known_machines.identity_evidence
         values = (value for node in doubtful if node in rack.nodes for value in rack.nodes[node].marks["bmc"].values())
         owners = {owner.node.name for value in values if (owner := rack.only("ssh", value)) is not None}
-        await _wait_at_most(SLOW_SOURCE_TIMEOUT, [task for node in owners if (task := self._start_reading_bmc(node))])
+        await _wait_at_most(
+            SLOW_SOURCE_TIMEOUT, [task for node in owners if (task := self._start_reading_bmc_identity(node))]
+        )
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         return self._known_machines.publish_contradictions(node, system)
 
     def is_own_host(self, node: str) -> bool:
-        rack = self._known_machines.rack_evidence
+        rack = self._known_machines.identity_evidence
         return node in rack.nodes and identity.is_own_host(
             rack.nodes[node], rack, self._known_machines.own_host_identity
         )
 
     def describe_machine(self, node: str) -> tuple[str, str]:
         return (
-            identity.machine_and_proof(node, self._known_machines.rack_evidence)
+            identity.machine_and_proof(node, self._known_machines.identity_evidence)
             if node in self._store.nodes
             else ("", "")
         )
 
     def uuids(self, node: str) -> tuple[str, str]:
-        evidence = self._known_machines.rack_evidence.nodes.get(node)
+        evidence = self._known_machines.identity_evidence.nodes.get(node)
         marks = evidence.marks if evidence is not None else {}
         return marks.get("bmc", {}).get("uuid", ""), marks.get("ssh", {}).get("uuid", "")
 
     def bmc_protocol(self, node: str) -> str:
-        evidence = self._known_machines.rack_evidence.nodes.get(node)
+        evidence = self._known_machines.identity_evidence.nodes.get(node)
         return evidence.protocol if evidence is not None else ""
 
     def forget_wiped_system(self, node: str, *, replaced: bool) -> None:
-        self._known_machines.forget_sources(node, ("ssh", "dhcp", "bmc") if replaced else ("ssh",))
+        self._known_machines.forget_identity_sources(node, ("ssh", "dhcp", "bmc") if replaced else ("ssh",))
         self._last_logins.pop(node, None)
         if replaced:
             self._bmc_read_in_session.pop(node, None)
 
     async def accept_machine(self, node: str) -> None:
-        before = self._known_machines.rack_evidence.nodes[node].accepted
-        self._known_machines.forget_sources(node, ("bmc", "console", "ssh", "installer", "dhcp"))
+        before = self._known_machines.identity_evidence.nodes[node].accepted
+        self._known_machines.forget_identity_sources(node, ("bmc", "console", "ssh", "installer", "dhcp"))
         await self.read_all((node,))
         self._known_machines.accept(node, before)
 
@@ -226,7 +232,11 @@ class IdentityReader:
         """Ask the BMCs and systems of these nodes now, and wait for all of them."""
         for node in nodes:
             self._bmc_read_in_session.pop(node, None)
-        tasks = (task for node in nodes for task in (self._start_reading_bmc(node), self._start_reading_system(node)))
+        tasks = (
+            task
+            for node in nodes
+            for task in (self._start_reading_bmc_identity(node), self._start_reading_ssh_identity(node))
+        )
         await _wait_at_most(None, [task for task in tasks if task is not None])
 
     async def check_all_nodes(self) -> dict[str, tuple[Contradiction, ...] | None]:
@@ -245,13 +255,13 @@ class IdentityReader:
         for comparison."""
         self._known_machines.update(node)
         if (reading := self._store.states[node].facts.identity("ssh")) is not None and reading.at:
-            self._start_reading_bmc(node)
+            self._start_reading_bmc_identity(node)
 
     async def run(self) -> None:
         """Check nodes whose services seem to answer while they are off, until cancelled."""
         try:
             while True:
-                await asyncio.sleep(SUSPECT_SEARCH_INTERVAL)
+                await asyncio.sleep(ALIVE_WHILE_OFF_CHECK_INTERVAL)
                 states = self._store.states
                 self._nodes_seen_on.update(name for name, state in states.items() if state.power.value is Power.ON)
                 recent = time.time() - SERVICE_STATUS_LAG
@@ -266,10 +276,10 @@ class IdentityReader:
                     if self._is_login_due(
                         node, REASK_DELAY_AFTER_NO_ANSWER, REASK_DELAY_AFTER_NO_ANSWER
                     ) or not self._is_off(node):
-                        self._start_reading_system(node)
+                        self._start_reading_ssh_identity(node)
                 if self._known_machines.nodes_alive_while_off:  # one of the other BMCs is theirs
                     for node in states:
-                        self._start_reading_bmc(node)
+                        self._start_reading_bmc_identity(node)
         finally:
             self._known_machines.close()
             for task in self._reading_tasks.values():
@@ -283,7 +293,7 @@ class IdentityReader:
         a UUID, such as a PDU outlet, a login only shows whether the node runs."""
         if self._is_off(node) and self._has_answering_service(node):
             return True
-        evidence = self._known_machines.rack_evidence.nodes.get(node)
+        evidence = self._known_machines.identity_evidence.nodes.get(node)
         if evidence is None or self._known_machines.is_bmc_confirmed(node):
             return False
         return bool(
@@ -295,18 +305,18 @@ class IdentityReader:
         """Whether the node's BMC may belong to a running machine that is another node."""
         if self._is_off(node) or not self._is_bmc_in_doubt(node):
             return False
-        marks = self._known_machines.rack_evidence.nodes[node].marks
+        marks = self._known_machines.identity_evidence.nodes[node].marks
         # Without root, no system tells.
         return not self._has_system_answered(node) or bool(marks["bmc"] and marks["ssh"])
 
-    def _owner_candidates(self, asked: set[str], *, only_off: bool) -> list[str]:
+    def _bmc_owner_candidates(self, asked: set[str], *, only_off: bool) -> list[str]:
         """Return the nodes that may be the real owner of a doubtful BMC: those that were never read over SSH or are not
         known to be on. Nodes with answering services come first, then voters. With `only_off`, skip the nodes that are
         known to be on."""
         states, nodes = self._store.states, self._store.nodes
         found = (
             node
-            for node, evidence in self._known_machines.rack_evidence.nodes.items()
+            for node, evidence in self._known_machines.identity_evidence.nodes.items()
             if node not in asked and evidence.routes["ssh"] and not states[node].operation
             if states[node].power.value is not Power.ON or not (only_off or evidence.reading("ssh"))
         )
@@ -333,12 +343,12 @@ class IdentityReader:
         return route != self._route_to(node) or time.monotonic() - at >= (after_answer if answered else after_no_answer)
 
     def _route_to(self, node: str, source: str = "ssh") -> str:
-        evidence = self._known_machines.rack_evidence.nodes.get(node)
+        evidence = self._known_machines.identity_evidence.nodes.get(node)
         return evidence.routes[source] if evidence is not None else ""
 
     # --- asking ---------------------------------------------------------------------------------------------------
 
-    async def _read_due_systems(
+    async def _read_due_ssh_identities(
         self, nodes: list[str], depth: IdentityCheckDepth, *, needs_fresh: bool, wait_for_off: bool = False
     ) -> None:
         """Read the identities of the `nodes` that are due over SSH, and wait for them for a limited time. With
@@ -357,7 +367,7 @@ class IdentityReader:
                 *(
                     (REASK_DELAY_AFTER_ANSWER, REASK_DELAY_AFTER_NO_ANSWER)
                     if needs_fresh
-                    else (REASK_DELAY_WITHOUT_SSH_USE, REASK_DELAY_WITHOUT_SSH_USE)
+                    else (REASK_DELAY_FOR_BMC_OPERATIONS, REASK_DELAY_FOR_BMC_OPERATIONS)
                 ),
             )
 
@@ -367,12 +377,14 @@ class IdentityReader:
             )
 
         due = (node for node in nodes if is_due(node) and ((node, "ssh") not in self._reading_tasks or needs_fresh))
-        tasks = {node: task for node in due if (task := self._start_reading_system(node, keep_connected=needs_fresh))}
+        tasks = {
+            node: task for node in due if (task := self._start_reading_ssh_identity(node, keep_connected=needs_fresh))
+        }
         if tasks:
             await _import_ssh_modules()  # that is our own time, and says nothing about the node
             await _wait_at_most(DEAD_SYSTEM_TIMEOUT, list(tasks.values()))
             await _wait_at_most(NORMAL_TIMEOUT, [task for node, task in tasks.items() if should_answer(node)])
-        for node in filter(self._shows_life, nodes):
+        for node in filter(self._shows_signs_of_life, nodes):
             # A machine that greets and never lets anybody in is the very one that people want to switch off.
             timeout = (
                 NORMAL_TIMEOUT if depth is IdentityCheckDepth.QUICK and not self._is_off(node) else SLOW_SOURCE_TIMEOUT
@@ -381,7 +393,7 @@ class IdentityReader:
                 max(0.0, self._last_logins[node][1] + timeout - time.monotonic()), [self._reading_tasks[node, "ssh"]]
             )
 
-    def _shows_life(self, node: str) -> bool:
+    def _shows_signs_of_life(self, node: str) -> bool:
         """Whether a node whose identity is being read is worth a longer wait: its sshd answers, or its services answer
         although its BMC reports it as off."""
         if (node, "ssh") not in self._reading_tasks or node not in self._last_logins:
@@ -391,7 +403,7 @@ class IdentityReader:
             self._is_off(node) and self._has_answering_service(node)
         )
 
-    def _start_reading_system(self, node: str, *, keep_connected: bool = False) -> asyncio.Task[None] | None:
+    def _start_reading_ssh_identity(self, node: str, *, keep_connected: bool = False) -> asyncio.Task[None] | None:
         """Start reading a node's identity over SSH, and return the task, or None if the node has no address and shows
         no life. With `keep_connected`, leave the connection open for the operation."""
         if not (
@@ -447,7 +459,7 @@ class IdentityReader:
         except BmcError:
             return Power.UNKNOWN
 
-    def _start_reading_bmc(self, node: str, *, full: bool = False) -> asyncio.Task[None] | None:
+    def _start_reading_bmc_identity(self, node: str, *, full: bool = False) -> asyncio.Task[None] | None:
         """Start reading a BMC's identity, and return the task, or None if no reading is needed or possible. A BMC is
         read once per session, and again while its identity contradicts other evidence. With `full`, also read serial
         number and model, which takes more IPMI requests."""
@@ -472,9 +484,11 @@ class IdentityReader:
         before = self.uuids(node)[0]
         await self._read_one_bmc(node, full=full)
         uuid = self.uuids(node)[0]
-        if uuid != before and self._known_machines.rack_evidence.count("bmc", uuid) == 2:
+        if uuid != before and self._known_machines.identity_evidence.count("bmc", uuid) == 2:
             other = next(
-                each.node.name for each in self._known_machines.rack_evidence.all("bmc", uuid) if each.node.name != node
+                each.node.name
+                for each in self._known_machines.identity_evidence.all("bmc", uuid)
+                if each.node.name != node
             )
             if self._bmcs.why_unusable(other) is None:
                 await self._read_one_bmc(other, full=False)
@@ -498,7 +512,7 @@ class IdentityReader:
         self._bmc_read_at[node] = time.monotonic()
         if full or self._bmc_read_in_session.get(node) != (*self._bmc_session_key(node), True):
             self._bmc_read_in_session[node] = (*self._bmc_session_key(node), full)
-        before = self._known_machines.rack_evidence.nodes[node].reading("bmc")
+        before = self._known_machines.identity_evidence.nodes[node].reading("bmc")
         if before is not None and before.uuid == reading.uuid:
             reading = replace(reading, serial=reading.serial or before.serial, model=reading.model or before.model)
         elif before is not None and not full and before.protocol == reading.protocol:

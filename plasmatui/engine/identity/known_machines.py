@@ -59,22 +59,22 @@ class KnownMachines:
         self._memory = memory
         self._findings = RaisedFindings(store, "identity")
         self.own_host_identity = read_own_host_identity()
-        self._rack_evidence: Rack | None = None
+        self._identity_evidence: Rack | None = None
         self._alive_while_off: dict[str, tuple[str, float]] = {}  # what answered, and since when the BMC has said off
         self._unreachable_while_on: dict[str, float] = {}  # nothing answered, and since when the BMC has said on
-        self._is_dropping_readings = (
+        self._is_clearing_identity_readings = (
             False  # readings of old addresses are being dropped, and nothing may be learned from them
         )
         self._nodes_with_finding: set[str] = set()  # the nodes that have the finding
         self._update_timer: asyncio.TimerHandle | None = None
 
     @property
-    def rack_evidence(self) -> Rack:
-        if self._rack_evidence is None:
-            self._rack_evidence = Rack()
+    def identity_evidence(self) -> Rack:
+        if self._identity_evidence is None:
+            self._identity_evidence = Rack()
             for node in self._store.nodes:
-                self._rack_evidence.put(self._evidence_of(node))
-        return self._rack_evidence
+                self._identity_evidence.put(self._evidence_of(node))
+        return self._identity_evidence
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         """See `identity.contradictions`."""
@@ -87,7 +87,7 @@ class KnownMachines:
                 each, Power.OFF
             ):
                 self.note_alive_while_off(each, "")
-        return identity.contradictions(node, self.rack_evidence, system)
+        return identity.contradictions(node, self.identity_evidence, system)
 
     def publish_contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         """Return the contradictions in the node's identity evidence, and update its finding at once instead of in the
@@ -99,7 +99,7 @@ class KnownMachines:
 
     def is_bmc_confirmed(self, node: str) -> bool:
         """Whether a second source reports the same machine as the node's BMC."""
-        return bool(identity.agreeing(self.rack_evidence.nodes[node], self.rack_evidence))
+        return bool(identity.agreeing(self.identity_evidence.nodes[node], self.identity_evidence))
 
     def close(self) -> None:
         if self._update_timer is not None:
@@ -110,11 +110,11 @@ class KnownMachines:
     def update(self, node: str) -> None:
         """Refresh a node's evidence from its current facts, and accept its identity if nothing contradicts it. Schedule
         an update of the findings."""
-        if self._is_dropping_readings:
+        if self._is_clearing_identity_readings:
             return
-        self.rack_evidence.put(self._evidence_of(node))
+        self.identity_evidence.put(self._evidence_of(node))
         if not self.contradictions(node):
-            self._save_accepted(node, identity.learned(self.rack_evidence.nodes[node], self.rack_evidence))
+            self._save_accepted(node, identity.learned(self.identity_evidence.nodes[node], self.identity_evidence))
         if self._update_timer is None:
             self._update_timer = asyncio.get_running_loop().call_later(FINDING_UPDATE_DELAY, self._update_all_findings)
 
@@ -157,12 +157,14 @@ class KnownMachines:
         """Switch to a new inventory, and drop the identity readings that were taken at addresses which a node no longer
         has."""
         self._findings.forget_removed_nodes()
-        if self._rack_evidence is None:
+        if self._identity_evidence is None:
             return
-        before = self._rack_evidence.nodes
+        before = self._identity_evidence.nodes
         moved = {
             node: [
-                source for source, route in self._routes_by_source(node).items() if before[node].routes[source] != route
+                source
+                for source, route in self._addresses_by_identity_source(node).items()
+                if before[node].routes[source] != route
             ]
             for node in self._store.nodes.keys() & before.keys()
         }
@@ -172,22 +174,24 @@ class KnownMachines:
         self._unreachable_while_on = {
             node: each for node, each in self._unreachable_while_on.items() if node in moved and not moved[node]
         }
-        self._is_dropping_readings = True
+        self._is_clearing_identity_readings = True
         for node, sources in moved.items():
             self._clear_readings(node, sources)
-        self._is_dropping_readings, self._rack_evidence = False, None
+        self._is_clearing_identity_readings, self._identity_evidence = False, None
         self._update_all_findings()
 
     # --- decisions of people and operations -----------------------------------------------------------------------
 
-    def forget_sources(self, node: str, sources: tuple[str, ...]) -> None:
+    def forget_identity_sources(self, node: str, sources: tuple[str, ...]) -> None:
         """Drop the node's identity readings from `sources`, and the accepted identities that came from them."""
-        accepted = self.rack_evidence.nodes[node].accepted
+        accepted = self.identity_evidence.nodes[node].accepted
         kept = tuple(each for each in accepted.identities if each.source not in sources)
         self._memory.put(ACCEPTED_KEY_PREFIX + node, msgspec.msgpack.encode(Accepted(kept, accepted.routes)))
-        self._is_dropping_readings = True  # or the second source would be learned again while the first is dropped
+        self._is_clearing_identity_readings = (
+            True  # or the second source would be learned again while the first is dropped
+        )
         self._clear_readings(node, sources)
-        self._is_dropping_readings = False
+        self._is_clearing_identity_readings = False
         self.update(node)
 
     def accept(self, node: str, before: Accepted) -> None:
@@ -196,9 +200,11 @@ class KnownMachines:
         if any(each.proven for each in self.contradictions(node)):
             self._save_accepted(node, before)
             return
-        learned = identity.learned(self.rack_evidence.nodes[node], self.rack_evidence)
+        learned = identity.learned(self.identity_evidence.nodes[node], self.identity_evidence)
         self._save_accepted(node, msgspec.structs.replace(learned, waived=()))
-        self._save_accepted(node, msgspec.structs.replace(learned, waived=identity.waivers(node, self.rack_evidence)))
+        self._save_accepted(
+            node, msgspec.structs.replace(learned, waived=identity.waivers(node, self.identity_evidence))
+        )
         self._update_all_findings()
 
     # --- inside ---------------------------------------------------------------------------------------------------
@@ -206,10 +212,10 @@ class KnownMachines:
     def _evidence_of(self, node: str) -> Evidence:
         accepted = self._memory.read_one(ACCEPTED_KEY_PREFIX + node, _decode_accepted, Accepted()) or Accepted()
         alive = self._alive_while_off.get(node, ("",))[0]
-        facts, routes = self._store.states[node].facts, self._routes_by_source(node)
+        facts, routes = self._store.states[node].facts, self._addresses_by_identity_source(node)
         return Evidence(self._store.nodes[node], facts, accepted, routes, alive, node in self._unreachable_while_on)
 
-    def _routes_by_source(self, name: str) -> dict[str, str]:
+    def _addresses_by_identity_source(self, name: str) -> dict[str, str]:
         inventory, node = self._inventory(), self._store.nodes[name]
         ssh, entry = inventory.ssh_entries.get(name) or SshEntry(), inventory.bmcs.get(name)
         port = f":{ssh.port}" if ssh.port else ""
@@ -226,10 +232,10 @@ class KnownMachines:
         }
 
     def _save_accepted(self, node: str, accepted: Accepted) -> None:
-        evidence = self.rack_evidence.nodes[node]
+        evidence = self.identity_evidence.nodes[node]
         if accepted != evidence.accepted:
             self._memory.put(ACCEPTED_KEY_PREFIX + node, msgspec.msgpack.encode(accepted))
-            self.rack_evidence.put(dataclasses.replace(evidence, accepted=accepted))
+            self.identity_evidence.put(dataclasses.replace(evidence, accepted=accepted))
 
     def _clear_readings(self, node: str, sources: tuple[str, ...] | list[str]) -> None:
         for source in sources:
@@ -248,7 +254,7 @@ class KnownMachines:
         self.close()
         self._update_timer = None
         due, self._nodes_with_finding = (
-            self.rack_evidence.take_affected() | self._nodes_with_finding | self._alive_while_off.keys(),
+            self.identity_evidence.take_affected() | self._nodes_with_finding | self._alive_while_off.keys(),
             set(),
         )
         for node in sorted(due & self._store.nodes.keys()):

@@ -34,7 +34,7 @@ from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.units import first_few
 
 
-class NodeFiles:
+class NodeFolderMover:
     """Moves the folders of renamed and retired nodes, and saves the site's host keys. `reload_lock` keeps folders from
     moving while an inventory is applied, because that may add further moves."""
 
@@ -79,18 +79,18 @@ class NodeFiles:
         expected one."""
         return [
             *await self._unmoved_folder_warnings(nodes),
-            *self._machine_doubt_warnings(nodes),
-            *self._folder_doubt_warnings(nodes),
+            *self._uncertain_machine_warnings(nodes),
+            *self._uncertain_folder_owner_warnings(nodes),
         ]
 
-    async def require_moved(self, nodes: Collection[str]) -> None:
+    async def require_folders_moved(self, nodes: Collection[str]) -> None:
         """Raise `ProblemError` if a folder of one of `nodes` has not moved yet, so that the node would be built without
         its files or with another node's."""
         unmoved = await self._unmoved_folder_warnings(nodes)
         if unmoved:
             raise ProblemError("refused", " ".join(unmoved))
 
-    def clear_doubts(self, nodes: Collection[str]) -> None:
+    def clear_rename_warnings(self, nodes: Collection[str]) -> None:
         """Forget the warnings that the machines or folders of `nodes` may not be the expected ones. Call this when a
         plan that showed these warnings is confirmed."""
         for prefix in (MACHINE_DOUBT_KEY_PREFIX, FOLDER_DOUBT_KEY_PREFIX):
@@ -145,7 +145,7 @@ class NodeFiles:
             f"{first_few(list(map(str, folders)))}: not moved yet, so the files of {lacking} are not in place. {way}"
         ]
 
-    def _machine_doubt_warnings(self, nodes: Collection[str]) -> list[str]:
+    def _uncertain_machine_warnings(self, nodes: Collection[str]) -> list[str]:
         doubts = {
             name: old.decode()
             for name, old in self._memory.under(MACHINE_DOUBT_KEY_PREFIX).items()
@@ -166,7 +166,7 @@ class NodeFiles:
             )
         return sentences
 
-    def _folder_doubt_warnings(self, nodes: Collection[str]) -> list[str]:
+    def _uncertain_folder_owner_warnings(self, nodes: Collection[str]) -> list[str]:
         names_by_place: dict[bytes, list[str]] = {}
         for name, place in self._memory.under(FOLDER_DOUBT_KEY_PREFIX).items():
             if place and name in nodes:

@@ -33,8 +33,8 @@ from plasmatui.engine.health.why_off import POWER_HISTORY_KEY_PREFIX
 from plasmatui.engine.identity.folder_moves import (
     MachineLookup,
     folder_fingerprints,
-    machines_of_other_entries,
     machines_that_left_the_flake,
+    replaced_machines_in_flake,
 )
 from plasmatui.engine.identity.known_machines import ACCEPTED_KEY_PREFIX
 from plasmatui.engine.operations.lifecycles import ADOPTED_KEY_PREFIX
@@ -50,9 +50,9 @@ from plasmatui.model.event import LifecycleChanged, LockChanged, NotesChanged
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX
-from plasmatui.operations.recover.migration_risk import WORKED_SERVICES_KEY_PREFIX
+from plasmatui.operations.recover.migration_risk import ONCE_HEALTHY_SERVICES_KEY_PREFIX
 from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN_KEY_PREFIX, VIRTUAL_CD_KEY_PREFIX
-from plasmatui.operations.runner.node_in_use import TIMES_SERVED_KEY_PREFIX
+from plasmatui.operations.runner.node_in_use import SERVICE_COUNT_KEY_PREFIX
 from plasmatui.operations.runner.pending_renames_record import (
     PENDING_MOVES_KEY,
     combine_moves,
@@ -86,7 +86,7 @@ _PER_MACHINE_KEY_PREFIXES: Final = (
     SKIPPED_KEY_PREFIX,
     REBOOT_COMMAND_KEY_PREFIX,
     LAST_SCREEN_KEY_PREFIX,
-    WORKED_SERVICES_KEY_PREFIX,
+    ONCE_HEALTHY_SERVICES_KEY_PREFIX,
     RESTARTS_KEY_PREFIX,
     ATTEMPTS_KEY_PREFIX,
     FINDINGS_KEY_PREFIX,
@@ -100,7 +100,7 @@ _PER_MACHINE_KEY_PREFIXES: Final = (
     UNSHARED_LOCK_KEY_PREFIX,
     PENDING_DISRUPTION_KEY_PREFIX,
     WIPED_KEY_PREFIX,
-    TIMES_SERVED_KEY_PREFIX,
+    SERVICE_COUNT_KEY_PREFIX,
     VIRTUAL_CD_KEY_PREFIX,
     UNPROVEN_LOGIN_KEY_PREFIX,
     FOLDERS_KEY_PREFIX,
@@ -136,7 +136,7 @@ class RenameTracker:
         restore it from the journal."""
         before = await self._previously_known_machines(inventory)
         now = machines_of(inventory)
-        moves, doubts = self._find_moves_and_doubts(before, now, in_use)
+        moves, doubts = self._find_proven_and_unsure_renames(before, now, in_use)
 
         # The inventory is applied again when the operations on these nodes have ended.
         waiting = _names_still_in_use(moves, now, in_use)
@@ -184,7 +184,7 @@ class RenameTracker:
         with contextlib.suppress(CommandError):  # each login to a node reports it
             in_files += [(name, Machine(marks)) for name, marks in self._host_keys.hardware_ids_by_name().items()]
         unknown = inventory.nodes.keys() - known.keys()
-        in_files += (await asyncio.to_thread(machines_of_other_entries, inventory, unknown)).items()
+        in_files += (await asyncio.to_thread(replaced_machines_in_flake, inventory, unknown)).items()
         known_marks = {mark for machine in known.values() for mark in machine.marks}
         due = decode_pending_moves(self._memory.get(PENDING_MOVES_KEY))
         for name, machine in in_files:
@@ -194,7 +194,7 @@ class RenameTracker:
                 known_marks |= machine.marks
         return known
 
-    def _find_moves_and_doubts(
+    def _find_proven_and_unsure_renames(
         self, before: Mapping[str, Machine], now: Mapping[str, Machine], in_use: Inventory
     ) -> tuple[dict[str, str], dict[str, str]]:
         """Return two mappings: the new or placeholder name of each machine that has lost its old name, and the unproven

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.nodesets import fold
-from plasmatui.operations.runner.runner import BusyWith
+from plasmatui.operations.runner.runner import OccupyingOperation
 
 
 class FrozenEntries:
@@ -21,7 +21,7 @@ class FrozenEntries:
         busy: the nodes that operations work on, or will.
     """
 
-    def __init__(self, store: Store, busy: Callable[[], Mapping[str, BusyWith]]) -> None:
+    def __init__(self, store: Store, busy: Callable[[], Mapping[str, OccupyingOperation]]) -> None:
         self._store = store
         self._busy_nodes = busy
         self._frozen_nodes: frozenset[str] = frozenset()

@@ -43,7 +43,7 @@ class LifecycleTracker:
         self._memory = memory
         self._store = store
         self._is_held_by_other_engine = held_elsewhere
-        store.on_row.append(self._on_row)
+        store.on_node_record_changed.append(self._on_node_record_changed)
 
     def end_stale_lifecycles(self) -> None:
         """End the transitional lifecycles that an earlier engine left on idle nodes. Call this after its unfinished
@@ -63,7 +63,7 @@ class LifecycleTracker:
         """Return the Unix time at which `adopt_installed_nodes` marked the node as active, or 0 if it never did."""
         return float(self._memory.get(ADOPTED_KEY_PREFIX + node) or 0)
 
-    def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
+    def _on_node_record_changed(self, _: OperationRecord, row: NodeRecord) -> None:
         if row.state.ended:
             self._end_lifecycle_if_idle(row.node)
 

@@ -40,7 +40,7 @@ BUSY_INTERVAL_PER_NODE: Final = 0.001
 """Seconds between two rounds while the state changes: `BUSY_INTERVAL`, plus `BUSY_INTERVAL_PER_NODE` for each node. A
 round takes about 50 µs for each node that is in trouble."""
 
-ObjectionFinder = Callable[[Order, Collection[str]], Awaitable[Mapping[str, Problem | GuardRefusal]]]
+RefusalFinder = Callable[[Order, Collection[str]], Awaitable[Mapping[str, Problem | GuardRefusal]]]
 BlockerFinder = Callable[[str], Awaitable[tuple[Blocker, ...]]]
 
 
@@ -54,7 +54,7 @@ class _LastCheck:
     task: asyncio.Task[None]
 
 
-def situation_of(store: Store, cluster: str) -> NextStepAdvisor:
+def make_next_step_advisor(store: Store, cluster: str) -> NextStepAdvisor:
     operations = store.operations
     running = {number: operations[number] for number in operations if not operations.header(number).state.ended}
     return NextStepAdvisor(
@@ -76,7 +76,7 @@ class PlanChecks:
         self,
         store: Store,
         journal: Journal,
-        objections: ObjectionFinder,
+        objections: RefusalFinder,
         cluster: Callable[[], str],
         has_listeners: Callable[[], bool],
         effects: Callable[[Order, str], tuple[Effect, ...] | None] = lambda _, __: None,
@@ -86,9 +86,9 @@ class PlanChecks:
         self._find_blockers = blockers
         self._store = store
         self._journal = journal
-        self._find_objections = objections
+        self._find_refusals = objections
         self._cluster_name = cluster
-        self._has_listeners = has_listeners
+        self._has_client_or_alert_channel = has_listeners
         self._last_checks: dict[str, _LastCheck] = {}
         self._state_changed = asyncio.Event()
         store.on_change = self._state_changed.set
@@ -130,8 +130,8 @@ class PlanChecks:
         )
         return (
             []
-            if is_quiet or not self._has_listeners()
-            else situation_of(store, self._cluster_name()).candidate_commands()
+            if is_quiet or not self._has_client_or_alert_channel()
+            else make_next_step_advisor(store, self._cluster_name()).candidate_commands()
         )
 
     def _inputs_of(self, step: Run) -> object:
@@ -144,11 +144,11 @@ class PlanChecks:
         effects: dict[str, tuple[Effect, ...] | None] = {}
         blockers: dict[str, tuple[Blocker, ...]] = {}
         try:
-            order = step.order or await self._order_of_retry(step.retry_of)
+            order = step.order or await self._command_for_retry(step.retry_of)
             found = (
                 dict.fromkeys(nodes, Problem("refused", order))
                 if isinstance(order, str)
-                else await self._find_objections(order, nodes)
+                else await self._find_refusals(order, nodes)
             )
             if not isinstance(order, str):
                 effects = {node: self._effects_of(order, node) for node in nodes}
@@ -177,7 +177,7 @@ class PlanChecks:
         refused = [row.node for each, row in rows if row.error == "refused" or was_skipped_for_storage(each, row)]
         return dict(zip(refused, await asyncio.gather(*map(self._find_blockers, refused)), strict=True))
 
-    async def _order_of_retry(self, number: int) -> Order | str:
+    async def _command_for_retry(self, number: int) -> Order | str:
         operations = self._store.operations
         if number in operations:
             return order_again(operations.header(number))

@@ -74,7 +74,7 @@ class PendingPlans:
     ) -> Plan:
         """Run `planner` and return its plan. Cancelling the request cancels the planning, unless it was kept as a
         pending plan. If the user intends to start the plan, first drop that user's pending plans that it supersedes."""
-        if _is_made_to_start(session, request):
+        if _is_plan_meant_to_be_started(session, request):
             self.drop_superseded(request.order, request.nodes, by=session.id.user)
         planning = self._newest_by_client[session.id.number] = _PlanningJob(request, planner, show_progress)
         try:
@@ -175,7 +175,7 @@ class PendingPlans:
         )
 
 
-def _is_made_to_start(session: Session, request: wire.PlanOrder) -> bool:
+def _is_plan_meant_to_be_started(session: Session, request: wire.PlanOrder) -> bool:
     """Whether a client requests a plan in order to confirm and start it. A plan that is only viewed must change
     nothing."""
     may_start = not session.read_only and session.role.covers(role_of_order(request.order))

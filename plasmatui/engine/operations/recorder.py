@@ -27,7 +27,7 @@ class JournalRecorder:
 
     Args:
         on_busy_nodes_changed: called when an operation took or released a node.
-        on_row: called with each new state of a node's row.
+        on_node_record_changed: called with each new state of a node's row.
     """
 
     def __init__(
@@ -36,13 +36,13 @@ class JournalRecorder:
         journal: Journal,
         logs: StepLogs,
         on_busy_nodes_changed: Callable[[], None],
-        on_row: Callable[[int, NodeRecord], None] = lambda *_: None,
+        on_node_record_changed: Callable[[int, NodeRecord], None] = lambda *_: None,
     ) -> None:
         self._store = store
         self._journal = journal
         self._step_logs = logs
         self._on_busy_nodes_changed = on_busy_nodes_changed
-        self._on_row = on_row
+        self._on_node_record_changed = on_node_record_changed
         self._typical_duration_cache: dict[tuple[str, str], float] = {}
 
     async def flush_journal(self) -> bool:
@@ -64,10 +64,10 @@ class JournalRecorder:
             self._step_logs.on_operation_ended(record.number)
             self._typical_duration_cache.clear()
 
-    def save_row(self, number: int, index: int, row: NodeRecord) -> None:
+    def save_node_record(self, number: int, index: int, row: NodeRecord) -> None:
         self._journal.put_row(number, index, row)
-        self._step_logs.on_row(number, row)
-        self._on_row(number, row)
+        self._step_logs.on_node_record_changed(number, row)
+        self._on_node_record_changed(number, row)
         self._store.update_row(number, row)
 
     def publish_progress(self, number: int, row: NodeRecord) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from plasmatui.engine.identity.node_folder_mover import NodeFiles
+from plasmatui.engine.identity.node_folder_mover import NodeFolderMover
 from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.operations.failed_operations import FailedOperations
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
@@ -74,7 +74,7 @@ class OperationRequests:
         refresh: Callable[[], Awaitable[bool]],
         pending: PendingPlans,
         failed: FailedOperations,
-        files: NodeFiles,
+        files: NodeFolderMover,
         note_skipped: Callable[[OperationRecord, tuple[str, ...]], None],
     ) -> None:
         self._note_skipped = note_skipped
@@ -115,7 +115,7 @@ class OperationRequests:
         self, session: Session, record: OperationRecord, *, attached: bool
     ) -> wire.OperationReply:
         nodes = [row.node for row in record.nodes]
-        self._node_files.clear_doubts(nodes)
+        self._node_files.clear_rename_warnings(nodes)
         self._pending_plans.drop_superseded(record.order, nodes)
         if attached:
             self._operations_by_client.setdefault(session.id.number, []).append(record.number)
@@ -171,7 +171,7 @@ class OperationRequests:
         override = self._validate_overrides(body)
         await self._notes_and_locks.refresh_from_other_engines()
         self._notes_and_locks.refuse_if_locked(session, nodes, break_lock=body.break_lock)
-        await self._put_files_in_place(body.order, nodes)
+        await self._move_folders_and_save_host_keys(body.order, nodes)
         order = with_nix_path(body.order, session.nix_path, planned=body.order)
         if changed := await self._replan_if_changed(session, body, order, nodes, body.pace):
             return changed
@@ -196,10 +196,10 @@ class OperationRequests:
         self._note_skipped(record, body.skipped)
         return self._on_operation_started(session, record, attached=body.attached)
 
-    async def _put_files_in_place(self, order: Order, nodes: tuple[str, ...]) -> None:
+    async def _move_folders_and_save_host_keys(self, order: Order, nodes: tuple[str, ...]) -> None:
         await self._node_files.move_due_folders()
         if builds_from_flake(order):
-            await self._node_files.require_moved(nodes)
+            await self._node_files.require_folders_moved(nodes)
         await self._node_files.save_host_keys()
 
     async def _replan_if_changed(
@@ -251,7 +251,7 @@ class OperationRequests:
         except UnknownOperationError:
             raise self._not_running_error(body.number) from None
         if record is None:
-            raise ProblemError("refused", self._why_not_released(body))
+            raise ProblemError("refused", self._why_hold_was_not_released(body))
         return wire.OperationReply(record)
 
     def _require_role_for(self, session: Session, record: OperationRecord) -> None:
@@ -276,7 +276,7 @@ class OperationRequests:
     def _require_known_nodes(self, nodes: tuple[str, ...]) -> tuple[str, ...]:
         return require_known_nodes(nodes, self._store.nodes)
 
-    def _why_not_released(self, body: wire.ReleaseOperation) -> str:
+    def _why_hold_was_not_released(self, body: wire.ReleaseOperation) -> str:
         record = self._store.operations.get(body.number)
         nodes = {node.node: node for node in record.nodes} if record is not None else {}
         node = nodes.get(body.node)
@@ -301,7 +301,7 @@ class OperationRequests:
         nodes = self._require_known_nodes(tuple(node.node for node in failed))
         await self._notes_and_locks.refresh_from_other_engines()
         self._notes_and_locks.refuse_if_locked(session, nodes, break_lock=body.break_lock)
-        await self._put_files_in_place(order, nodes)
+        await self._move_folders_and_save_host_keys(order, nodes)
         order = with_flake(order, flake_of(body.planned))  # the flake may have been fixed since the first try
         order = with_nix_path(order_of_retry(order, body.planned, body.bases or {}), session.nix_path, body.planned)
         if changed := await self._replan_if_changed(session, body, order, nodes, record.pace, failed):

@@ -108,7 +108,7 @@ class StepLogs:
                 self._queue(key, stamp + b"... the log is full; its last lines follow when the node has ended\n")
             self._tails_of_full_logs[key].add(stamp + line + b"\n")
 
-    def on_row(self, number: int, row: NodeRecord) -> None:
+    def on_node_record_changed(self, number: int, row: NodeRecord) -> None:
         """Queue the buffered tail of a full log for writing, once its node has ended or is held."""
         if (row.state.ended or row.state is OperationState.HELD) and (number, row.node) in self._tails_of_full_logs:
             self._queue_tail((number, row.node))

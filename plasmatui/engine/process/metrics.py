@@ -160,18 +160,20 @@ class EngineMetrics:
             return
         node = self._store.nodes.get(timeline.node)
         profile = node.profile if node is not None else ""
-        if self._is_first_sighting(seen, "begun", timeline.begin):
+        if self._is_uncounted_boot_event(seen, "begun", timeline.begin):
             self._boots_begun_counter.labels(profile).inc()
         last = 0.0
         for span in timeline.stages:
             last = max(last, span.end or span.begin or 0.0)
             done = span.state == "done" and not span.inferred and span.begin is not None
-            if done and span.end is not None and self._is_first_sighting(seen, f"stage {span.stage}", span.end):
+            if done and span.end is not None and self._is_uncounted_boot_event(seen, f"stage {span.stage}", span.end):
                 self._stage_histogram.labels(span.stage, profile).observe(max(0.0, span.end - (span.begin or 0.0)))
-        if timeline.outcome in BOOT_OUTCOMES and self._is_first_sighting(seen, f"outcome {timeline.outcome}", last):
+        if timeline.outcome in BOOT_OUTCOMES and self._is_uncounted_boot_event(
+            seen, f"outcome {timeline.outcome}", last
+        ):
             self._boot_outcome_counter.labels(profile, timeline.outcome).inc()
 
-    def _is_first_sighting(self, seen: set[str], what: str, at: float | None) -> bool:
+    def _is_uncounted_boot_event(self, seen: set[str], what: str, at: float | None) -> bool:
         """Add `what` to `seen`. Return whether it is new and its time `at` is after the start of this engine
         process."""
         if what in seen:

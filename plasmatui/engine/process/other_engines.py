@@ -23,7 +23,12 @@ OTHER_ENGINE_WARNING = (
     "down at once. Stop one of them (plasmatui engine stop) and share the other, or set policy.shared"
 )
 
-_WANTED_CONSOLE_STATUSES = (ConsoleStatus.OPEN, ConsoleStatus.HELD, ConsoleStatus.CONNECTING, ConsoleStatus.WAITING)
+_OPEN_OR_OPENING_CONSOLE_STATUSES = (
+    ConsoleStatus.OPEN,
+    ConsoleStatus.HELD,
+    ConsoleStatus.CONNECTING,
+    ConsoleStatus.WAITING,
+)
 
 
 def detect_other_engine(states: Iterable[NodeState], own: Set[str]) -> str:
@@ -38,7 +43,9 @@ def detect_other_engine(states: Iterable[NodeState], own: Set[str]) -> str:
         return ""
     return (
         OTHER_ENGINE_WARNING
-        if held >= MIN_HELD_CONSOLE_FRACTION * sum(state.console.status in _WANTED_CONSOLE_STATUSES for state in states)
+        if held
+        >= MIN_HELD_CONSOLE_FRACTION
+        * sum(state.console.status in _OPEN_OR_OPENING_CONSOLE_STATUSES for state in states)
         else ""
     )
 

@@ -105,7 +105,7 @@ class PreviousEngine:
         self._journal = journal
         self._spawn = spawn
         self._leftover_consoles: set[str] = set()
-        self._leftovers_expire_at = 0.0
+        self._leftover_consoles_expire_at = 0.0
         self._alive_saved_at = 0.0
 
     def restore(self) -> None:
@@ -115,7 +115,7 @@ class PreviousEngine:
         held = self._memory.read_one(OPEN_CONSOLES_KEY, _NAMES_DECODER.decode, list[str]())
         if held and self.downtime_seconds < MAX_BMC_SESSION_LIFETIME:
             self._leftover_consoles = set(held)
-            self._leftovers_expire_at = time.monotonic() + MAX_BMC_SESSION_LIFETIME
+            self._leftover_consoles_expire_at = time.monotonic() + MAX_BMC_SESSION_LIFETIME
         for node, payload in self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, None).items():
             if payload is None:
                 self._store.publish_note(
@@ -193,14 +193,16 @@ class PreviousEngine:
     @property
     def leftover_consoles(self) -> frozenset[str]:
         """Return the consoles that BMCs may still hold for the previous engine."""
-        return frozenset(self._leftover_consoles) if time.monotonic() < self._leftovers_expire_at else frozenset()
+        return (
+            frozenset(self._leftover_consoles) if time.monotonic() < self._leftover_consoles_expire_at else frozenset()
+        )
 
     def on_console_state(self, node: str, state: ConsoleState) -> None:
         """Start a takeover of a console if the BMC still holds it for the previous engine. This is tried only once per
         console."""
         if node not in self._leftover_consoles:
             return
-        if state.status is ConsoleStatus.OPEN or time.monotonic() > self._leftovers_expire_at:
+        if state.status is ConsoleStatus.OPEN or time.monotonic() > self._leftover_consoles_expire_at:
             self._leftover_consoles.discard(node)
         elif state.status is ConsoleStatus.HELD:
             self._leftover_consoles.discard(node)

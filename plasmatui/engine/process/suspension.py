@@ -35,7 +35,7 @@ class SuspensionDetector:
         boot_clock: Callable[[], float] = lambda: time.clock_gettime(time.CLOCK_BOOTTIME),
         wall_clock: Callable[[], float] = time.time,
     ) -> None:
-        self._on_suspension = on_suspension
+        self._on_host_suspended = on_suspension
         self._boot_clock, self._wall_clock = boot_clock, wall_clock
         self._last_clock_readings = (boot_clock(), wall_clock())
         self._suspensions: deque[tuple[float, float]] = deque(maxlen=MAX_REMEMBERED_SUSPENSIONS)
@@ -64,4 +64,4 @@ class SuspensionDetector:
         gap = max(boot - before_boot, wall - before_wall)
         if gap >= MIN_SUSPENSION_SECONDS:
             self._suspensions.append((wall, gap))
-            self._on_suspension(gap)
+            self._on_host_suspended(gap)

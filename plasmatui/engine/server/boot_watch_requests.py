@@ -29,7 +29,7 @@ MAX_BOOTS = 100
 
 MAX_SEARCH_HITS = 100_000
 
-SCROLL_RULER_SEGMENTS = 128
+SCROLLBAR_SEGMENTS = 128
 """Number of equal parts into which the stored log is divided, to place marks on the scroll bar beside it."""
 
 Handler = Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]
@@ -88,7 +88,7 @@ class BootWatchRequests:
             found = await lines.tail(limit + 1, wanted, Order.TIME)
             page = found[-limit:]
         client_lines = tuple(to_client_line(line, self._boot_watch.kind_of_source(line.source)) for line in page)
-        return wire.LogPage(client_lines, len(found) > limit, lines.ruler(SCROLL_RULER_SEGMENTS))
+        return wire.LogPage(client_lines, len(found) > limit, lines.ruler(SCROLLBAR_SEGMENTS))
 
     async def _list_old_logs(self, _: Session, __: int, body: wire.ListOldLogs) -> wire.ReplyBody:
         return wire.OldLogs(

@@ -15,7 +15,7 @@ from plasmatui.engine.health.checklist_requests import ChecklistRequests
 from plasmatui.engine.health.ignored_sensors import IgnoredSensorRequests
 from plasmatui.engine.health.service_monitor import ServiceMonitor
 from plasmatui.engine.health.system_monitor import SystemMonitor
-from plasmatui.engine.identity.node_folder_mover import NodeFiles
+from plasmatui.engine.identity.node_folder_mover import NodeFolderMover
 from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.operations.failed_operations import FailedOperations
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
@@ -100,7 +100,7 @@ class EngineControl(Protocol):
     """Controls the engine."""
 
     lost_journal: LostJournalNotice
-    node_files: NodeFiles
+    node_files: NodeFolderMover
 
     def status(self) -> wire.EngineStatus: ...
 
@@ -187,7 +187,7 @@ class RequestHandler:
             wire.ConsoleOpen: self._console_open,
             wire.ConsoleClose: self._console_close,
             wire.ConsoleHistory: self._console_history,
-            wire.ConsolePen: self._console_typing,
+            wire.ConsolePen: self._set_console_write_access,
             wire.ConsoleWrite: self._console_write,
             wire.ConsoleBreak: self._console_break,
             wire.ConsoleReopen: self._console_reopen,
@@ -302,7 +302,7 @@ class RequestHandler:
         self._require_known_nodes((body.node,))
         return wire.ConsoleChunk(*await self._consoles.read_history(body.node, body.offset, body.length))
 
-    async def _console_typing(self, session: Session, _: int, body: wire.ConsolePen) -> wire.ReplyBody:
+    async def _set_console_write_access(self, session: Session, _: int, body: wire.ConsolePen) -> wire.ReplyBody:
         self._require_known_nodes((body.node,))
         if body.take:
             await self._notes_and_locks.refresh_from_other_engines()

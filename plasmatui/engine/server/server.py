@@ -189,8 +189,8 @@ class Server:
         refused = unwelcome or refused
         if refused is None and hello is not None and access is not None:
             return _AdmittedClient(hello, peer, access)
-        if access is not None and (asked := _parse_versionless_request(frame)) is not None:
-            writer.write(greeting.encode(self._answer_versionless_request(asked, peer, access)))
+        if access is not None and (asked := _parse_version_neutral_request(frame)) is not None:
+            writer.write(greeting.encode(self._answer_version_neutral_request(asked, peer, access)))
         else:
             assert refused is not None
             writer.write(wire.encode(refused))
@@ -199,7 +199,7 @@ class Server:
                 await writer.drain()
         return None
 
-    def _answer_versionless_request(
+    def _answer_version_neutral_request(
         self, asked: greeting.Who | greeting.End, peer: Peer, access: GrantedAccess
     ) -> greeting.Engine:
         """Answer a version query or a stop request, which a client of any protocol version may send."""
@@ -249,7 +249,7 @@ def _parse_hello(frame: bytes) -> tuple[wire.Goodbye | None, wire.Hello | None]:
     return None, hello
 
 
-def _parse_versionless_request(frame: bytes) -> greeting.Who | greeting.End | None:
+def _parse_version_neutral_request(frame: bytes) -> greeting.Who | greeting.End | None:
     """Parse `frame` as a version query or a stop request, which every protocol version understands. Return None for any
     other frame."""
     try:

@@ -43,7 +43,7 @@ class SharedSocket:
             check_shared(self._paths.shared.parent)
             if self._lock is None:
                 self._lock = EngineLock(self._paths.shared_lock)
-            await asyncio.to_thread(self._publish_links)
+            await asyncio.to_thread(self._publish_inventory_symlinks)
             await self._server.open_shared_socket(self._paths.shared)
         except EngineAlreadyRunningError as error:
             raise EngineStartError(f"{error}; it is shared, and belongs to another user") from None
@@ -53,7 +53,7 @@ class SharedSocket:
                 f"policy.access is set, but the socket {self._paths.shared} for other users cannot be made: {error}"
             ) from None
 
-    def _publish_links(self) -> None:
+    def _publish_inventory_symlinks(self) -> None:
         """Publish the inventory's symlink record beside the shared socket, because other users cannot derive the
         socket's name from a symlink that has been redirected."""
         if (linked := self._paths.linked()) is not None:

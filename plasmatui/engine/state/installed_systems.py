@@ -43,7 +43,7 @@ class InstalledSystems:
         self._memory = memory
         self._is_identity_in_doubt = is_in_doubt
         self._share_with_other_engines = share
-        store.on_system_answer = self._on_system_answer
+        store.on_installed_system_responded = self._on_installed_system_responded
         store.on_system_login = self._on_system_login
         store.on_holds_system_changed = self._save_and_share
 
@@ -52,17 +52,17 @@ class InstalledSystems:
         restored, and when the inventory has changed."""
         stored = self._memory.read(HOLDS_SYSTEM_KEY_PREFIX, _DECODER, SystemHeld(holds=True))
         for node, state in list(self._store.states.items()):
-            fact = stored.get(node, SystemHeld(self._was_found_running(state)))
+            fact = stored.get(node, SystemHeld(self._has_legacy_record_of_system(state)))
             self._store.apply_event(node, "journal", fact)
 
-    def _was_found_running(self, state: NodeState) -> bool:
+    def _has_legacy_record_of_system(self, state: NodeState) -> bool:
         """Whether the records of versions up to 0.7.0 show a login or a service answer for a node that plasmatui never
         installed. A wipe does not remove those records, so the lifecycle must also show that the node was never
         wiped."""
         has_answered = any(self._memory.get(prefix + state.name) for prefix in (LOGGED_IN_KEY_PREFIX, ANSWERED))
         return has_answered and state.lifecycle in NEVER_INSTALLED_STATES
 
-    def _on_system_answer(self, node: str) -> None:
+    def _on_installed_system_responded(self, node: str) -> None:
         state = self._store.states.get(node)
         if state is None or state.holds_system:
             return

@@ -85,7 +85,7 @@ class NotesAndLocks:
             if changed:
                 self.coordinator.facts.tell(f"lock/{node}", changed)
 
-    def clear_unshared_markers(self) -> None:
+    def clear_unshared_lock_markers(self) -> None:
         """Remove the journal's markers of the lock changes that have now reached the shared store."""
         for node in self._memory.under(UNSHARED_LOCK_KEY_PREFIX):
             if not self._is_lock_unshared(node):

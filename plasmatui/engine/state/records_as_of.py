@@ -22,7 +22,7 @@ def boot_at(boot: BootTimeline, at: float) -> BootTimeline:
     percentage, because those are not stored."""
     known = [place for place, span in enumerate(boot.stages) if span.begin is not None and span.begin <= at]
     spans = boot.stages[: known[-1] + 1] if known else ()
-    stages = tuple(_span_at(span, at) for span in spans if span.begin is None or span.begin <= at)
+    stages = tuple(_stage_as_of(span, at) for span in spans if span.begin is None or span.begin <= at)
     complete = len(spans) == len(boot.stages) and all(span.end is None or span.end <= at for span in spans)
     done = [span.stage for span in stages if span.state == "done"]
     return replace(
@@ -44,7 +44,7 @@ def _was_outcome_known(boot: BootTimeline, at: float) -> bool:
     return boot.outcome != "stopped" or not boot.findings or any(finding.since <= at for finding in boot.findings)
 
 
-def _span_at(span: StageSpan, at: float) -> StageSpan:
+def _stage_as_of(span: StageSpan, at: float) -> StageSpan:
     if span.end is None and span.state == "running":
         return replace(span, bytes=None, percent=None)
     if span.end is None or span.end <= at:

@@ -208,18 +208,20 @@ def _apply_bmc_state(state: NodeState, payload: BmcChanged, event: Event) -> Nod
     power = state.power
     if bmc.status in _UNREACHABLE_BMC_STATUSES and power.value is not Power.UNKNOWN:
         power = PowerState(Power.UNKNOWN, event.wall, event.source)
-    findings = _swap_status_finding(state.findings, state.bmc.finding, bmc.finding, bmc.message, event.wall)
+    findings = _replace_connection_finding(state.findings, state.bmc.finding, bmc.finding, bmc.message, event.wall)
     why_off = state.why_off if power.value is Power.OFF else None
     return _replace_if_changed(state, bmc=bmc, power=power, findings=findings, why_off=why_off)
 
 
 def _apply_console_state(state: NodeState, payload: ConsoleChanged, event: Event) -> NodeState:
     console = payload.state
-    findings = _swap_status_finding(state.findings, state.console.finding, console.finding, console.message, event.wall)
+    findings = _replace_connection_finding(
+        state.findings, state.console.finding, console.finding, console.message, event.wall
+    )
     return _replace_if_changed(state, console=console, findings=findings)
 
 
-def _swap_status_finding(
+def _replace_connection_finding(
     findings: tuple[Finding, ...], old: str, new: str, message: str, timestamp: float
 ) -> tuple[Finding, ...]:
     """Return `findings` with the `old` finding about a BMC's or console's status replaced by the `new` one. Both are

@@ -100,11 +100,11 @@ class Store:
         # row of an operation.
         self.on_event: Callable[[NodeState, Event], None] = lambda _, __: None
         self.on_identity: Callable[[str], None] = lambda _: None
-        self.on_system_answer: Callable[[str], None] = lambda _: None  # by SSH, or by one of its services
+        self.on_installed_system_responded: Callable[[str], None] = lambda _: None  # by SSH, or by one of its services
         self.on_system_login: Callable[[str, SystemFacts], None] = lambda _, __: None
         self.on_holds_system_changed: Callable[[str, SystemHeld], None] = lambda _, __: None
         self.on_operation_header: Callable[[OperationRecord], None] = lambda _: None
-        self.on_row: list[Callable[[OperationRecord, NodeRecord], None]] = []
+        self.on_node_record_changed: list[Callable[[OperationRecord, NodeRecord], None]] = []
         self.on_change: Callable[[], None] = lambda: None  # before each change set
         self._on_event_line = on_event_line
         self._on_audit = on_audit
@@ -139,7 +139,7 @@ class Store:
         self.states[node] = self._unsent_changes.states[node] = replace(state, stage=stage, findings=known)
         payloads: list[Payload] = [StageSeen(stage), *map(FindingRaised, known)]
         for payload in payloads:
-            self._journal_only(node, payload)
+            self._write_to_journal_only(node, payload)
         self._schedule_flush()
 
     # --- in -------------------------------------------------------------------------------------------------------
@@ -190,7 +190,7 @@ class Store:
         if facts.identity is not None:
             self.on_identity(node)
         if facts.system is not None and facts.system.kind is not SystemKind.INSTALLER:
-            self.on_system_answer(node)
+            self.on_installed_system_responded(node)
             self.on_system_login(node, facts.system)
 
     def _update_removed_from_raft(self, node: str) -> None:
@@ -207,9 +207,9 @@ class Store:
 
     def record_engine_start(self, version: str) -> None:
         """Mark the start of an engine process in the journal. The following events contain its full state."""
-        self._journal_only("", NodesKnown(version=version), "engine")
+        self._write_to_journal_only("", NodesKnown(version=version), "engine")
 
-    def _journal_only(self, node: str, payload: Payload, source: str = "journal") -> None:
+    def _write_to_journal_only(self, node: str, payload: Payload, source: str = "journal") -> None:
         """Write an event to the journal only."""
         self._write_to_journal(Event(node, source, payload, time.time(), time.monotonic()), "")
 
@@ -223,7 +223,7 @@ class Store:
             self._events_since_snapshot = 0
             services, groups = tuple(self.services.values()), self.raft_group_states
             known = NodesKnown(tuple(self.states.values()), services=services, groups=groups)
-            self._journal_only("", known)
+            self._write_to_journal_only("", known)
         return line
 
     def update_operation(self, record: OperationRecord) -> OperationRecord:
@@ -248,7 +248,7 @@ class Store:
         self._unsent_changes.add_row(number, since(self.operations.row(number, row.node), row))
         self.operations.put_row(number, row)
         self._schedule_flush()
-        for callback in self.on_row:
+        for callback in self.on_node_record_changed:
             callback(self.operations.header(number), row)
 
     def audit(
@@ -333,16 +333,16 @@ class Store:
         if before != services:
             self.services[services.node] = self._unsent_changes.services[services.node] = services
             if persistent_service_state(before) != persistent_service_state(services):
-                self._journal_only(services.node, ServicesSeen(services))
+                self._write_to_journal_only(services.node, ServicesSeen(services))
             if any(each.status is not Health.UNKNOWN for each in services.services):
-                self.on_system_answer(services.node)
+                self.on_installed_system_responded(services.node)
             self._schedule_flush()
 
     def set_raft_groups(self, groups: tuple[GroupState, ...]) -> None:
         """Update the raft groups."""
         if groups != self.raft_group_states:
             self.raft_group_states = self._unsent_changes.raft_groups = groups
-            self._journal_only("", GroupsSeen(groups))
+            self._write_to_journal_only("", GroupsSeen(groups))
             for node in self.nodes:
                 self._update_removed_from_raft(node)
             self._schedule_flush()
@@ -358,7 +358,7 @@ class Store:
         trends."""
         self._set_check_state(replace(look, unread=self.health_check_state.unread))
 
-    def set_unread_systems(self, nodes: tuple[str, ...]) -> None:
+    def set_nodes_not_yet_inspected(self, nodes: tuple[str, ...]) -> None:
         """Publish the list of nodes whose systems this engine has not inspected over SSH yet."""
         self._set_check_state(replace(self.health_check_state, unread=nodes))
 

@@ -85,7 +85,7 @@ class SharedFacts(Listener):
         """Return whether this engine has the node's console."""
         return self._store.states[node].console.status is ConsoleStatus.OPEN
 
-    def share_unknown_facts(self, facts: Facts) -> None:
+    def upload_facts_missing_from_store(self, facts: Facts) -> None:
         """Share the locks, notes, lifecycles and installed systems that the shared store does not have yet, as after
         this engine ran alone."""
         for node, state in self._store.states.items():

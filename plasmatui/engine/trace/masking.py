@@ -16,7 +16,7 @@ from plasmatui.text import decode
 from plasmatui.trace.private import SECRET_NAME, withhold
 from plasmatui.trace.recording import MAX_ERRORS, MAX_OUTPUT, Record
 
-_CUT_MARGIN_CHARS: Final = 512
+_TRUNCATION_MARGIN_CHARS: Final = 512
 """Characters that are dropped next to the point where output was truncated, because a partial secret there would not be
 recognised."""
 
@@ -53,10 +53,12 @@ def to_masked_exchange(record: Record) -> Exchange:
     exchange = mask_exchange(exchange, _PATTERN_ONLY_REDACTOR)
     if len(record.output) == MAX_OUTPUT:
         exchange = replace(
-            exchange, output=exchange.output[:-_CUT_MARGIN_CHARS], omitted=exchange.omitted + _CUT_MARGIN_CHARS
+            exchange,
+            output=exchange.output[:-_TRUNCATION_MARGIN_CHARS],
+            omitted=exchange.omitted + _TRUNCATION_MARGIN_CHARS,
         )
     if len(record.errors) == MAX_ERRORS:
-        exchange = replace(exchange, errors=exchange.errors[_CUT_MARGIN_CHARS:])
+        exchange = replace(exchange, errors=exchange.errors[_TRUNCATION_MARGIN_CHARS:])
     return exchange
 
 

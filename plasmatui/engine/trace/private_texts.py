@@ -14,37 +14,37 @@ from plasmatui.base.masking import mask
 from plasmatui.trace import private
 from plasmatui.trace.private import Quotation
 
-QUOTATIONS_FILE: Final = "withheld.json"
+PRIVATE_TEXTS_FILE: Final = "withheld.json"
 
 
-class _StoredQuotations(msgspec.Struct, frozen=True):
+class _StoredPrivateTexts(msgspec.Struct, frozen=True):
     since: float
     quotations: tuple[Quotation, ...]
 
 
-_DECODER: Final = msgspec.json.Decoder(_StoredQuotations)
+_DECODER: Final = msgspec.json.Decoder(_StoredPrivateTexts)
 
 
-def load_quotations(state: Path) -> float:
+def load_private_texts(state: Path) -> float:
     """Load the saved private texts, and register them to be withheld. Return the Unix time since which the list is
     complete, or the current time if there is no readable file."""
     try:
-        stored = _DECODER.decode((state / QUOTATIONS_FILE).read_bytes())
+        stored = _DECODER.decode((state / PRIVATE_TEXTS_FILE).read_bytes())
     except (OSError, msgspec.MsgspecError, UnicodeError):
         return time.time()
     private.remember(stored.quotations)
     return stored.since
 
 
-def save_quotations(state: Path, since: float) -> None:
+def save_private_texts(state: Path, since: float) -> None:
     """Write the private texts to their file. On failure, remove the file and raise OSError, because a stale file would
     claim to be complete."""
-    path = state / QUOTATIONS_FILE
+    path = state / PRIVATE_TEXTS_FILE
     stored = tuple(
         Quotation(_masked_for_storage(each.before), _masked_for_storage(each.text)) for each in private.quotations()
     )
     try:
-        write_atomic(path, msgspec.json.encode(_StoredQuotations(since, stored)), durable=False)
+        write_atomic(path, msgspec.json.encode(_StoredPrivateTexts(since, stored)), durable=False)
     except OSError:
         path.unlink(missing_ok=True)
         raise

@@ -68,17 +68,17 @@ class RecentExchanges:
 
     def start(self) -> None:
         self._loop = asyncio.get_running_loop()
-        self.user_commands_known_since = private_texts.load_quotations(self.paths.state)
+        self.user_commands_known_since = private_texts.load_private_texts(self.paths.state)
         recording.subscribe(self._on_record)
-        private.subscribe(self._on_quotations_changed)
-        self._save_quotations()
+        private.subscribe(self._on_private_texts_changed)
+        self._save_private_texts()
 
     async def close(self) -> None:
         """Stop recording, and save the buffered exchanges except routine polls to disk. They are saved because an idle
         engine often stops before anybody makes a bundle."""
         recording.unsubscribe(self._on_record)
-        private.unsubscribe(self._on_quotations_changed)
-        await asyncio.sleep(0)  # lets a save begin that `_on_quotations_changed` has asked for
+        private.unsubscribe(self._on_private_texts_changed)
+        await asyncio.sleep(0)  # lets a save begin that `_on_private_texts_changed` has asked for
         kept, room = [], MAX_BYTES_SAVED_AT_STOP
         for buffer in (self._problem_buffer, self._command_buffer, self._rejected_poll_buffer):
             for record in reversed(_sorted_by_time(buffer.records())):
@@ -103,7 +103,7 @@ class RecentExchanges:
         )
         return [each for each in found[-MAX_ATTEMPT_RECORDS:] if each.end >= found[-1].end - MAX_ATTEMPT_SECONDS]
 
-    def on_row(self, number: int, row: NodeRecord) -> None:
+    def on_node_record_changed(self, number: int, row: NodeRecord) -> None:
         """If the node's step has just failed, save its exchanges to disk in the background. They include monitoring
         polls, since many steps wait for one."""
         key = (number, row.node)
@@ -147,20 +147,20 @@ class RecentExchanges:
             warned.add(record.request)
             self._log_line(*key, clean_line(record.problem, own=True))
 
-    def _on_quotations_changed(self, has_forgotten: bool) -> None:
+    def _on_private_texts_changed(self, has_forgotten: bool) -> None:
         if has_forgotten:
             self.user_commands_known_since = time.time()
         if not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._save_quotations)
+            self._loop.call_soon_threadsafe(self._save_private_texts)
 
-    def _save_quotations(self) -> None:
+    def _save_private_texts(self) -> None:
         def save() -> None:
             self._is_save_scheduled = False
-            private_texts.save_quotations(self.paths.state, self.user_commands_known_since)
+            private_texts.save_private_texts(self.paths.state, self.user_commands_known_since)
 
         if not self._is_save_scheduled:
             self._is_save_scheduled = True
-            self._write_soon(self.paths.state / private_texts.QUOTATIONS_FILE, save)
+            self._write_soon(self.paths.state / private_texts.PRIVATE_TEXTS_FILE, save)
 
     def _save_records(self, path: Path, records: list[Record]) -> None:
         if records:

@@ -21,8 +21,8 @@ from plasmatui.trace.recording import MONITORING, Cause, Keep, Record
 _MONITORING_REQUESTS: Final = (wire.LookHealth, wire.LookSystems)
 """These requests only start a round of monitoring, and wait for it."""
 
-_WHOLE_NODE_REQUESTS: Final = (*_MONITORING_REQUESTS, AskChecks)
-_REQUESTS_INVOLVING_BMCS: Final = (*_WHOLE_NODE_REQUESTS, wire.Query, wire.PlanOrder, wire.ConsoleOpen)
+_BMC_AND_SSH_CHECK_REQUESTS: Final = (*_MONITORING_REQUESTS, AskChecks)
+_REQUESTS_INVOLVING_BMCS: Final = (*_BMC_AND_SSH_CHECK_REQUESTS, wire.Query, wire.PlanOrder, wire.ConsoleOpen)
 """Requests whose answers may repeat a BMC failure that the engine remembers, instead of trying the BMC again."""
 
 _BMC_PROTOCOLS: Final = frozenset({"ipmi", "redfish"})
@@ -112,7 +112,7 @@ class TraceRequests:
             if states[node].bmc.finding:
                 follower.send_earlier_attempt(self._recent_exchanges.last_attempt(node, _BMC_PROTOCOLS))
                 follower.send_earlier_attempt(self._last_exchange_if_failed(node, _POWER_PROGRAM_PROTOCOLS))
-            if isinstance(body, _WHOLE_NODE_REQUESTS):
+            if isinstance(body, _BMC_AND_SSH_CHECK_REQUESTS):
                 follower.send_earlier_attempt(
                     [each for each in self._last_exchange_if_failed(node, _SYSTEM_PROTOCOLS) if each.problem]
                 )

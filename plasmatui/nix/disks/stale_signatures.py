@@ -23,7 +23,7 @@ MAX_MD_DATA_OFFSET_BYTES: Final = 256 << 20
 the data."""
 
 
-def clear_script_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterator[str]:
+def clear_signatures_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterator[str]:
     """Yield the arguments of `erase.sh clear` (path, serial number, size, byte ranges) for each `confirmed` disk that
     the layout wipes."""
     for part in layout.disk.values():

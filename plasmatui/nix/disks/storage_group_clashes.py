@@ -53,7 +53,7 @@ def _group_names_on(layout: Layout, disks: Iterable[LayoutPart]) -> Iterator[tup
             yield from ((StorageGroupKind.BTRFS, label) for label in labels)
 
 
-def disks_in_arguments(layout: Layout, present_disks: Sequence[Disk]) -> list[Disk]:
+def unlisted_disks_in_arguments(layout: Layout, present_disks: Sequence[Disk]) -> list[Disk]:
     """Return the disks that the layout does not list, but names in the arguments of a program such as mkfs.btrfs,
     either whole or by a partition."""
     words = " ".join(f"{part.device} {part.arguments}" for part in layout.walk())

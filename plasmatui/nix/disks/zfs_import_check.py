@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.nix.disks.disks import BY_ID_PREFIX, Disk, find_disk
 from plasmatui.nix.disks.layout import Layout, LayoutPart
 
-POOL_FOLDERS_NIX_FUNCTION: Final = """(config: let
+POOL_DEV_NODES_NIX_FUNCTION: Final = """(config: let
     zfs = config.boot.zfs or { };
     is_needed = each: each.fsType or "" == "zfs" && !b.elem "nofail" (each.options or [ ]);
     folder = each: let name = b.head (b.split "/" each.device); in
@@ -22,9 +22,9 @@ POOL_FOLDERS_NIX_FUNCTION: Final = """(config: let
 nix's builtins."""
 
 
-def pool_obstacles(folders: Mapping[str, str], layout: Layout, present_disks: Sequence[Disk]) -> Iterator[str]:
+def pool_import_problems(folders: Mapping[str, str], layout: Layout, present_disks: Sequence[Disk]) -> Iterator[str]:
     """Yield the reasons why the new system would not find a ZFS pool on `present_disks`. `folders` is the result of
-    `POOL_FOLDERS_NIX_FUNCTION`."""
+    `POOL_DEV_NODES_NIX_FUNCTION`."""
     for part in layout.disk.values():
         pools = [pool for pool in _pools_directly_on(part) if f"{folders.get(pool, '').rstrip('/')}/" == BY_ID_PREFIX]
         for disk in find_disk(part.device, present_disks):

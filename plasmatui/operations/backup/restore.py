@@ -55,19 +55,19 @@ class RestoreTarget(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class RestoreItem:
-    """One archive to restore, with its target. `timestamp` and the operation's unique id `operation_mark` make the
-    names of the staging, old and failed data directories unique."""
+    """One archive to restore, with its target. `timestamp` and the operation's unique id `unique_operation_mark` make
+    the names of the staging, old and failed data directories unique."""
 
     part: Part
     contents: Contents
     target: RestoreTarget
     timestamp: str
-    operation_mark: str
+    unique_operation_mark: str
     archive_file: Path
 
     @property
     def staging_path(self) -> str:
-        return f"{self.target.path}.restoring-{self.operation_mark}"
+        return f"{self.target.path}.restoring-{self.unique_operation_mark}"
 
     @property
     def old_data_path(self) -> str:
@@ -75,7 +75,7 @@ class RestoreItem:
 
     @property
     def failed_data_path(self) -> str:
-        return f"{self.target.path}.failed-restore-{self.operation_mark}"
+        return f"{self.target.path}.failed-restore-{self.unique_operation_mark}"
 
 
 @implements(RestoreOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves, verb="restore")
@@ -116,7 +116,7 @@ async def prepare_restore(
     targets = {target.service: target for target in found}
     stamp = units.stamp(work.history.started_at("check-node"))
     return tuple(
-        RestoreItem(part, contents[part.service], targets[part.service], stamp, work.operation_mark, file)
+        RestoreItem(part, contents[part.service], targets[part.service], stamp, work.unique_operation_mark, file)
         for file, part in parts
     )
 
@@ -135,7 +135,7 @@ async def _verify_backup(
 
     def verify() -> tuple[tuple[tuple[Path, Part], ...], dict[str, Contents]]:
         named = parts_to_restore(read_node_manifest(backup, work.node, work.site), services, with_snapshots=group)
-        parts = tuple(_source_archive(backup, work.node, part) for part in named)
+        parts = tuple(_archive_to_restore_from(backup, work.node, part) for part in named)
         found = {part.service: verify_part(file.parent, part, progress) for file, part in parts}
         return parts, found
 
@@ -152,7 +152,7 @@ async def _verify_backup(
         await asyncio.gather(task, return_exceptions=True)
 
 
-def _source_archive(backup: str, node: str, part: Part) -> tuple[Path, Part]:
+def _archive_to_restore_from(backup: str, node: str, part: Part) -> tuple[Path, Part]:
     """Return the archive file to restore `part` from, and its manifest entry. For a snapshot, all nodes use the same
     file, which may be another node's."""
     snapshot = read_backup(Path(backup)).snapshot(part.service) if part.codec == SNAPSHOT else None
@@ -299,7 +299,7 @@ class _ArchiveUpload:
                         await gauge.count_and_throttle(len(data))
                         stalls.note_progress()
 
-            ended = await host.run_from_source(argv, source(), timeout=COPY_TIMEOUT)
+            ended = await host.run_with_streamed_input(argv, source(), timeout=COPY_TIMEOUT)
         if ended.status != 0:
             lines = last_lines(ended.err)
             reason = lines[-1] if lines else "no output"

@@ -20,7 +20,7 @@ _PRINT_PATH_SCRIPT: Final = 'printf "%s" "$HOME/.ssh/authorized_keys"'
 @contextlib.asynccontextmanager
 async def login_with_key(site: SiteAccess, node: str, key: str) -> AsyncIterator[Host]:
     """Open and test a new connection to a node with one private key. Raises CommandError."""
-    host = site.hosts().system_with_key(node, key)
+    host = site.hosts().system_host_using_key(node, key)
     try:
         await host.run(("true",), timeout=COMMAND_TIMEOUT, sudo=False, check=True)
         yield host

@@ -47,10 +47,10 @@ class FileOwnership:
 @dataclass(frozen=True)
 class CertificatePaths:
     """The paths of a node's TLS key and certificate on the node. The names of their staged and backup copies contain
-    the operation's unique id, `operation_mark`."""
+    the operation's unique id, `unique_operation_mark`."""
 
     node: str
-    operation_mark: str
+    unique_operation_mark: str
 
     @property
     def key(self) -> str:
@@ -61,10 +61,10 @@ class CertificatePaths:
         return f"/{NODE_SECRETS_SUBDIR}/{self.node}-cert.pem"
 
     def staged_path(self, path: str) -> str:
-        return f"{path}.new-{self.operation_mark}"
+        return f"{path}.new-{self.unique_operation_mark}"
 
     def backup_path(self, path: str) -> str:
-        return f"{path}.old-{self.operation_mark}"
+        return f"{path}.old-{self.unique_operation_mark}"
 
 
 async def read_ownership(host: Host, path: str) -> FileOwnership:

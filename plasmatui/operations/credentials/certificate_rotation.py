@@ -84,7 +84,7 @@ async def _complete_plan(plan: NodePlan, site: SiteAccess, pinned: list[str], le
 
 async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
     """Give the node its new certificate."""
-    files = CertificatePaths(work.node, work.operation_mark)
+    files = CertificatePaths(work.node, work.unique_operation_mark)
     found = await work.run_read_step(
         "check-node", lambda: read_certificate_state(work.node, work.site, files, strict=not _has_changed_node(work))
     )
@@ -104,7 +104,7 @@ async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
         raise NodeFailedError("secrets", f"{work.node}: the new key and certificate are missing in {inventory.secrets}")
     if pair is not None:
         await _deploy(work, files, found, pair)
-    await work.run_change_step("adopt", lambda: _adopt_staged_pair(work))
+    await work.run_change_step("adopt", lambda: _save_new_pair_in_secrets(work))
     await work.run_change_step("remove-old", lambda: certificate_files.remove_leftover_files(system_host(work), files))
     pairs.discard(inventory, work.node)
     work.update_record(after=(await read_certificate_state(work.node, work.site, files)).description)
@@ -127,7 +127,7 @@ async def _deploy(work: NodeWork, files: CertificatePaths, found: CertificateSta
         )
         shows = expected_certificate(found, pair)
         for service in services_to_rotate(work.node, work.site):
-            if await _run_load_step(work, service, shows):
+            if await _run_load_certificate_step(work, service, shows):
                 taken.append(service)
         left = await work.run_read_step("see-certificates", lambda: check_all_services(work, shows))
         work.update_record(message="; ".join((*_own_certificate_notes(shows), *left)))
@@ -156,7 +156,7 @@ def _own_certificate_notes(shows: ExpectedCertificate) -> tuple[str, ...]:
     return (f"these services have their own certificates, and were not changed: {names}",) if names else ()
 
 
-async def _run_load_step(work: NodeWork, service: str, shows: ExpectedCertificate) -> bool:
+async def _run_load_certificate_step(work: NodeWork, service: str, shows: ExpectedCertificate) -> bool:
     """Let one service load the certificate, or note why it is left unchanged. Return whether it was loaded."""
     notes: list[str] = []
 
@@ -226,7 +226,7 @@ async def _swap_in_and_verify(work: NodeWork, files: CertificatePaths, pair: Pai
         raise NodeFailedError("secrets", f"{work.node}: the new files are not in place")
 
 
-async def _adopt_staged_pair(work: NodeWork) -> None:
+async def _save_new_pair_in_secrets(work: NodeWork) -> None:
     try:
         await asyncio.to_thread(pairs.adopt, work.site.inventory(), work.node)
     except IssueError as error:

@@ -91,7 +91,7 @@ async def load_certificate(
         work.log(f"{service} already presents it")
         return ""
     if not is_rollback and not work.is_guard_overridden and work.site.inventory().services[service].raft:
-        await _wait_for_guard(work, service)
+        await _wait_for_quorum_guard(work, service)
     if await _try_reload(work, service, expected.fingerprint):
         await _wait_until_healthy(work, service, expected.fingerprint)
         return ""
@@ -129,7 +129,7 @@ async def check_all_services(work: NodeWork, expected: ExpectedCertificate) -> l
     return left
 
 
-async def _wait_for_guard(work: NodeWork, service: str) -> None:
+async def _wait_for_quorum_guard(work: NodeWork, service: str) -> None:
     """Wait until the quorum guard allows restarting this raft member. The previous member may have only just
     rejoined."""
     async for _ in PollLoop(POLL_INTERVAL, RESTART_TIMEOUT * 0.5):

@@ -135,7 +135,7 @@ def _final_steps(node: str, key: str, certificate: str, secrets: str) -> tuple[S
     )
 
 
-MANAGED_SERVICE_KINDS: Final = ("", "chainfire")
+KINDS_USING_NODE_CERTIFICATE: Final = ("", "chainfire")
 """Kinds of services that use the certificates in `secrets`."""
 
 
@@ -147,7 +147,7 @@ def services_to_rotate(node: str, site: SiteAccess) -> tuple[str, ...]:
     names = [
         service.name
         for service in services_of(node, site)
-        if service.health_port and service.kind in MANAGED_SERVICE_KINDS
+        if service.health_port and service.kind in KINDS_USING_NODE_CERTIFICATE
     ]
     return (*(name for name in RESTART_ORDER if name in names), *(name for name in names if name not in RESTART_ORDER))
 

@@ -12,9 +12,9 @@ from collections import Counter
 from pathlib import Path
 
 from plasmatui.bmc import password_change_verification
-from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeError
+from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeRequiredError
 from plasmatui.bmc.credentials import read_login_secret
-from plasmatui.bmc.password_change_verification import ChangeReply, WhichPassword
+from plasmatui.bmc.password_change_verification import PasswordChangeReply, WhichPassword
 from plasmatui.bmc.retries import retry_while_busy
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.edit import Editor
@@ -134,7 +134,7 @@ async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
     elif file := await work.run_read_step("find-password", lambda: _find_earlier_password_file(work, order)):
         for step in (bmc_canary.WAIT_TURN_STEP.id, "make-password", "set-password", "verify-password"):
             work.skip_step(step, "the BMC accepts the new password from the earlier, failed change")
-        await _adopt_password_file(work, file)
+        await _use_password_file_in_inventory(work, file)
         return
     async with bmc_canary.take_turn(work, was_started=begun):
         directory = _password_directory(order, work.site)
@@ -163,7 +163,7 @@ async def _find_earlier_password_file(work: NodeWork, order: SetBmcPasswordOrder
             raise refusal
     refusal = await _login_error(work, None)
     # A new BMC may accept the login and then refuse everything but the change.
-    if refusal is None or isinstance(refusal, PasswordChangeError) or refusal.id == "rejected":
+    if refusal is None or isinstance(refusal, PasswordChangeRequiredError) or refusal.id == "rejected":
         return ""
     kept = f". The password in {file} does not work either. Keep that file" if file else ""
     raise NodeFailedError(refusal.id, f"{refusal.message}{kept}")
@@ -173,7 +173,7 @@ def _unverified_password_file(work: NodeWork, noted: bytes | None, order: SetBmc
     """Return the file of a password that an earlier run sent to the BMC but never verified, or "" if there is none."""
     file = os.fsdecode(noted or b"")
     if noted is None and work.is_retry:  # versions up to 0.3 noted nothing
-        name = re.compile(re.escape(f"{work.node}-{work.operation_mark.rstrip(string.digits)}") + "[0-9]+")
+        name = re.compile(re.escape(f"{work.node}-{work.unique_operation_mark.rstrip(string.digits)}") + "[0-9]+")
         found = [path for path in _password_directory(order, work.site).glob("*") if name.fullmatch(path.name)]
         file = str(max(found, key=lambda path: path.stat().st_mtime, default=""))
     bmc = work.site.inventory().bmcs.get(work.node)
@@ -181,7 +181,7 @@ def _unverified_password_file(work: NodeWork, noted: bytes | None, order: SetBmc
 
 
 async def _set_and_verify_password(work: NodeWork, file: str) -> None:
-    new, answer = Secret(file=file), ChangeReply.UNKNOWN
+    new, answer = Secret(file=file), PasswordChangeReply.UNKNOWN
     refusal = ""
     session = work.site.bmcs.separate_session(work.node)
 
@@ -190,13 +190,16 @@ async def _set_and_verify_password(work: NodeWork, file: str) -> None:
         password = await read_login_secret(new, work.node)
         try:
             await retry_while_busy(lambda: session.set_password(password))
-            answer = ChangeReply.ACCEPTED
+            answer = PasswordChangeReply.ACCEPTED
         except BmcError as error:
-            answer, refusal = ChangeReply.UNKNOWN if error.is_answer_lost else ChangeReply.REFUSED, error.message
+            answer, refusal = (
+                PasswordChangeReply.UNKNOWN if error.is_answer_lost else PasswordChangeReply.REFUSED,
+                error.message,
+            )
             work.log(f"{error.message}. The next logins will show whether the password was changed")
 
     async def changed() -> bool:
-        return await _which_password_works(work, session, new, ChangeReply.UNKNOWN) is WhichPassword.NEW
+        return await _which_password_works(work, session, new, PasswordChangeReply.UNKNOWN) is WhichPassword.NEW
 
     await work.recheck_plan()  # the last moment at which a cancel leaves no doubt about the password
     with work.defer_cancel():
@@ -208,10 +211,10 @@ async def _set_and_verify_password(work: NodeWork, file: str) -> None:
             )
         finally:
             await session.close()
-        await _adopt_password_file(work, file)
+        await _use_password_file_in_inventory(work, file)
 
 
-async def _adopt_password_file(work: NodeWork, file: str) -> None:
+async def _use_password_file_in_inventory(work: NodeWork, file: str) -> None:
     try:
         await run_inventory_edit(work, _password_file_edit(work.node, file, work.site))
     except NodeFailedError as error:
@@ -223,7 +226,7 @@ async def _adopt_password_file(work: NodeWork, file: str) -> None:
 def _write_password_file(work: NodeWork, directory: Path) -> str:
     """Write a new password to this operation's own file, sync it to disk, and return its path. If an interrupted run
     has already written the file, keep it."""
-    path = directory / f"{work.node}-{work.operation_mark}"
+    path = directory / f"{work.node}-{work.unique_operation_mark}"
     try:
         make_private(directory)
         if path.exists() and path.stat().st_size > PASSWORD_CHARS:
@@ -258,7 +261,7 @@ async def _login_error(work: NodeWork, password: Secret | None) -> BmcError | No
 
 
 async def _verify_new_password(
-    work: NodeWork, session: Controller, new: Secret, answer: ChangeReply, refusal: str
+    work: NodeWork, session: Controller, new: Secret, answer: PasswordChangeReply, refusal: str
 ) -> None:
     """Check that the new password works. If not, raise a `NodeFailedError` that says which password does."""
     if await _which_password_works(work, session, new, answer) is WhichPassword.OLD:
@@ -266,7 +269,9 @@ async def _verify_new_password(
         raise NodeFailedError("rejected", f"{why}. The old password still works, and stays in the inventory")
 
 
-async def _which_password_works(work: NodeWork, session: Controller, new: Secret, answer: ChangeReply) -> WhichPassword:
+async def _which_password_works(
+    work: NodeWork, session: Controller, new: Secret, answer: PasswordChangeReply
+) -> WhichPassword:
     """Return whether the BMC accepts the new or the old password. If it rejects both, try to set the old one again
     through `session`. Raises `NodeFailedError` if no login works."""
     found = await password_change_verification.find_working_password(

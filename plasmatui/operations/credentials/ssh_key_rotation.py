@@ -121,11 +121,11 @@ def _plan_notes(
         notes.append(
             f"{fold(outside)}: not in the set. These nodes must accept the new key too, or nothing is switched"
         )
-    notes += [f"{host}: must accept the new key too. Add it there first" for host in _other_hosts(site)]
+    notes += [f"{host}: must accept the new key too. Add it there first" for host in _jump_and_log_hosts(site)]
     return tuple(notes)
 
 
-def _other_hosts(site: SiteAccess) -> tuple[str, ...]:
+def _jump_and_log_hosts(site: SiteAccess) -> tuple[str, ...]:
     """Return hosts that are not nodes but use the same key: a jump host, log hosts."""
     inventory = site.inventory()
     return tuple(
@@ -254,7 +254,7 @@ async def _switch_inventory_key(work: NodeWork, order: SshKeysRotateOrder) -> No
     """
     if _inventory_uses_new_key(work, order):
         return
-    await _check_outside_hosts(work, order)
+    await _check_other_hosts_accept_key(work, order)
     try:
         diff = await work.site.edit_inventory(lambda editor: editor.set_ssh_key(_format_like_old_path(work, order.new)))
     except EditError as error:
@@ -271,13 +271,13 @@ def _format_like_old_path(work: NodeWork, path: str) -> str:
     return path
 
 
-async def _check_outside_hosts(work: NodeWork, order: SshKeysRotateOrder) -> None:
+async def _check_other_hosts_accept_key(work: NodeWork, order: SshKeysRotateOrder) -> None:
     site = work.site
     outside = [node for node in site.inventory().nodes if node not in work.all_nodes]
-    hosts = _other_hosts(site)
+    hosts = _jump_and_log_hosts(site)
     answers = await asyncio.gather(
-        *(_answer_or_error(partial(accepts_key, site, node, order.new)) for node in outside),
-        *(_answer_or_error(partial(site.hosts().accepts_key, host, order.new)) for host in hosts),
+        *(_is_key_accepted_or_error(partial(accepts_key, site, node, order.new)) for node in outside),
+        *(_is_key_accepted_or_error(partial(site.hosts().accepts_key, host, order.new)) for host in hosts),
     )
     found = dict(zip((*outside, *hosts), answers, strict=True))
     refused = [name for name, answer in found.items() if answer is False]
@@ -301,7 +301,7 @@ async def _check_outside_hosts(work: NodeWork, order: SshKeysRotateOrder) -> Non
             raise NodeCancelledError("ssh.key was not changed, because the answer was stop. The node accepts both keys")
 
 
-async def _answer_or_error(ask: Callable[[], Awaitable[bool]]) -> bool | str:
+async def _is_key_accepted_or_error(ask: Callable[[], Awaitable[bool]]) -> bool | str:
     """Return whether the host accepts the key, or why that is unknown."""
     try:
         return await ask()

@@ -20,7 +20,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
-from plasmatui.remote.inconclusive_results import retry_until_answered
+from plasmatui.remote.inconclusive_results import retry_while_inconclusive
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import last_lines
 
@@ -64,7 +64,9 @@ async def _send_key_if_missing(work: NodeWork) -> None:
     await run_with_retries(
         host, ("mkdir", "-p", "-m", "700", posixpath.dirname(initrd.HOST_KEY_PATH)), timeout=QUERY_TIMEOUT, check=True
     )
-    await retry_until_answered(lambda: host.write_file(key, initrd.HOST_KEY_PATH, mode=0o600, timeout=QUERY_TIMEOUT))
+    await retry_while_inconclusive(
+        lambda: host.write_file(key, initrd.HOST_KEY_PATH, mode=0o600, timeout=QUERY_TIMEOUT)
+    )
 
 
 async def _node_has_key(work: NodeWork) -> bool:
@@ -86,7 +88,7 @@ async def _warn_if_key_differs(work: NodeWork) -> None:
     file = Path(work.site.inventory().secrets, work.node, initrd.HOST_KEY)
     ours = ssh_public_key_of((await asyncio.to_thread(text_of, file)).encode(errors="replace"))
     if ours:
-        theirs = await retry_until_answered(
+        theirs = await retry_while_inconclusive(
             lambda: system_host(work).read_file(initrd.HOST_KEY_PATH, timeout=QUERY_TIMEOUT)
         )
         if ssh_public_key_of(theirs) == ours:

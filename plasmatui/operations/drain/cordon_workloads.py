@@ -38,7 +38,7 @@ CLUSTER_OUTAGE_TIMEOUT: Final = 300.0
 server may run on the node that is rebooting."""
 
 
-class ReadyWhenDrained(msgspec.Struct):
+class ReadyAfterDrainRecord(msgspec.Struct):
     """Records that the cluster reported the node as ready when its drain finished. `boot` identifies the node's boot at
     that time, as in `WorkloadFacts`."""
 
@@ -76,36 +76,37 @@ async def cordon_and_empty(
     Raises:
         NodeFailedError, NodeCancelledError: the node stays cordoned.
     """
-    loop = _WorkloadStepRunner(work, together, off=off)
+    loop = _CordonStepRunner(work, together, off=off)
     for workload in work.site.workloads.of(work.node, loop.drain, again=is_already_drained):
         if (step := workload.steps(work.node)[0]) is not None and not (off and step.service == VM_SERVICE):
             await work.run_change_step(
                 step.id, partial(loop.cordon_until_empty, workload, step, on_start), stop=loop.stop
             )
-            if loop.facts_when_empty is not None and loop.facts_when_empty.ready:
+            if loop.facts_after_drain is not None and loop.facts_after_drain.ready:
                 work.save_step_value(
-                    step.id, ReadyWhenDrained(loop.facts_when_empty.boot), message="empty; it was ready"
+                    step.id, ReadyAfterDrainRecord(loop.facts_after_drain.boot), message="empty; it was ready"
                 )
-            loop.facts_when_empty = None
+            loop.facts_after_drain = None
 
 
 async def uncordon_workloads(work: NodeWork, *, everywhere: bool = False) -> None:
     """Undo the cordons that this operation has set, or with `everywhere` all that plasmatui has set. A cordon that
     somebody else has set stays, and is reported in the node's record."""
-    loop = _WorkloadStepRunner(work, frozenset())
+    loop = _CordonStepRunner(work, frozenset())
     for workload in reversed(work.site.workloads.of(work.node, loop.drain)):
         out, back = workload.steps(work.node)
         if back is not None and (everywhere or (out is not None and work.history.started_at(out.id))):
             await work.run_change_step(back.id, partial(loop.uncordon, workload, out, back), stop=loop.stop)
 
 
-class _WorkloadStepRunner:
-    """Runs the cordon or uncordon step of one node. `facts_when_empty` has the node's facts when it was found empty."""
+class _CordonStepRunner:
+    """Runs the cordon or uncordon step of one node. `facts_after_drain` has the node's facts when it was found
+    empty."""
 
     def __init__(self, work: NodeWork, together: frozenset[str], *, off: bool = False) -> None:
         self._is_node_off = off
         self.drain = Drain(together, self._run_hook, lambda text: work.update_record(message=text))
-        self.facts_when_empty: WorkloadFacts | None = None
+        self.facts_after_drain: WorkloadFacts | None = None
         self._work = work
         self._hook_job: CustomCommandJob | None = None
         self._stop_requested = asyncio.Event()
@@ -121,9 +122,9 @@ class _WorkloadStepRunner:
         on_start()
         most, last, moved = 0, 0, self._clock()
         while True:
-            facts = await self._apply_and_read_facts(None if self._is_node_off else workload, workload.cordon)
+            facts = await self._change_and_read_workload(None if self._is_node_off else workload, workload.cordon)
             if facts is None or not facts.count:
-                self.facts_when_empty = facts
+                self.facts_after_drain = facts
                 if facts is not None:
                     work.log(f"{workload.name}: empty")
                 return
@@ -140,21 +141,21 @@ class _WorkloadStepRunner:
 
     async def uncordon(self, workload: Workload, out: Step | None, back: Step) -> None:
         work = self._work
-        drained = work.saved_step_value(out.id, ReadyWhenDrained) if out is not None else None
+        drained = work.saved_step_value(out.id, ReadyAfterDrainRecord) if out is not None else None
         rebooted = any(each.result is StepResult.DONE for each in work.history.steps_with_effect(Effect.STOPS_MACHINE))
         cluster = any(each.name == workload.name for each in work.site.workloads.clusters())
         end = self._clock() + back.limit - MARGIN
         if rebooted and drained is not None:
-            await self._wait_until_registered(workload, drained.boot, end)
+            await self._wait_until_node_is_ready(workload, drained.boot, end)
         elif cluster and any(
             each.service == workload.name for each in work.history.steps_with_effect(Effect.STARTS_SERVICE)
         ):
-            await self._wait_until_registered(workload, "", end)
-        facts = await self._apply_and_read_facts(workload if cluster else None, workload.uncordon)
+            await self._wait_until_node_is_ready(workload, "", end)
+        facts = await self._change_and_read_workload(workload if cluster else None, workload.uncordon)
         if facts is not None and facts.cordoned:
             work.update_record(message=f"it stays out of {workload.name}: {facts.state}")
 
-    async def _wait_until_registered(self, workload: Workload, before: str, end: float) -> None:
+    async def _wait_until_node_is_ready(self, workload: Workload, before: str, end: float) -> None:
         """Wait until the cluster reports the node as ready with a boot id other than `before`. An earlier "ready" is
         left over from the old boot. The uncordon must wait, because Slurm sets a node DOWN if it is resumed before it
         has registered."""
@@ -167,7 +168,7 @@ class _WorkloadStepRunner:
                 raise NodeFailedError("service-unhealthy", f"{self._work.node}: {waiting}; it stays cordoned")
             await self._sleep_unless_cancelled(2 * MIN_POLL_INTERVAL, waiting)
 
-    async def _apply_and_read_facts(
+    async def _change_and_read_workload(
         self, workload: Workload | None, change: Callable[[str], Awaitable[tuple[str, ...]]]
     ) -> WorkloadFacts | None:
         """Call `change` (a cordon or uncordon) for the node, and return the node's state in `workload` afterwards, or

@@ -23,7 +23,7 @@ from plasmatui.operations.drain.cordon_workloads import (
     uncordon_steps,
     uncordon_workloads,
 )
-from plasmatui.operations.drain.restart_services import restart_services_on_failure, start_again_step
+from plasmatui.operations.drain.restart_services import restart_services_on_failure, restart_services_step
 from plasmatui.operations.kind import FinalState, implements
 from plasmatui.operations.power import undrain_power_on
 from plasmatui.operations.recover.unresponsive_node import (
@@ -91,7 +91,7 @@ def drain_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, .
     stops = stop_steps(services, site.inventory())
     found += stop_service_steps(node, site)
     if stops:
-        found.append(start_again_step(node, [step.unit for step in start_steps(services, site.inventory())]))
+        found.append(restart_services_step(node, [step.unit for step in start_steps(services, site.inventory())]))
     return tuple(found)
 
 
@@ -169,7 +169,7 @@ async def with_drain_preview(plans: tuple[NodePlan, ...], site: SiteAccess) -> t
 
 
 async def _find_drained_nodes(nodes: list[str], site: SiteAccess) -> frozenset[str]:
-    out = await asyncio.gather(*(is_still_drained(node, site) for node in nodes))
+    out = await asyncio.gather(*(is_drained_and_stopped(node, site) for node in nodes))
     return frozenset(node for node, drained in zip(nodes, out, strict=True) if drained)
 
 
@@ -210,7 +210,7 @@ async def drain(work: NodeWork, order: DrainOrder) -> None:
         return
     if work.history.unreached_steps():
         work.record_as_done_earlier("see-drained")
-    elif await work.run_read_step("see-drained", lambda: is_still_drained(work.node, work.site)):
+    elif await work.run_read_step("see-drained", lambda: is_drained_and_stopped(work.node, work.site)):
         if _is_cordoned_and_empty(work.node, (await work.site.workloads.facts_of((work.node,)))[work.node], work.site):
             work.update_record(message="already drained")
         else:
@@ -233,7 +233,7 @@ async def _drain_while_off(work: NodeWork) -> None:
     work.update_record(after="drained", message="it is off, so nothing was moved or stopped")
 
 
-async def is_still_drained(node: str, site: SiteAccess) -> bool:
+async def is_drained_and_stopped(node: str, site: SiteAccess) -> bool:
     """Whether a node was drained and no service has started since. A node that does not answer counts as drained."""
     from plasmatui.cluster.services import stop_steps
 
@@ -282,7 +282,7 @@ async def undrain(work: NodeWork, order: UndrainOrder) -> None:
 
     await undrain_power_on.power_on_if_off(work, order)
     if work.is_planned("see-running"):
-        await work.run_read_step("see-running", lambda: _require_system_running(work))
+        await work.run_read_step("see-running", lambda: _require_node_responds(work))
     for step in start_steps(services_of(work.node, work.site), work.site.inventory()):
         await work.run_change_step(f"start-{step.service}", partial(_start_service, work, step))
     await uncordon_workloads(work, everywhere=True)
@@ -290,7 +290,7 @@ async def undrain(work: NodeWork, order: UndrainOrder) -> None:
     work.record_event(LifecycleChanged(Lifecycle.ACTIVE))
 
 
-async def _require_system_running(work: NodeWork) -> None:
+async def _require_node_responds(work: NodeWork) -> None:
     node = work.node
     signs = await wait_until_up_or_dead(
         work, 0.0, MAX_SELF_TEST_SECONDS if is_booting(node, work.site) else QUERY_TIMEOUT

@@ -17,7 +17,7 @@ from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.retrying import run_with_retries
 
-START_AGAIN_STEP = "start-again"
+RESTART_SERVICES_STEP = "start-again"
 SYSTEMCTL_TIMEOUT: Final = 60.0
 HEALTHY_TIMEOUT: Final = 60.0
 """Seconds to wait until the restarted services are healthy."""
@@ -25,10 +25,10 @@ HEALTHY_TIMEOUT: Final = 60.0
 POLL_INTERVAL: Final = 1.0
 
 
-def start_again_step(node: str, units: Iterable[str]) -> Step:
+def restart_services_step(node: str, units: Iterable[str]) -> Step:
     """Return the step that starts the services again."""
     return Step(
-        START_AGAIN_STEP,
+        RESTART_SERVICES_STEP,
         "If the drain fails, start the stopped services again",
         f"ssh {node} systemctl start {' '.join(units)}",
         HEALTHY_TIMEOUT + SYSTEMCTL_TIMEOUT * 3,
@@ -47,7 +47,7 @@ async def restart_services_on_failure(work: NodeWork) -> AsyncIterator[None]:
         NodeFailedError, NodeCancelledError: the errors of the enclosed steps.
     """
     try:
-        if work.history.was_started_earlier(START_AGAIN_STEP):
+        if work.history.was_started_earlier(RESTART_SERVICES_STEP):
             text = f"{work.node}: the engine was restarted before the node was out of service"
             raise NodeFailedError("uncertain", text)
         yield
@@ -71,7 +71,7 @@ async def _restart_and_describe(work: NodeWork) -> str:
     if stopped:
         with work.defer_cancel():
             try:
-                await work.run_change_step(START_AGAIN_STEP, lambda: _start_services(work, stopped))
+                await work.run_change_step(RESTART_SERVICES_STEP, lambda: _start_services(work, stopped))
                 text = f"{', '.join(stopped)} were started again"
             except NodeFailedError as error:
                 text = f"{', '.join(stopped)} may still be stopped ({error.message})"

@@ -44,8 +44,8 @@ TURN_TIMEOUT = 7 * 86400.0
 WINDOW_POLL_INTERVAL = 5.0
 """Seconds between two checks whether a maintenance window is open."""
 
-NO_HANDOVER_TEXT = "the API cannot transfer leadership, so a new leader will be elected when the node restarts"
-HANDOVER_FIRST_TEXT = "it will transfer leadership first"
+NO_LEADER_TRANSFER_TEXT = "the API cannot transfer leadership, so a new leader will be elected when the node restarts"
+LEADER_TRANSFER_FIRST_TEXT = "it will transfer leadership first"
 
 HANDOVER_TIMEOUT = 60.0
 
@@ -163,16 +163,16 @@ async def _annotate_plans(
             details = plan.details
             if node in leads:
                 how = (
-                    HANDOVER_FIRST_TEXT
+                    LEADER_TRANSFER_FIRST_TEXT
                     if set(leads[node]) <= set(_etcd_services_with_vote(node, site))
-                    else NO_HANDOVER_TEXT
+                    else NO_LEADER_TRANSFER_TEXT
                 )
                 details += (f"{node} leads {' and '.join(leads[node])}, and goes last: {how}",)
             found[node] = msgspec.structs.replace(plan, details=details, consequences=turn)
     return tuple(found.values())
 
 
-def _window_precondition(order: MaintenanceOptions, site: SiteAccess) -> str:
+def _maintenance_window_precondition(order: MaintenanceOptions, site: SiteAccess) -> str:
     windows = () if order.any_time else site.inventory().policy.windows
     return f"a maintenance window is open: {', '.join(each.text for each in windows)}" if windows else ""
 
@@ -180,7 +180,7 @@ def _window_precondition(order: MaintenanceOptions, site: SiteAccess) -> str:
 def wait_turn_step(order: MaintenanceOptions, site: SiteAccess, ready: str) -> Step:
     """Return the step that waits for the node's turn. `ready` describes what all nodes must finish first, for the
     step's text."""
-    only = _window_precondition(order, site)
+    only = _maintenance_window_precondition(order, site)
     text = f"Wait for its turn: {ready}, and the nodes before it are healthy"
     return Step("wait-turn", text, "-", TURN_TIMEOUT, precondition=only, effect=Effect.QUEUES)
 
@@ -188,7 +188,7 @@ def wait_turn_step(order: MaintenanceOptions, site: SiteAccess, ready: str) -> S
 def leave_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that move the node's workloads away and transfer its etcd leadership."""
     found = list(cordon_steps(node, site, again=was_drained_by_user(node, site)) if order.drain else ())
-    if found and (only := _window_precondition(order, site)):
+    if found and (only := _maintenance_window_precondition(order, site)):
         found.append(
             Step(
                 "wait-window",
@@ -272,7 +272,7 @@ class LeftOutOfServiceError(NodeFailedError):
 
 
 @contextlib.asynccontextmanager
-async def in_maintenance(
+async def take_out_for_maintenance(
     work: NodeWork,
     order: MaintenanceOptions,
     lifecycle: Lifecycle = Lifecycle.UPDATING,

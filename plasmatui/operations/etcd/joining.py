@@ -122,7 +122,7 @@ async def _start_as_joining_member(work: NodeWork, service: Service, settings: d
     await host.run(("systemctl", "stop", "--", unit), timeout=COMMAND_TIMEOUT)
     found = await host.run(("find", service.data, "-maxdepth", "2", "-name", "member"), timeout=COMMAND_TIMEOUT)
     for path in found.out.decode(errors="replace").split():
-        aside = f"{path}.before-{work.operation_mark}"
+        aside = f"{path}.before-{work.unique_operation_mark}"
         await host.run(("mv", "-T", "--", path, aside), timeout=COMMAND_TIMEOUT, check=True)
         work.log(f"{path} belonged to another group, and was moved to {aside}")
     file, drop_in = ENV_FILE_TEMPLATE.format(service.name), DROP_IN_PATH_TEMPLATE.format(unit)

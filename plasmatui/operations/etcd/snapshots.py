@@ -143,7 +143,7 @@ async def restore_snapshot(work: NodeWork, file: str, into: str, old: str, raft:
     """
     host = system_host(work)
     try:
-        argv = restore_argv(file, into, raft, work.node, tuple(work.all_nodes), work.operation_mark)
+        argv = restore_argv(file, into, raft, work.node, tuple(work.all_nodes), work.unique_operation_mark)
     except ValueError as error:
         raise NodeFailedError("restore-failed", f"{work.node}: {error}; its data was not changed") from None
     # etcd 3.4 has no etcdutl, and etcdctl 3.6 cannot restore.

@@ -17,8 +17,8 @@ from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
 from plasmatui.operations.custom_commands import health_hooks, run_health_hooks
-from plasmatui.operations.health_gate.known_faults import faulty_units, monitored_storage
-from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, require_same_system_and_boot
+from plasmatui.operations.health_gate.known_faults import faulty_units, storage_expected_by_monitoring
+from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import (
     GateFaults,
     HealthBaseline,
@@ -150,7 +150,7 @@ async def record_baseline_health(work: NodeWork, ignored: tuple[str, ...] = ()) 
         checked = bool(inventory.policy.check or health_hooks(work)) and not await _run_user_checks(work)
         units = samples[-1].units
         presence = await read_presence(system_host(work), units)
-        storage = expected_storage(presence, monitored_storage(work.node, work.site)).present_in(presence)
+        storage = expected_storage(presence, storage_expected_by_monitoring(work.node, work.site)).present_in(presence)
         excused = await find_crash_loops(system_host(work), units) | faulty_units(work.node, work.site, units)
         health = build_baseline(samples, excused | units_of_optional_storage(storage, presence))
         return msgspec.structs.replace(health, checks=("passed",) if checked else (), storage=storage)
@@ -201,12 +201,13 @@ class _RestartTracker:
 
     Attributes:
         has_seen_restart: such a unit has been restarted since the change.
-        is_undecided: a formerly steady unit has restarted quickly, and its current run is still too short to judge.
+        has_unjudged_restart: a formerly steady unit has restarted quickly, and its current run is still too short to
+            judge.
     """
 
     def __init__(self, work: NodeWork, before: HealthBaseline) -> None:
         self.has_seen_restart = False
-        self.is_undecided = False
+        self.has_unjudged_restart = False
         self._work = work
         self._health_before = before
         self._steady_seconds_by_unit = {
@@ -227,7 +228,7 @@ class _RestartTracker:
         self._restart_rate.observe(units, self._steady_seconds_by_unit)
         crashed = {name for name, each in endings.items() if each.crashes}
         self.has_seen_restart |= bool(crashed or restarts.keys() & self._steady_seconds_by_unit.keys())
-        self.is_undecided = bool(self._restart_rate.restarted_quickly)
+        self.has_unjudged_restart = bool(self._restart_rate.restarted_quickly)
         if last is None:
             return []
         texts = dict.fromkeys(
@@ -239,7 +240,7 @@ class _RestartTracker:
 
 async def wait_for_healthy_node(
     work: NodeWork,
-    subject: SystemInBoot,
+    subject: SystemAndBootId,
     before: HealthBaseline,
     settle: int,
     soak: int = 0,
@@ -298,7 +299,7 @@ async def wait_for_healthy_node(
             passed >= MIN_PASSING_SAMPLES
             and loop.time() - healthy_since >= stays
             and known is None
-            and not restarts.is_undecided
+            and not restarts.has_unjudged_restart
         ):
             found = await find_lost_storage(work, before, sample.units)
             if not found and before.checks and (why := await _run_user_checks(work)):

@@ -16,14 +16,16 @@ PARTS_KEY_PREFIX: Final = "parts:"
 """Prefix of the journal key under which monitoring stores a node's parts. The node's name follows it."""
 
 
-class _StoredParts(msgspec.Struct):
+class _StoredMonitoringRecord(msgspec.Struct):
     holdings: Holdings = Holdings()
 
 
-def monitored_storage(node: str, site: SiteAccess) -> Holdings:
+def storage_expected_by_monitoring(node: str, site: SiteAccess) -> Holdings:
     """Return the file systems, arrays and pools that monitoring expects the node to have after each boot."""
     try:
-        return msgspec.msgpack.decode(site.memory.get(PARTS_KEY_PREFIX + node) or b"", type=_StoredParts).holdings
+        return msgspec.msgpack.decode(
+            site.memory.get(PARTS_KEY_PREFIX + node) or b"", type=_StoredMonitoringRecord
+        ).holdings
     except msgspec.DecodeError:
         return Holdings()
 

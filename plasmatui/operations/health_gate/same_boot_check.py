@@ -26,7 +26,7 @@ _LINUX_OUTPUT_RE: Final = re.compile(rb"\[ *\d{1,9}\.\d{6}\]|login:")
 _CLEAR_SCREEN_RE: Final = re.compile(rb"\x1b(?:c|\[2J)")
 
 
-class SystemInBoot(msgspec.Struct, frozen=True):
+class SystemAndBootId(msgspec.Struct, frozen=True):
     """The store path of a running system, with the id of the boot in which it runs. `system` is "" unless it is NixOS.
     `boot_id` is "" if it was not recorded."""
 
@@ -34,14 +34,16 @@ class SystemInBoot(msgspec.Struct, frozen=True):
     boot_id: str = ""
 
     @classmethod
-    def from_facts(cls, facts: SystemFacts) -> SystemInBoot:
+    def from_facts(cls, facts: SystemFacts) -> SystemAndBootId:
         return cls(facts.running, facts.boot_id)
 
     def was_reset(self, facts: SystemFacts) -> bool:
         return self.boot_id not in ("", facts.boot_id)
 
 
-async def require_same_system_and_boot(work: NodeWork, subject: SystemInBoot, facts: SystemFacts | None = None) -> None:
+async def require_same_system_and_boot(
+    work: NodeWork, subject: SystemAndBootId, facts: SystemFacts | None = None
+) -> None:
     """Check that the node still runs the system of `subject`, and has not rebooted. Pass `facts` if they were just
     read.
 

@@ -117,7 +117,7 @@ class GateFaults(msgspec.Struct, frozen=True, omit_defaults=True):
         """Only the faults of missing devices, which no system configuration can have caused."""
         return GateFaults(parts=self.of_hardware, of_hardware=self.of_hardware)
 
-    def are_all_in(self, other: GateFaults) -> bool:
+    def is_nonempty_subset_of(self, other: GateFaults) -> bool:
         """Whether there is at least one known fault, and `other` contains all of these faults."""
         return self != GateFaults() and self.subjects <= other.subjects and self.parts <= other.parts
 

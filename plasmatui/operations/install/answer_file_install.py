@@ -31,11 +31,11 @@ from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install import boot_order
 from plasmatui.operations.install.installer_progress import InstallerMonitor, switched_off_error
 from plasmatui.operations.install.new_system_check import FIRST_BOOT_TIMEOUT
-from plasmatui.operations.install.prerequisites import with_ignored_keys
+from plasmatui.operations.install.prerequisites import with_ignored_settings_notes
 from plasmatui.operations.power.boot import BOOT_TIMEOUT, power_up, power_up_steps, wait_for_network_boot
 from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, NetworkBootGoal, SystemSshGoal, poll_until_reached
-from plasmatui.operations.power.boot_service_control import boot_offers_of, send_to_disk
+from plasmatui.operations.power.boot_service_control import open_installer_offers, tell_boot_service_installed
 from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
 from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
@@ -68,7 +68,7 @@ _STATE_IF_CANCELLED: Final = (
 
 
 @dataclass(frozen=True)
-class FilledAnswers:
+class RenderedAnswerFiles:
     """A node's rendered answer files, and the token in their URLs. `answers` is None if an earlier run has already
     handed them to the boot service. `inventory_node` is the node's inventory entry at the time of rendering."""
 
@@ -124,7 +124,7 @@ async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
     be installed."""
     try:
         answers = await _fill_and_check_answers(site.inventory(), plan.node, "TOKEN", trial=True)
-        plan = await with_ignored_keys(plan, site, boots=True)
+        plan = await with_ignored_settings_notes(plan, site, boots=True)
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     note = (
@@ -136,23 +136,25 @@ async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))
 
 
-async def prepare(work: NodeWork) -> FilledAnswers:
+async def prepare(work: NodeWork) -> RenderedAnswerFiles:
     """Fill in and check the node's answer files, unless an earlier run has already handed them to the boot service."""
-    if work.history.was_done_earlier("run-installer") or _are_answers_released(work):
+    if work.history.was_done_earlier("run-installer") or _were_answer_files_handed_over(work):
         work.record_as_done_earlier("check-answers")
         for secret in secrets_in(work.site.inventory().installer_of(work.node)):
             with contextlib.suppress(SecretError):
                 await asyncio.to_thread(secret.reveal)  # so that it is masked in what the installer says
-        return FilledAnswers()
+        return RenderedAnswerFiles()
     return await work.run_read_step("check-answers", lambda: _fill_with_new_token(work))
 
 
-async def _fill_with_new_token(work: NodeWork) -> FilledAnswers:
+async def _fill_with_new_token(work: NodeWork) -> RenderedAnswerFiles:
     token, inventory = secrets.token_hex(16), work.site.inventory()
-    return FilledAnswers(token, await _fill_and_check_answers(inventory, work.node, token), inventory.nodes[work.node])
+    return RenderedAnswerFiles(
+        token, await _fill_and_check_answers(inventory, work.node, token), inventory.nodes[work.node]
+    )
 
 
-async def install(work: NodeWork, filled: FilledAnswers, uefi: bool | None) -> None:
+async def install(work: NodeWork, filled: RenderedAnswerFiles, uefi: bool | None) -> None:
     """Boot the node into its installer, serve the answer files, and wait for the installer's report and for the new
     system's SSH. The runner stops the boot service from serving the installer when the node's work ends."""
     device = BootDevice(Device.PXE, uefi=uefi)
@@ -161,13 +163,13 @@ async def install(work: NodeWork, filled: FilledAnswers, uefi: bool | None) -> N
             work.record_as_done_earlier(id_)
     else:
         if work.history.was_started_earlier("wait-request"):
-            _require_offer(work)  # without it, nothing shows whether the installer has run
+            _require_boot_offer(work)  # without it, nothing shows whether the installer has run
         # `replace` has written the new machine's MAC.
         if filled.inventory_node != work.site.inventory().nodes[work.node]:
             filled = await work.run_read_step("check-answers", lambda: _fill_with_new_token(work))
         await work.wait_until_restart_allowed("power-up")
         await work.recheck_plan()
-        await _announce_offer(work)
+        await _announce_boot_offer(work)
         await power_up(work, device)
         while not await wait_for_network_boot(work, "wait-request", _BootScriptRequested()):
             await power_up(work, device)
@@ -176,7 +178,7 @@ async def install(work: NodeWork, filled: FilledAnswers, uefi: bool | None) -> N
         work.answer(ANSWER_STOP)
 
     async def run() -> None:
-        await _release_answers(work, filled)
+        await _start_serving_answer_files(work, filled)
         await _wait_for_report(work)
 
     async def seen() -> bool:
@@ -185,7 +187,7 @@ async def install(work: NodeWork, filled: FilledAnswers, uefi: bool | None) -> N
         return filled.answers is None
 
     await work.run_change_step("run-installer", run, took_effect=seen, stop=stop)
-    await send_to_disk(work)
+    await tell_boot_service_installed(work)
     await boot_order.make_disks_boot_first(work, ())
     await work.run_read_step("wait-system", lambda: _wait_for_new_system(work))
     work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
@@ -203,7 +205,7 @@ async def _fill_and_check_answers(inventory: Inventory, node: str, token: str, *
             raise AnswersError(f"it has no `mac`, so the boot service cannot recognise it. {learn}")
         if missing := missing_files(installer, Path(os.path.expanduser(inventory.pxe.assets))):
             raise AnswersError(f"{missing[0]} is missing. Copy the installer's kernel and initrd below pxe.assets")
-        if boot_offers_of(inventory) is None:
+        if open_installer_offers(inventory) is None:
             raise AnswersError("answer files need the boot service. Run `plasmatui serve` on this host, as this user")
         return answers
 
@@ -216,39 +218,41 @@ async def _fill_and_check_answers(inventory: Inventory, node: str, token: str, *
 # --- the offer ----------------------------------------------------------------------------------------------------
 
 
-def _find_own_offer(work: NodeWork) -> Offer | None:
-    offers = boot_offers_of(work.site.inventory())
+def _find_own_boot_offer(work: NodeWork) -> Offer | None:
+    offers = open_installer_offers(work.site.inventory())
     try:
         offer = offers.get(work.node) if offers is not None else None
     except StateFileError as error:
         raise NodeFailedError("uncertain", f"{work.node}: {error}") from None
-    return offer if offer is not None and offer.owner == work.operation_mark else None
+    return offer if offer is not None and offer.owner == work.unique_operation_mark else None
 
 
-def _require_offer(work: NodeWork) -> Offer:
-    if (offer := _find_own_offer(work)) is None:
+def _require_boot_offer(work: NodeWork) -> Offer:
+    if (offer := _find_own_boot_offer(work)) is None:
         text = "the boot service's record of this installation is gone. Look at its console before you try again"
         raise NodeFailedError("uncertain", f"{work.node}: {text}")
     return offer
 
 
-def _are_answers_released(work: NodeWork) -> bool:
-    offer = _find_own_offer(work)
+def _were_answer_files_handed_over(work: NodeWork) -> bool:
+    offer = _find_own_boot_offer(work)
     return offer is not None and offer.phase is not Phase.ANNOUNCED
 
 
-async def _update_offer(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
+async def _update_boot_offer(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
     """Apply `change` to the node's boot offer, the record that tells the boot service what to serve it. Create the
     offer if this operation has none. Cancellation is deferred meanwhile, so that nothing is written after the offer is
     withdrawn."""
 
     def changed(offer: Offer | None) -> Offer:
         return change(
-            offer if offer is not None and offer.owner == work.operation_mark else Offer(work.operation_mark, 0.0)
+            offer
+            if offer is not None and offer.owner == work.unique_operation_mark
+            else Offer(work.unique_operation_mark, 0.0)
         )
 
     try:
-        if (offers := boot_offers_of(work.site.inventory())) is None:
+        if (offers := open_installer_offers(work.site.inventory())) is None:
             raise StateFileError("the boot service's state directory is gone. Start `plasmatui serve` again")
         with work.defer_cancel():
             await asyncio.to_thread(offers.change, work.node, changed)
@@ -256,18 +260,18 @@ async def _update_offer(work: NodeWork, change: Callable[[Offer], Offer]) -> Non
         raise NodeFailedError("answers-unusable", f"{work.node}: {error}") from None
 
 
-async def _announce_offer(work: NodeWork) -> None:
-    await _update_offer(work, lambda offer: msgspec.structs.replace(offer, until=time.time() + 2 * BOOT_TIMEOUT))
+async def _announce_boot_offer(work: NodeWork) -> None:
+    await _update_boot_offer(work, lambda offer: msgspec.structs.replace(offer, until=time.time() + 2 * BOOT_TIMEOUT))
 
 
-async def _release_answers(work: NodeWork, filled: FilledAnswers) -> None:
+async def _start_serving_answer_files(work: NodeWork, filled: RenderedAnswerFiles) -> None:
     answers, until = filled.answers, time.time() + work.timeout_of("run-installer")
     if answers is None:
         return
     work.record_event(LifecycleChanged(Lifecycle.DEPLOYING))
     await work.site.hosts().host_key_file.remove(work.node)
     given = {"token": filled.token, "script": answers.script, "files": answers.files}
-    await _update_offer(work, lambda offer: offer.entering(Phase.RELEASED, until=until, **given))
+    await _update_boot_offer(work, lambda offer: offer.entering(Phase.RELEASED, until=until, **given))
 
 
 def _refused_request_note(offer: Offer) -> str:
@@ -290,7 +294,7 @@ class _BootScriptRequested(NetworkBootGoal):
     async def _has_requested_script(self, work: NodeWork) -> bool:
         power_up_step = work.history.last_record("power-up")
         assert power_up_step is not None
-        offer = _require_offer(work)
+        offer = _require_boot_offer(work)
         self.obstacle = _refused_request_note(offer)
         return boot_started_by(work, "power-up") is not None and offer.asked > (
             power_up_step.end or power_up_step.begin
@@ -312,7 +316,7 @@ async def _wait_for_report(work: NodeWork) -> None:
     """Follow the installer until it reports, and trust the host keys in its report."""
     follower, node = InstallerMonitor(work, _STATE_IF_CANCELLED.format(work.node)), work.node
     phase, quiet_since = Phase.RELEASED, time.monotonic()
-    while not (offer := _require_offer(work)).ended:
+    while not (offer := _require_boot_offer(work)).ended:
         if work.cancel_reason_in_effect:
             raise NodeCancelledError(f"{work.cancel_reason_in_effect}; {_STATE_IF_CANCELLED.format(node)}")
         if offer.phase is not phase:
@@ -332,7 +336,9 @@ async def _wait_for_report(work: NodeWork) -> None:
             got = "sent no report" if phase is Phase.FETCHED else "never fetched its answers"
             raise NodeFailedError("installer-failed", f"{node} runs from its disk, but its installer {got}. {why}")
         doing = "; ".join(filter(None, (_PROGRESS_TEXT_BY_PHASE[phase], _refused_request_note(offer))))
-        await follower.poll(boot, doing, installing=phase is Phase.FETCHED, is_done=lambda: _require_offer(work).ended)
+        await follower.poll(
+            boot, doing, installing=phase is Phase.FETCHED, is_done=lambda: _require_boot_offer(work).ended
+        )
     if offer.phase is Phase.FAILED:
         lines = tuple(line for line in offer.report.splitlines() if line.strip())
         raise NodeFailedError("installer-failed", f"{node}: its installer reports that it has failed", lines)

@@ -28,7 +28,7 @@ from plasmatui.operations.power.bootdev import with_firmware_mode
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host
-from plasmatui.remote.inconclusive_results import NoAnswerError, retry_until_answered
+from plasmatui.remote.inconclusive_results import NoAnswerError, retry_while_inconclusive
 from plasmatui.text import clean_line
 
 COMMAND_TIMEOUT: Final = 60.0
@@ -69,7 +69,7 @@ async def make_disks_boot_first(
         problems, cold = list[str](), False
         try:
             if configuration is not None:
-                problems += await retry_until_answered(lambda: _set_uefi_boot_order(work, disks, configuration))
+                problems += await retry_while_inconclusive(lambda: _set_uefi_boot_order(work, disks, configuration))
         except (CommandError, NodeFailedError) as error:
             problems.append(f"Its firmware's boot order was not set, so another disk may boot ({error.message}).")
         try:
@@ -108,7 +108,7 @@ async def _set_uefi_boot_order(work: NodeWork, disks: Sequence[str], configurati
     missing = await missing_programs(host)
 
     def located(argv: Sequence[str]) -> Sequence[str]:
-        return boot_order.from_new_system_argv(argv) if EFIBOOTMGR in missing else argv
+        return boot_order.run_from_new_system_argv(argv) if EFIBOOTMGR in missing else argv
 
     async def entries() -> boot_order.BootEntries:
         return boot_order.parse_entries(await read(located(boot_order.LIST_ENTRIES_ARGV)))

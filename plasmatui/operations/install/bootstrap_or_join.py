@@ -44,7 +44,7 @@ async def secrets_adapted_for_join(work: NodeWork, source: NodeSecrets) -> dict[
         return {}
     async for poll in PollLoop(POLL_INTERVAL, ELECTION_TIMEOUT):
         groups = await _read_chainfire_groups(work.site)
-        if not cluster_exists_without(groups, work.node):
+        if not cluster_exists_without_node(groups, work.node):
             return {}
         leader = leader_to_join(groups, work.node)
         if leader:
@@ -80,7 +80,7 @@ async def _read_chainfire_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
     return tuple(group for group in groups if group.name in known and known[group.name].kind == "chainfire")
 
 
-def cluster_exists_without(groups: tuple[RaftGroup, ...], node: str) -> bool:
+def cluster_exists_without_node(groups: tuple[RaftGroup, ...], node: str) -> bool:
     """Whether a cluster exists in which the node is not a member. A cluster that lists the node as a member that never
     started is still forming, and needs the node's `cluster-config.json` unchanged. Pure."""
     others = [group for group in groups if any(member.node != node for member in group.voters)]

@@ -18,7 +18,7 @@ async def defer_build_to_node(nix: NixRunner, toplevel: str) -> BuildResult | No
         return None
     finder = ConfigurationFinder(str(find_tool("nix", inventory)), nix_environment(inventory))
     at = await finder.find(flake.configuration_location(inventory, nix.node))
-    if at is None or not _suits_nixos_anywhere(at):
+    if at is None or not _can_nixos_anywhere_build(at):
         nix.listener.log(
             "The system is built on this host. To build on the node, the system must be in the flake's "
             "nixosConfigurations, and `policy.nix_options` may contain only `--option`."
@@ -28,6 +28,6 @@ async def defer_build_to_node(nix: NixRunner, toplevel: str) -> BuildResult | No
     return BuildResult(toplevel, from_flake=("--flake", f"{at.source}#{at.attribute[-1]}", *at.nix_options))
 
 
-def _suits_nixos_anywhere(at: flake.ConfigurationLocation) -> bool:
+def _can_nixos_anywhere_build(at: flake.ConfigurationLocation) -> bool:
     options = {word for word in at.nix_options if word.startswith("--")}
     return not at.is_file and at.attribute[:-1] == flake.CONFIGURATION_SETS[0] and options <= {"--option"}

@@ -161,7 +161,7 @@ async def _wait_for_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
         found = [await _read_join_progress(work, group) for group in groups]
         refused = [each for each in found if each.state is JoinState.REFUSED]
         if refused:
-            raise _report_refusal(work, refused[0])
+            raise _record_join_refusal(work, refused[0])
         if all(each.state in (JoinState.JOINED, JoinState.VOTER) or each.bootstrap for each in found):
             return
         work.show_progress("; ".join(f"{each.group}: {each.message or each.state}" for each in found))
@@ -180,7 +180,7 @@ async def _read_join_progress(work: NodeWork, group: str) -> JoinProgress:
     return progress(group, ran.out.decode(errors="replace").splitlines())
 
 
-def _report_refusal(work: NodeWork, found: JoinProgress) -> NodeFailedError:
+def _record_join_refusal(work: NodeWork, found: JoinProgress) -> NodeFailedError:
     work.site.boots.record_stage(work.node, Stage.FIRST_BOOT, "failed", found.message)
     text = f"{work.node}: {found.group}: {found.reason}"
     return NodeFailedError(found.finding, text, (found.message,), found.remedy)

@@ -40,7 +40,7 @@ class DeviceToFormat:
         return f"{self.name} ({self.disk.title})"
 
 
-async def read_occupancy(host: Host, device: BlockDevice) -> Occupancy:
+async def read_device_occupancy(host: Host, device: BlockDevice) -> Occupancy:
     """Find out whether a device is blank. Raises CommandError."""
 
     async def succeeds(argv: Sequence[str]) -> bool:
@@ -76,7 +76,7 @@ async def read_devices_to_format(host: Host, layout: Layout, present_disks: Sequ
     signature. Each result says whether the device is blank, which is read on `host`. Raises CommandError."""
 
     async def read(disk: Disk, device: BlockDevice) -> DeviceToFormat:
-        is_blank = await read_occupancy(host, device) is Occupancy.BLANK
+        is_blank = await read_device_occupancy(host, device) is Occupancy.BLANK
         return DeviceToFormat(_stable_path_of(disk, device), disk, device, is_blank)
 
     kept = [(name, part) for name, part in layout.disk.items() if not part.destroy]

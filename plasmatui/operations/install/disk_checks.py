@@ -30,15 +30,15 @@ from plasmatui.nix.disks.disks import (
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.disks.layout_fit import why_layout_does_not_fit
 from plasmatui.nix.disks.partition_label_clashes import label_clashes
-from plasmatui.nix.disks.stale_signatures import clear_script_arguments
-from plasmatui.nix.disks.storage_group_clashes import disks_in_arguments, group_clashes
+from plasmatui.nix.disks.stale_signatures import clear_signatures_arguments
+from plasmatui.nix.disks.storage_group_clashes import group_clashes, unlisted_disks_in_arguments
 from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, is_nixos_installer
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.install.data_disks import (
     check_kept_disks,
     confirm_formatting,
+    read_device_occupancy,
     read_devices_to_format,
-    read_occupancy,
 )
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.facts import record_installer_identity
@@ -241,7 +241,7 @@ def check_other_disks(node: str, layout: Layout, present_disks: tuple[nix_disks.
             "was wiped. To keep that data, give its group a name and disks of its own. To give it up, run "
             f"`vgchange -an; mdadm --stop --scan; wipefs --all {shlex.quote(member)}` in the installer.",
         )
-    for disk in disks_in_arguments(layout, present_disks):
+    for disk in unlisted_disks_in_arguments(layout, present_disks):
         text = f"The layout writes to {disk.path} ({disk.title}), which is not one of its disks. Nothing was wiped"
         raise NodeFailedError("disk-order-differs", f"{node}: {text}. Add it to `disko.devices.disk` and to `disks`.")
     check_label_clashes(node, layout, present_disks)
@@ -263,7 +263,7 @@ def check_label_clashes(node: str, layout: Layout, present_disks: tuple[nix_disk
 async def clear_disks(host: Host, layout: Layout, confirmed: Sequence[nix_disks.Disk]) -> None:
     """Zero the old signatures on the confirmed disks before disko runs. This destroys their data. It also keeps disko
     from finding an old volume group, which disko would remove by name."""
-    argv = ("bash", "-s", "clear", *clear_script_arguments(layout, confirmed))
+    argv = ("bash", "-s", "clear", *clear_signatures_arguments(layout, confirmed))
     ran = await run_with_retries(host, argv, input=erasing.read_erase_script(), timeout=CLEAR_TIMEOUT)
     if ran.status != 0:
         reason = " ".join(last_lines(ran.out or ran.err))
@@ -309,7 +309,7 @@ async def _is_confirmed_disk(
         return False
     if all(twin.uuids != disk.uuids for twin in twins):
         return True
-    return await read_occupancy(host, disk.as_block_device) is Occupancy.BLANK
+    return await read_device_occupancy(host, disk.as_block_device) is Occupancy.BLANK
 
 
 async def _confirm_unstable_names(work: NodeWork, disks: list[Disk]) -> None:

@@ -15,7 +15,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 
 
 @contextlib.contextmanager
-def intact_until_wiped(work: NodeWork) -> Iterator[None]:
+def restore_state_unless_wiped(work: NodeWork) -> Iterator[None]:
     """Context manager for an operation that reinstalls a node. If the block fails or is cancelled before the wipe,
     restore the node's lifecycle state. If the machine was already stopped, add to the error how to boot the old
     system."""

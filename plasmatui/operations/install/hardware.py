@@ -46,7 +46,7 @@ INSTALL_ANYWAY_ANSWER = "install"
 HARDWARE_FILE = "hardware.nix"
 
 
-class HardwareReading(msgspec.Struct, frozen=True):
+class DetectedHardware(msgspec.Struct, frozen=True):
     """A machine's detected hardware, and the output of nixos-generate-config in `generated`. `file` is the
     `hardware.nix` to write in the flake, or None if the flake does not import one or the user has written their own."""
 
@@ -55,12 +55,12 @@ class HardwareReading(msgspec.Struct, frozen=True):
     file: Path | None
 
 
-async def read_hardware(node: str, host: Host, inventory: Inventory) -> HardwareReading:
+async def read_hardware(node: str, host: Host, inventory: Inventory) -> DetectedHardware:
     """Read the machine's hardware. Raises CommandError."""
     shown = await run_with_retries(host, READ_HARDWARE_ARGV, timeout=COMMAND_TIMEOUT)
     generated = await run_with_retries(host, GENERATE_CONFIG_ARGV, timeout=COMMAND_TIMEOUT)
     place = await asyncio.to_thread(_hardware_file_to_write, node, inventory)
-    return HardwareReading(
+    return DetectedHardware(
         parse_hardware(shown.out.decode(errors="replace")), generated.out.decode("utf-8", errors="replace"), place
     )
 
@@ -86,7 +86,7 @@ def _is_generated_or_missing(path: Path) -> bool:
         return True
 
 
-def hardware_note(reading: HardwareReading, disks: Collection[str], macs: Collection[str]) -> str:
+def hardware_note(reading: DetectedHardware, disks: Collection[str], macs: Collection[str]) -> str:
     """Return a note about the hardware for a plan. `disks` are the kernel names of the disks to install on, and `macs`
     the addresses of the NICs in the inventory."""
     there = {card.mac for card in reading.hardware.cards}
@@ -114,7 +114,7 @@ async def running_hardware_note(node: str, site: SiteAccess, disks: Iterable[Dis
 def boot_warnings(
     node: str,
     configuration: Configuration,
-    reading: HardwareReading,
+    reading: DetectedHardware,
     disks: Collection[str],
     present_disks: Sequence[nix_disks.Disk] = (),
 ) -> tuple[str, ...]:
@@ -127,11 +127,11 @@ def boot_warnings(
     )
 
 
-def _with_detected_drivers(configuration: Configuration, seen: HardwareReading) -> Configuration:
+def _with_detected_drivers(configuration: Configuration, seen: DetectedHardware) -> Configuration:
     return msgspec.structs.replace(configuration, modules=(*configuration.modules, *seen.hardware.drivers))
 
 
-async def write_hardware_file(work: NodeWork, reading: HardwareReading) -> bool:
+async def write_hardware_file(work: NodeWork, reading: DetectedHardware) -> bool:
     """Write the detected hardware to the node's `hardware.nix` in the flake. Return whether the file changed. Errors
     are only logged."""
     if reading.file is None:
@@ -181,7 +181,7 @@ async def check_hardware(
     work: NodeWork,
     configuration: Configuration,
     disks: Collection[str],
-    reading: HardwareReading,
+    reading: DetectedHardware,
     present_disks: Sequence[nix_disks.Disk] = (),
 ) -> None:
     """Check that the new system would be reachable and could boot on this hardware. If it might not boot, ask the

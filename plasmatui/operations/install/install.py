@@ -33,7 +33,7 @@ from plasmatui.operations.install.disk_checks import (
     read_disks,
 )
 from plasmatui.operations.install.hardware import (
-    HardwareReading,
+    DetectedHardware,
     boot_warnings,
     check_hardware,
     hardware_note,
@@ -44,7 +44,7 @@ from plasmatui.operations.install.hardware import (
 from plasmatui.operations.install.installer_programs import check_programs, kexec_warnings, missing_programs
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, start_installer, with_running_system
 from plasmatui.operations.install.locked_flake_additions import (
-    add_node_files_to_source,
+    add_node_files_to_locked_flake,
     record_installed_layout,
     record_installed_system,
 )
@@ -69,7 +69,7 @@ from plasmatui.operations.install.system_build import (
     read_configuration,
 )
 from plasmatui.operations.kind import implements
-from plasmatui.operations.power.boot_service_control import send_to_disk, skip_answer_file_nodes
+from plasmatui.operations.power.boot_service_control import skip_answer_file_nodes, tell_boot_service_installed
 from plasmatui.operations.power.preflight import check_running_installer
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.firewall_notes import firewall_warnings
@@ -88,7 +88,7 @@ CHECK_TIMEOUT = 60.0
 SECRETS_TIMEOUT = 300.0
 """Seconds for reading the secrets. A command that decrypts them may wait for a person to touch a key."""
 
-_InstallerReading = tuple[HardwareReading, tuple[nix_disks.Disk, ...], frozenset[str]]
+_InstallerInspection = tuple[DetectedHardware, tuple[nix_disks.Disk, ...], frozenset[str]]
 """The data that planning reads from an installer: the hardware, all disks, and the missing programs."""
 
 
@@ -161,7 +161,7 @@ async def complete_plans(
     plans = skip_answer_file_nodes(plans, site, "this operation installs NixOS")
     if order.kexec:
         return _with_confirmed_disks(order, await _complete_kexec_plans(plans, site))
-    seen: dict[str, _InstallerReading] = {}
+    seen: dict[str, _InstallerInspection] = {}
     looked = await asyncio.gather(*(_complete_plan_from_installer(plan, site, seen) for plan in plans))
 
     def hardware(plan: NodePlan, configuration: Configuration) -> tuple[str, ...]:
@@ -206,7 +206,7 @@ def _with_confirmed_disks(order: InstallOrder, plans: tuple[NodePlan, ...]) -> t
 
 
 async def _complete_plan_from_installer(
-    plan: NodePlan, site: SiteAccess, hardware: dict[str, _InstallerReading]
+    plan: NodePlan, site: SiteAccess, hardware: dict[str, _InstallerInspection]
 ) -> NodePlan:
     if plan.skipped:
         return plan
@@ -356,7 +356,7 @@ async def install_prepared(work: NodeWork, prepared: PreparedInstall, confirmed:
     system = record_installed_system(work, prepared.built.toplevel)
     await make_disks_boot_first(work, [disk.path for disk in disks], prepared.configuration)
     network_trial.add_trial_warning(work)
-    await send_to_disk(work)
+    await tell_boot_service_installed(work)
     await calls.reboot()
     return system
 
@@ -385,7 +385,7 @@ async def _adapt_to_hardware(
         _, generated = await regenerate_flake(work.site, wiping=[work.node])
         if generated:
             work.log(generated)
-        changed = await add_node_files_to_source(work, written=written or bool(generated))
+        changed = await add_node_files_to_locked_flake(work, written=written or bool(generated))
         configuration = await read_configuration(NixRunner.of(work)) if changed else prepared.configuration
         await check_hardware(work, configuration, _kernel_names(disks), seen, disks)
         if not work.history.was_started_earlier("disko"):
@@ -409,7 +409,7 @@ async def _read_checked_configuration(work: NodeWork, *, boots: bool, kexec: boo
     boots = boots and not work.history.was_done_earlier("wait-ssh")
     if not boots and not kexec and not work.history.was_started_earlier("disko"):
         await write_hardware_before_build(work)
-    await add_node_files_to_source(work, written=False)  # from above, or from before a restart of the engine
+    await add_node_files_to_locked_flake(work, written=False)  # from above, or from before a restart of the engine
     found = await read_configuration(NixRunner.of(work))
     await check_login(work.node, work.site, found, boots=boots)
     return found

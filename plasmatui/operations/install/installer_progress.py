@@ -11,7 +11,7 @@ from typing import Final
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Power
 from plasmatui.operations.install.installer_dialogs import Screen, parse_screen
-from plasmatui.operations.power.boot_goals import is_iso_still_trying
+from plasmatui.operations.power.boot_goals import is_ipxe_iso_still_trying
 from plasmatui.operations.power.boot_wait import stopped_boot_error
 from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
@@ -83,7 +83,9 @@ class InstallerMonitor:
         await self.hold_at_dialog(is_done)
         off = work.site.state(work.node).power.value is Power.OFF
         stopped = boot is not None and (boot.halted if installing else boot.outcome == "stopped")
-        if not off and (boot is None or not stopped or self._screen.dialog_title or is_iso_still_trying(work, boot)):
+        if not off and (
+            boot is None or not stopped or self._screen.dialog_title or is_ipxe_iso_still_trying(work, boot)
+        ):
             self._last_alive_at = time.monotonic()
         elif time.monotonic() - self._last_alive_at >= DEAD_INSTALLER_TIMEOUT:
             if off or boot is None:

@@ -27,7 +27,7 @@ from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import SiteError
 
 
-async def add_node_files_to_source(work: NodeWork, *, written: bool) -> bool:
+async def add_node_files_to_locked_flake(work: NodeWork, *, written: bool) -> bool:
     """Make later builds use a copy of the locked flake plus the files that plasmatui has written for the node: its
     hardware file, and its configuration if the flake is generated. Return whether that changes the source. The flake is
     copied because locking it again would also pick up other people's edits.

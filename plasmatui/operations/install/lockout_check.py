@@ -44,7 +44,8 @@ class CurrentConnection:
         network: None if it cannot be read, and then `network_problem` says why.
         user, public_keys: the login for the new system. `public_keys` is empty if only an SSH agent has the keys.
         uses_host_name: a host name leads to the node, so the new system may be found at another of its addresses.
-        refuses_on_doubt: even a possible obstacle blocks the install. Set for a rented server with a generated system.
+        refuses_uncertain_obstacles: even a possible obstacle blocks the install. Set for a rented server with a
+            generated system.
     """
 
     network: RunningNetwork | None
@@ -52,7 +53,7 @@ class CurrentConnection:
     user: str
     public_keys: tuple[str, ...]
     uses_host_name: bool
-    refuses_on_doubt: bool
+    refuses_uncertain_obstacles: bool
 
 
 async def read_connection(node: str, host: Host, site: SiteAccess) -> CurrentConnection:
@@ -86,7 +87,7 @@ def lockout_notes(node: str, configuration: Configuration, connection: CurrentCo
         notes = [f"its new network will not be tested before the wipe, because {reason}"]
     else:
         notes = ["its new network will be tested in the installer before the wipe, unless that lacks systemd-networkd"]
-    for obstacle in _checked_obstacles(node, configuration, connection, has_trial=True):
+    for obstacle in _login_obstacles_or_refuse(node, configuration, connection, has_trial=True):
         verb = "would" if obstacle.is_certain else "may"
         notes.append(f"the new system {verb} be unreachable: {obstacle.text}")
     if connection.network is not None and configuration.access is not None:
@@ -94,7 +95,7 @@ def lockout_notes(node: str, configuration: Configuration, connection: CurrentCo
             f"the new system is exposed: {text}"
             for text in reachability.public_exposure_warnings(configuration.access, connection.network)
         ]
-        if connection.refuses_on_doubt:
+        if connection.refuses_uncertain_obstacles:
             notes += _describe_lost_settings(configuration.access, connection.network)
     return tuple(notes)
 
@@ -119,14 +120,16 @@ def _kexec_installer_risks(network: RunningNetwork) -> Iterator[str]:
         return
     link, address = found
     for layer in network.layers_of(link):
-        is_lost_bridge = layer.kind == "bridge" and not address.dynamic and not _is_mistaken_for_nic(layer, network)
+        is_lost_bridge = (
+            layer.kind == "bridge" and not address.dynamic and not _would_kexec_treat_bridge_as_nic(layer, network)
+        )
         if is_lost_bridge or layer.kind == "vlan" or layer.linkinfo.info_data.get("mode") == "802.3ad":
             needed = f"the {layer.kind} {layer.ifname}"
             yield f"this login needs {needed}, which the installer of nixos-images does not set up"
             return
 
 
-def _is_mistaken_for_nic(bridge: Link, network: RunningNetwork) -> bool:
+def _would_kexec_treat_bridge_as_nic(bridge: Link, network: RunningNetwork) -> bool:
     namesakes = [link.ifname for link in network.links if link.address == bridge.address]
     return len(namesakes) > 1 and min(namesakes) == bridge.ifname
 
@@ -142,7 +145,7 @@ async def check_reachable(work: NodeWork, host: Host, configuration: Configurati
         NodeFailedError: "install-unreachable". NodeCancelledError: a person declined. CommandError: no login.
     """
     connection = await read_connection(work.node, host, work.site)
-    obstacles = _checked_obstacles(work.node, configuration, connection, has_trial=has_trial)
+    obstacles = _login_obstacles_or_refuse(work.node, configuration, connection, has_trial=has_trial)
     certain = [each.text for each in obstacles if each.is_certain]
     if certain:
         await confirm_wipe(work, f"the new system would be unreachable: {'; '.join(certain)}")
@@ -160,13 +163,13 @@ async def confirm_wipe(work: NodeWork, risk: str) -> None:
         raise NodeCancelledError("nothing was wiped, because the answer was stop")
 
 
-def check_without_trial(node: str, configuration: Configuration, connection: CurrentConnection) -> None:
+def check_network_without_trial(node: str, configuration: Configuration, connection: CurrentConnection) -> None:
     """Apply the network checks that were deferred to the network trial, because the trial did not run after all.
 
     Raises:
         NodeFailedError: "install-unreachable".
     """
-    _checked_obstacles(node, configuration, connection, has_trial=False)
+    _login_obstacles_or_refuse(node, configuration, connection, has_trial=False)
 
 
 def why_trial_impossible(configuration: Configuration, connection: CurrentConnection) -> str:
@@ -178,13 +181,13 @@ def why_trial_impossible(configuration: Configuration, connection: CurrentConnec
     return reachability.why_trial_unrepresentative(configuration.access, connection.network)
 
 
-def _checked_obstacles(
+def _login_obstacles_or_refuse(
     node: str, configuration: Configuration, connection: CurrentConnection, *, has_trial: bool
 ) -> list[LoginObstacle]:
     obstacles = list(_find_obstacles(configuration, connection))
     is_tried = has_trial and not why_trial_impossible(configuration, connection)
     unsettled = [each for each in obstacles if not (is_tried and each.is_network_problem)]
-    if unsettled and connection.refuses_on_doubt:
+    if unsettled and connection.refuses_uncertain_obstacles:
         raise NodeFailedError(
             UNREACHABLE_FINDING,
             f"{node}: The new system could be unreachable: {'; '.join(each.text for each in unsettled)}. Nothing was "
@@ -206,7 +209,7 @@ def _find_obstacles(configuration: Configuration, connection: CurrentConnection)
             yield replace(obstacle, is_certain=False) if connection.uses_host_name else obstacle
     accepted = configuration.authorized_keys_for(connection.user)
     if accepted is None:
-        if connection.refuses_on_doubt and not configuration.keys.get(connection.user):
+        if connection.refuses_uncertain_obstacles and not configuration.keys.get(connection.user):
             yield LoginObstacle(f"it accepts no key for {connection.user}", is_certain=False)
     elif connection.public_keys and not any(has_key(accepted, key) for key in connection.public_keys):
         text = f"it accepts none of our key files for {connection.user} (add one to the flake's authorized_keys)"

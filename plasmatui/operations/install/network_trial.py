@@ -22,7 +22,7 @@ from plasmatui.nix.network_trial import TRIAL_SECONDS, TrialState, trial_argv
 from plasmatui.nix.reachability import AccessSettings
 from plasmatui.operations.install.lockout_check import (
     UNREACHABLE_FINDING,
-    check_without_trial,
+    check_network_without_trial,
     confirm_wipe,
     read_connection,
     why_trial_impossible,
@@ -223,9 +223,9 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
                 await trial.run(configuration.access) if configuration.access and not reason else TrialOutcome(reason)
             )
         except NoLoginError as error:
-            outcome = await _ask_to_overrule(work, error)
+            outcome = await _ask_to_install_despite_trial(work, error)
         if outcome.untried:
-            check_without_trial(work.node, configuration, connection)
+            check_network_without_trial(work.node, configuration, connection)
         work.log(outcome.warning or "A new login has succeeded through the new system's network.")
         work.save_step_value(TRY_NETWORK_STEP.id, outcome)
 
@@ -239,7 +239,7 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
         await confirm_wipe(work, f"its new network could not be tried, because {outcome.untried}")
 
 
-async def _ask_to_overrule(work: NodeWork, error: NoLoginError) -> TrialOutcome:
+async def _ask_to_install_despite_trial(work: NodeWork, error: NoLoginError) -> TrialOutcome:
     """Ask the operator whether to install despite the failed trial. Raise the trial's error if they decline, or if the
     operation is unattended."""
     if work.unattended:

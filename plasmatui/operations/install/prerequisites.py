@@ -35,9 +35,9 @@ if TYPE_CHECKING:  # it imports cryptography, which is slow
     from plasmatui.nix.extra_files import NodeSecrets
 
 MAX_SCRIPT_CHARS = 1 << 20
-PLAN_TIMEOUT, WATCHED_PLAN_TIMEOUT = 20.0, 180.0
-"""Seconds that planning waits for the configurations of all nodes to be evaluated. `WATCHED_PLAN_TIMEOUT` applies if
-the progress is shown to a user."""
+PLAN_TIMEOUT, INTERACTIVE_PLAN_TIMEOUT = 20.0, 180.0
+"""Seconds that planning waits for the configurations of all nodes to be evaluated. `INTERACTIVE_PLAN_TIMEOUT` applies
+if the progress is shown to a user."""
 
 
 ExtraNotes = Callable[[NodePlan, Configuration], tuple[str, ...]]
@@ -68,7 +68,7 @@ async def check_prerequisites(
             from this evaluation.
     """
     end = asyncio.get_running_loop().time() + (
-        PLAN_TIMEOUT if site.show_plan_progress is None else WATCHED_PLAN_TIMEOUT
+        PLAN_TIMEOUT if site.show_plan_progress is None else INTERACTIVE_PLAN_TIMEOUT
     )
     progress = PlanProgress(site)
     checks = (
@@ -107,7 +107,7 @@ async def _check_node_prerequisites(
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     try:
-        plan = await with_ignored_keys(plan, site, boots=boots)
+        plan = await with_ignored_settings_notes(plan, site, boots=boots)
         await check_login(plan.node, site, configuration, boots=boots)
         await read_secrets(plan.node, site, configuration, planning=True)
         if configuration is not None:
@@ -181,7 +181,7 @@ async def _read_data_disks(
         return [], []
 
 
-async def with_ignored_keys(plan: NodePlan, site: SiteAccess, *, boots: bool) -> NodePlan:
+async def with_ignored_settings_notes(plan: NodePlan, site: SiteAccess, *, boots: bool) -> NodePlan:
     """Return the plan with a note for each inventory setting that the new system will ignore.
 
     Raises:

@@ -22,7 +22,7 @@ from plasmatui.operations.install import answer_file_install, install
 from plasmatui.operations.install.bootstrap_or_join import join_note
 from plasmatui.operations.install.cluster_join_wait import join_steps, voting_groups_of, wait_for_join
 from plasmatui.operations.install.disk_checks import disks_from_running_system, unstable_names_question
-from plasmatui.operations.install.failure_before_wipe import intact_until_wiped
+from plasmatui.operations.install.failure_before_wipe import restore_state_unless_wiped
 from plasmatui.operations.install.hardware import running_hardware_note
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
 from plasmatui.operations.install.prerequisites import RunningOs, check_prerequisites
@@ -41,7 +41,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import find_powered_off
 from plasmatui.operations.runner.site_access import SiteAccess
 
-Preparation = install.PreparedInstall | answer_file_install.FilledAnswers
+Preparation = install.PreparedInstall | answer_file_install.RenderedAnswerFiles
 
 
 def prepare_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
@@ -209,7 +209,7 @@ async def provision(work: NodeWork, order: ProvisionOrder) -> None:
 async def boot_and_install(work: NodeWork, order: ProvisionOrder, prepared: Preparation | None) -> None:
     """Boot the installer, install the system, wait for the node to join, and run the `installed` hook. If `prepared` is
     None, NixOS is built during the boot."""
-    if isinstance(prepared, answer_file_install.FilledAnswers):
+    if isinstance(prepared, answer_file_install.RenderedAnswerFiles):
         await answer_file_install.install(work, prepared, order.uefi)
     else:
         if prepared is not None:
@@ -246,7 +246,7 @@ async def reprovision(work: NodeWork, order: ReprovisionOrder) -> None:
     before the node is touched."""
     prepared = await prepare(work)
     await work.check_records_writable()
-    with intact_until_wiped(work):
+    with restore_state_unless_wiped(work):
         async with restart_services_on_failure(work):
             await take_out_of_service(work)
             await leave_groups(work)

@@ -19,7 +19,7 @@ from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOr
 from plasmatui.operations.install import provision
 from plasmatui.operations.install.bootstrap_or_join import join_note
 from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list, voting_groups_of
-from plasmatui.operations.install.failure_before_wipe import intact_until_wiped
+from plasmatui.operations.install.failure_before_wipe import restore_state_unless_wiped
 from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
 from plasmatui.operations.kind import implements
 from plasmatui.operations.members.membership_checks import (
@@ -128,7 +128,7 @@ async def replace(work: NodeWork, order: ReplaceOrder) -> None:
     if _has_new_addresses(order):  # the old system leaves with its machine
         await _replace(work, order)
         return
-    with intact_until_wiped(work):
+    with restore_state_unless_wiped(work):
         await _replace(work, order)
 
 

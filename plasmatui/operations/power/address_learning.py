@@ -20,7 +20,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
-from plasmatui.operations.mac_learning_state import ArrivalsReading, OwnerEvidence
+from plasmatui.operations.mac_learning_state import NetbootingNicsSnapshot, NicOwnerEvidence
 from plasmatui.operations.power import boot_service_control
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError
 from plasmatui.operations.runner.node_work import NodeWork
@@ -46,14 +46,14 @@ class NicOwnership(Enum):
     CONTRADICTED = auto()
 
 
-def ownership_of(evidence: OwnerEvidence, node: str) -> NicOwnership:
+def ownership_of(evidence: NicOwnerEvidence, node: str) -> NicOwnership:
     """Return whether a NIC that is not in the inventory belongs to a node."""
     if node in evidence.owners:
         return NicOwnership.THIS_NODE if len(evidence.owners) == 1 else NicOwnership.CONTRADICTED
     return NicOwnership.OTHER_NODE if evidence.owners else NicOwnership.UNKNOWN
 
 
-def evidence_for(arrivals: list[Arrival], site: SiteAccess) -> dict[Arrival, OwnerEvidence]:
+def evidence_for(arrivals: list[Arrival], site: SiteAccess) -> dict[Arrival, NicOwnerEvidence]:
     """Return for each NIC in `arrivals` the nodes that may own it, according to BMC UUIDs and MACs shown on
     consoles."""
     by_uuid: dict[str, list[str]] = defaultdict(list)
@@ -72,7 +72,7 @@ def evidence_for(arrivals: list[Arrival], site: SiteAccess) -> dict[Arrival, Own
             *(f"the BMC of {name} reports the UUID of this machine" for name in boards),
             *(f"the console of {name} has shown this MAC" for name in consoles),
         ]
-        found[arrival] = OwnerEvidence(
+        found[arrival] = NicOwnerEvidence(
             frozenset((*boards, *consoles)), ", ".join(facts) or "no BMC or console confirms which node it is"
         )
     return found
@@ -105,8 +105,8 @@ class AddressLearner:
         Raises:
             NodeCancelledError: a person stopped the node, or cancelled the operation during a question.
         """
-        known = self._shared_reading().arrivals_by_mac
-        for arrival in self._of_this_boot(
+        known = self._read_cached_snapshot().arrivals_by_mac
+        for arrival in self._filter_arrivals_of_this_boot(
             sorted((known[mac] for mac in self._inventory_macs if mac in known), key=attrgetter("at"))
         ):
             if arrival not in self._handled_arrivals:
@@ -123,10 +123,10 @@ class AddressLearner:
             elif not any(map(self._site.booting_nics.is_learning, evidence.owners)):  # otherwise its own node takes it
                 foreign.append(arrival.mac)
         await self._dismiss(*foreign)
-        await self._resolve_undecided(undecided)
+        await self._handle_nics_of_unknown_owner(undecided)
         return bool(undecided)
 
-    async def _resolve_undecided(self, undecided: list[Arrival]) -> None:
+    async def _handle_nics_of_unknown_owner(self, undecided: list[Arrival]) -> None:
         """Handle the NICs whose owner is still unknown after `CONSOLE_MAC_TIMEOUT`. Dismiss them if the node already
         has a MAC in the inventory, else ask the operator."""
         now = time.monotonic()
@@ -142,25 +142,29 @@ class AddressLearner:
     def _inventory_macs(self) -> tuple[str, ...]:
         return self._site.inventory().nodes[self._work.node].macs
 
-    def _shared_reading(self) -> ArrivalsReading:
+    def _read_cached_snapshot(self) -> NetbootingNicsSnapshot:
         return self._site.booting_nics.read_arrivals(
             self._work.node, (self._site.latest_inventory or self._site.inventory)(), self._read_arrivals
         )
 
-    def _read_arrivals(self, inventory: Inventory) -> ArrivalsReading:
+    def _read_arrivals(self, inventory: Inventory) -> NetbootingNicsSnapshot:
         arrivals = boot_service_control.read_arrivals(inventory)
         waiting = [each for each in arrivals if _is_waiting_and_unassigned(each, inventory)]
-        return ArrivalsReading(
+        return NetbootingNicsSnapshot(
             {each.mac: each for each in arrivals}, evidence_for(waiting, self._site) if waiting else {}
         )
 
-    def _of_this_boot(self, arrivals: Iterable[Arrival]) -> list[Arrival]:
+    def _filter_arrivals_of_this_boot(self, arrivals: Iterable[Arrival]) -> list[Arrival]:
         return [each for each in arrivals if each.at >= self._since]
 
-    def _candidate_nics(self) -> dict[Arrival, OwnerEvidence]:
+    def _candidate_nics(self) -> dict[Arrival, NicOwnerEvidence]:
         """Return the NICs that may still turn out to be this node's."""
-        waiting = self._shared_reading().unclaimed
-        return {each: waiting[each] for each in self._of_this_boot(waiting) if each.mac not in self._dismissed_macs}
+        waiting = self._read_cached_snapshot().unclaimed
+        return {
+            each: waiting[each]
+            for each in self._filter_arrivals_of_this_boot(waiting)
+            if each.mac not in self._dismissed_macs
+        }
 
     async def _dismiss(self, *macs: str) -> None:
         if macs:
@@ -172,7 +176,9 @@ class AddressLearner:
         machine = ", ".join(
             f"{name} {value}" for name, value in (("serial", arrival.serial), ("UUID", arrival.uuid)) if value
         )
-        settled = asyncio.create_task(self._withdraw_question(arrival.mac), name=f"question about {arrival.mac}")
+        settled = asyncio.create_task(
+            self._withdraw_question_when_obsolete(arrival.mac), name=f"question about {arrival.mac}"
+        )
         try:
             answer = await work.ask_operator(
                 f"{work.node}: a machine with the MAC {arrival.mac} ({machine or 'no serial, no UUID'}) is trying to "
@@ -190,7 +196,7 @@ class AddressLearner:
             else self._dismiss(arrival.mac)
         )
 
-    async def _withdraw_question(self, mac: str) -> None:
+    async def _withdraw_question_when_obsolete(self, mac: str) -> None:
         """Withdraw the question about `mac` when that machine stops trying to boot, or when evidence answers the
         question."""
         async for _ in PollLoop(1.0):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 
 from plasmatui.inventory.catalogue import ARCHITECTURES
-from plasmatui.operations.power.boot_service_control import boot_offers_of
+from plasmatui.operations.power.boot_service_control import open_installer_offers
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.pxe.service.once import StateFileError
@@ -16,7 +16,7 @@ def check_architecture(work: NodeWork) -> None:
     CPU architecture."""
     inventory, found = work.site.inventory(), ""
     with contextlib.suppress(StateFileError):  # the boot then fails by what its logs show
-        if (offers := boot_offers_of(inventory)) is not None and (offer := offers.get(work.node)) is not None:
+        if (offers := open_installer_offers(inventory)) is not None and (offer := offers.get(work.node)) is not None:
             found = offer.other_architecture
     if not found:
         return

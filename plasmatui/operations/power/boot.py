@@ -23,7 +23,7 @@ from plasmatui.operations.power.address_learning import AddressLearner
 from plasmatui.operations.power.boot_after_command import boot_started_by, remember_current_boot
 from plasmatui.operations.power.boot_goals import SSH_PROBE_INTERVAL as PROBE  # noqa: F401 - released here
 from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, InstallerGoal, LoginPromptGoal, NetworkBootGoal
-from plasmatui.operations.power.boot_goals import is_iso_still_trying as iso_still_tries  # noqa: F401 - released here
+from plasmatui.operations.power.boot_goals import is_ipxe_iso_still_trying as iso_still_tries  # noqa: F401 - released here
 from plasmatui.operations.power.boot_wait import (
     PRESS_POWER_BUTTON_TEXT,
     error_from_finding,
@@ -81,7 +81,7 @@ back-off before the next attempt."""
 ANSWER_TRUST = "trust"
 """Answer that accepts a host key which the console did not show."""
 
-FIRST_BOOT_SIGN_TIMEOUT = 20.0
+FIRST_SIGN_OF_BOOT_TIMEOUT = 20.0
 """Seconds within which a machine that was switched on prints to its console, or its BMC reports power on."""
 
 
@@ -283,7 +283,7 @@ async def boot_to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         work.correct_last_step(
             StepResult.SKIPPED, "its host key was not seen on the console, so the node will be booted again"
         )
-    await boot_service_control.end_offer(work)
+    await boot_service_control.withdraw_installer_offer(work)
     await learn_serial_port(work)
     work.site.boots.record_stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
 
@@ -315,7 +315,7 @@ def _boot_after_power_up(work: NodeWork) -> BootTimeline | None:
 async def _did_power_up_take_effect(work: NodeWork) -> bool | None:
     """Return whether an interrupted power command took effect, or None if that is unknown. It did if a boot began after
     it. It did not if the machine is off, or its one-time boot override is still set."""
-    async for _ in PollLoop(0.5, FIRST_BOOT_SIGN_TIMEOUT):
+    async for _ in PollLoop(0.5, FIRST_SIGN_OF_BOOT_TIMEOUT):
         if _boot_after_power_up(work) is not None:
             return True
     controller = work.controller()

@@ -11,9 +11,9 @@ from plasmatui.operations.runner.node_work import NodeWork
 CLOCK_SKEW_TOLERANCE: Final = 2.0
 """Seconds by which a boot may seem to begin before its power command, because clocks differ."""
 
-_COMMAND_STAGES: Final = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
+_POWER_COMMAND_STAGES: Final = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
 
-_STAGES_ON_OUR_CLOCK: Final = (Stage.POWERING_ON, Stage.FIRMWARE)
+_STAGES_TIMED_BY_THIS_HOST: Final = (Stage.POWERING_ON, Stage.FIRMWARE)
 """Boot stages that are seen through the BMC or the serial console, and so are timed by this host's clock. Stages from
 server logs are timed by another clock."""
 
@@ -24,7 +24,7 @@ def remember_current_boot(work: NodeWork) -> None:
     work.history.save_clock_offset()
     former = work.site.boots.current_boot(work.node)
     work.previous_boot = former.number if former is not None else 0
-    if former is not None and former.stages and all(span.stage in _COMMAND_STAGES for span in former.stages):
+    if former is not None and former.stages and all(span.stage in _POWER_COMMAND_STAGES for span in former.stages):
         work.previous_boot -= 1  # the machine never started, so the boot that follows takes over this number
 
 
@@ -54,7 +54,9 @@ def _machine_start_time(boot: BootTimeline) -> tuple[float | None, bool]:
     own = [span for span in boot.stages if span.stage not in (Stage.OVERRIDE_SET, Stage.REBOOT)]
     if boot.stages and not own:
         return None, False
-    ours = [span.begin if span.heard is None else span.heard for span in own if span.stage in _STAGES_ON_OUR_CLOCK]
+    ours = [
+        span.begin if span.heard is None else span.heard for span in own if span.stage in _STAGES_TIMED_BY_THIS_HOST
+    ]
     witnessed = [begin for begin in ours if begin is not None]
     begins = witnessed or [span.begin for span in own if span.begin is not None]
     return min(begins, default=boot.begin), bool(witnessed)

@@ -128,9 +128,11 @@ class LoginPromptGoal(_DiskBootGoal):
 
     async def wait_until_reached(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
         self._announce_expected_system(work)
-        await run_while_unlocking(work, poll_until_reached(work, lambda: self._is_shown(work), timeout, follow))
+        await run_while_unlocking(
+            work, poll_until_reached(work, lambda: self._timeline_shows_system_up(work), timeout, follow)
+        )
 
-    async def _is_shown(self, work: NodeWork) -> bool:
+    async def _timeline_shows_system_up(self, work: NodeWork) -> bool:
         boot = boot_started_by(work, "power-up")
         return boot is not None and boot.outcome == "healthy"
 
@@ -146,7 +148,7 @@ class NetworkBootGoal(BootGoal):
             raise error_from_finding(work.node, replace(boot.network_error, id=WRONG_BOOT_ERROR, cause=cause))
 
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:
-        return (boot.outcome == "stopped" or boot.dead_end) and not is_iso_still_trying(work, boot)
+        return (boot.outcome == "stopped" or boot.dead_end) and not is_ipxe_iso_still_trying(work, boot)
 
 
 class InstallerGoal(NetworkBootGoal):
@@ -215,7 +217,7 @@ async def poll_until_reached(
     raise TimeoutError
 
 
-def is_iso_still_trying(work: NodeWork, boot: BootTimeline) -> bool:
+def is_ipxe_iso_still_trying(work: NodeWork, boot: BootTimeline) -> bool:
     """Whether the iPXE script on the node's ISO may still reach the boot server. It tries the NICs in turn, and prints
     an error for each that fails."""
     gave_up = any(finding.id == "iso-no-network" for finding in boot.findings)

@@ -13,7 +13,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import NodePlan
 from plasmatui.operations.runner.boot_offers import LEGACY_UNIT_STATE_DIR as LEGACY_UNIT_STATE_DIR
 from plasmatui.operations.runner.boot_offers import withdraw_boot_offer as withdraw_boot_offer
-from plasmatui.operations.runner.boot_offers import writable_state_files
+from plasmatui.operations.runner.boot_offers import writable_boot_state_files
 from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
@@ -35,39 +35,41 @@ def skip_answer_file_nodes(plans: Iterable[NodePlan], site: SiteAccess, why: str
     )
 
 
-def boot_offers_of(inventory: Inventory) -> Offers | None:
+def open_installer_offers(inventory: Inventory) -> Offers | None:
     """Return the store of installer offers that this host's boot service reads, or None if no boot service has run
     here."""
-    return next((Offers(path) for path in writable_state_files(inventory)), None)
+    return next((Offers(path) for path in writable_boot_state_files(inventory)), None)
 
 
 def read_arrivals(inventory: Inventory) -> tuple[Arrival, ...]:
     """Return the network boot requests that the boot service has recorded while operations were waiting for
     machines."""
-    return tuple(each for path in writable_state_files(inventory) for each in Arrivals(path).all())
+    return tuple(each for path in writable_boot_state_files(inventory) for each in Arrivals(path).all())
 
 
 async def offer_installer(work: NodeWork, seconds: float) -> None:
     """Tell the boot service to serve the node its netboot image for the next `seconds`, whatever the node's state. At
     the latest, the runner withdraws this offer when the operation has finished with the node."""
-    await _change_offer(
-        work, lambda _: Offer(work.operation_mark, time.time() + seconds, learns=True, image=work.netboot_image)
+    await _change_installer_offer(
+        work, lambda _: Offer(work.unique_operation_mark, time.time() + seconds, learns=True, image=work.netboot_image)
     )
 
 
-async def end_offer(work: NodeWork) -> None:
+async def withdraw_installer_offer(work: NodeWork) -> None:
     """Withdraw the boot service's installer offer for the node. Call this once the installer is running."""
-    await _change_offer(work, lambda _: None)
+    await _change_installer_offer(work, lambda _: None)
 
 
 async def dismiss_nics(work: NodeWork, *macs: str) -> None:
     """Let the boot service know that these NICs are not the node's."""
-    await _change_offer(work, lambda offer: offer and msgspec.structs.replace(offer, dismissed=offer.dismissed + macs))
+    await _change_installer_offer(
+        work, lambda offer: offer and msgspec.structs.replace(offer, dismissed=offer.dismissed + macs)
+    )
 
 
-async def _change_offer(work: NodeWork, change: Callable[[Offer | None], Offer | None]) -> None:
+async def _change_installer_offer(work: NodeWork, change: Callable[[Offer | None], Offer | None]) -> None:
     """Change the node's offer. Does nothing if no boot service ever served this inventory here. Never fails."""
-    for path in writable_state_files(work.site.inventory()):
+    for path in writable_boot_state_files(work.site.inventory()):
         try:
             with work.defer_cancel():  # so that nothing is written after the runner has withdrawn the offer
                 await asyncio.to_thread(Offers(path).change, work.node, change)
@@ -75,12 +77,12 @@ async def _change_offer(work: NodeWork, change: Callable[[Offer | None], Offer |
             work.log(f"the boot service cannot be notified: {error}")
 
 
-async def send_to_disk(work: NodeWork) -> None:
+async def tell_boot_service_installed(work: NodeWork) -> None:
     """Tell the boot service that the node is installed, so that its next network boot continues to its disk instead of
     the installer. Does nothing if no boot service ever served this inventory here. Never fails."""
     inventory = work.site.inventory()
     macs = inventory.nodes[work.node].macs
-    for path in writable_state_files(inventory):
+    for path in writable_boot_state_files(inventory):
         try:
             if await asyncio.to_thread(BootStates(path).set, macs, INSTALLED, f"operation {work.operation_number}"):
                 work.log(f"the boot service was notified that {work.node} is {INSTALLED}")

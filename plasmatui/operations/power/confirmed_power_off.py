@@ -82,11 +82,11 @@ async def _send_power_off(work: NodeWork, soft: bool, on_unsent: Callable[[str],
         return
     try:
         if soft:
-            await work.controller().order_power(PowerAction.SOFT)
+            await work.controller().request_power_action(PowerAction.SOFT)
             if await machines.wait_for_power(node, Power.OFF, SOFT_OFF_TIMEOUT):
                 return
             work.log(f"{node} did not shut down within {SOFT_OFF_TIMEOUT:g} s, so its power will be cut")
-        await work.controller().order_power(PowerAction.OFF)
+        await work.controller().request_power_action(PowerAction.OFF)
         await machines.wait_for_power(node, Power.OFF, POWER_OFF_TIMEOUT)
     except BmcError as error:
         work.log(error.message)

@@ -13,7 +13,7 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.watch.offers import BootOffer
 
-NOTHING_AFTER_OFFER_FINDING: Final = "nothing-after-offer"
+NO_REQUEST_AFTER_OFFER_FINDING: Final = "nothing-after-offer"
 
 FINDING_DELAY: Final = 45.0
 """Seconds without a request after a DHCP offer until the finding is raised. Firmware waits up to 32 s for further
@@ -44,7 +44,7 @@ class FirewallMonitor:
     def poll(self) -> bool:
         """Raise or clear the firewall finding, and return whether it is active. Raises `NodeFailedError` once the
         request is overdue."""
-        before, self._unfollowed_offer = self._unfollowed_offer, self._find_offer()
+        before, self._unfollowed_offer = self._unfollowed_offer, self._find_unfollowed_dhcp_offer()
         if self._unfollowed_offer is None:
             self.clear_finding()
             return False
@@ -56,11 +56,11 @@ class FirewallMonitor:
         cause, remedy = self._cause_and_remedy(self._unfollowed_offer)
         if not self._is_finding_raised:
             self._is_finding_raised = True
-            severity = FINDINGS[NOTHING_AFTER_OFFER_FINDING].severity
+            severity = FINDINGS[NO_REQUEST_AFTER_OFFER_FINDING].severity
             self._work.record_event(
                 FindingRaised(
                     Finding(
-                        NOTHING_AFTER_OFFER_FINDING,
+                        NO_REQUEST_AFTER_OFFER_FINDING,
                         severity,
                         cause,
                         remedy,
@@ -86,18 +86,18 @@ class FirewallMonitor:
     def clear_finding(self) -> None:
         if self._is_finding_raised:
             self._is_finding_raised = False
-            self._work.record_event(FindingCleared(NOTHING_AFTER_OFFER_FINDING))
+            self._work.record_event(FindingCleared(NO_REQUEST_AFTER_OFFER_FINDING))
 
     def _own_macs(self) -> tuple[str, ...]:
         site, node = self._work.site, self._work.node
         shown = site.state(node).facts.identity("console")
         return (*site.inventory().nodes[node].macs, *(shown.macs if shown else ()))
 
-    def _find_offer(self) -> BootOffer | None:
+    def _find_unfollowed_dhcp_offer(self) -> BootOffer | None:
         inventory = self._work.site.inventory()
         if not inventory.pxe.builtin:  # the logs of other servers may be missing
             return None
-        offers = self._work.site.boots.unfollowed_offers(self._since, str(inventory.pxe.server))
+        offers = self._work.site.boots.dhcp_offers_without_download(self._since, str(inventory.pxe.server))
         own = self._own_macs()
         if offers and not own:
             known = {mac for node in inventory.nodes.values() for mac in node.macs}
@@ -120,5 +120,7 @@ class FirewallMonitor:
 
     def _firewall_error(self, offer: BootOffer) -> NodeFailedError:
         return NodeFailedError(
-            NOTHING_AFTER_OFFER_FINDING, f"{self._work.node}: {' '.join(self._cause_and_remedy(offer))}", (offer.line,)
+            NO_REQUEST_AFTER_OFFER_FINDING,
+            f"{self._work.node}: {' '.join(self._cause_and_remedy(offer))}",
+            (offer.line,),
         )

@@ -16,7 +16,7 @@ from plasmatui import __version__
 from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Order
-from plasmatui.operations.power.boot_service_control import boot_offers_of
+from plasmatui.operations.power.boot_service_control import open_installer_offers
 from plasmatui.operations.power.iso_check import skip_nodes_without_iso
 from plasmatui.pxe.builtin import pool
 from plasmatui.pxe.builtin.leases import read_leases
@@ -72,7 +72,7 @@ async def check_netboot_plans(
             "render` again"
         )
         return tuple(plan if plan.skipped else _refused_plan(plan, why) for plan in plans), ()
-    notes = (_uncontrolled_service_note(inventory),) if pending is None else ()
+    notes = (_unmanaged_boot_service_note(inventory),) if pending is None else ()
     return tuple(_check_with_site_servers(plan, inventory, pending) for plan in plans), tuple(filter(None, notes))
 
 
@@ -198,9 +198,9 @@ def _boot_script_remedy(node: Node) -> str:
     )
 
 
-def _uncontrolled_service_note(inventory: Inventory) -> str:
+def _unmanaged_boot_service_note(inventory: Inventory) -> str:
     named = inventory.pxe.boot_service or any(log.format == "plasmatui-serve" for log in inventory.logs)
-    if not named or boot_offers_of(inventory) is not None:
+    if not named or open_installer_offers(inventory) is not None:
         return ""
     return (
         "the engine cannot control the boot service, which runs on another host, as another user or with another "
@@ -221,7 +221,7 @@ async def _fetch_boot_script(inventory: Inventory) -> str:
 
 async def _version_mismatch_fault(inventory: Inventory) -> Fault | None:
     """Return a fault if the boot service on this host runs a different version of plasmatui, else None."""
-    service = await _read_boot_service_health(inventory) if boot_offers_of(inventory) is not None else None
+    service = await _read_boot_service_health(inventory) if open_installer_offers(inventory) is not None else None
     return other_version(service.version) if service is not None and service.version != __version__ else None
 
 

@@ -12,7 +12,7 @@ import msgspec
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import BootOrder, NodePlan, Step
-from plasmatui.operations.power.boot_service_control import boot_offers_of
+from plasmatui.operations.power.boot_service_control import open_installer_offers
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host
@@ -42,7 +42,7 @@ async def pin_image_and_check_plans(
         image = await _find_image(inventory, order.netboot)
     except StoreError as error:
         return order, tuple(_refused_plan(plan, f"{error}; {error.hint}") for plan in plans)
-    if not inventory.pxe.builtin and boot_offers_of(inventory) is None:
+    if not inventory.pxe.builtin and open_installer_offers(inventory) is None:
         why = "only plasmatui serve can give it a chosen image. Run that on this host, as the engine's user"
         return order, tuple(_refused_plan(plan, why) for plan in plans)
 

@@ -31,7 +31,7 @@ async def wait_for_boot_after_panic(work: NodeWork) -> bool:
     work.log(text)
     with work.pause_timeout():
         async for _ in PollLoop(POLL_INTERVAL, RESET_LOOP_WINDOW):
-            if work.cancel_reason_in_effect or _is_wait_over(work, panicked):
+            if work.cancel_reason_in_effect or _is_panic_wait_over(work, panicked):
                 break
             if not work.record.steps[-1].end:
                 work.show_progress(text)
@@ -48,7 +48,7 @@ async def _boot_that_panicked(work: NodeWork) -> BootTimeline | None:
     return last if any(finding.id in _PANIC_FINDINGS for finding in last.findings) else None
 
 
-def _is_wait_over(work: NodeWork, panicked: BootTimeline) -> bool:
+def _is_panic_wait_over(work: NodeWork, panicked: BootTimeline) -> bool:
     boot = work.site.boots.current_boot(work.node)
     if boot is None or work.site.state(work.node).power.value is Power.OFF:
         return True

@@ -158,7 +158,7 @@ async def change_power(work: NodeWork, order: PowerOrder) -> None:
 
     async def send_command() -> None:
         nonlocal instead
-        instead = await work.controller().order_power(action)
+        instead = await work.controller().request_power_action(action)
 
     await work.run_change_step(f"power-{action}", send_command)
     unseen = ""
@@ -183,16 +183,16 @@ async def cycle_or_power_on(work: NodeWork, before: Power) -> None:
     remember_current_boot(work)
     controller = work.controller()
     if before is not Power.ON:
-        await controller.order_power(PowerAction.ON)
+        await controller.request_power_action(PowerAction.ON)
         return
     try:
-        await controller.order_power(PowerAction.CYCLE)
+        await controller.request_power_action(PowerAction.CYCLE)
         work.site.boots.record_power_cycle(work.node, "power cycle")
     except BmcError as error:
         if error.id != "rejected" or await controller.power() is not Power.OFF:
             raise
         work.log(f"{work.node} was powered off in the meantime, so it will be powered on instead of cycled")
-        await controller.order_power(PowerAction.ON)
+        await controller.request_power_action(PowerAction.ON)
 
 
 async def restart_from_device(work: NodeWork, before: Power, boot: BootDevice) -> None:

@@ -4,20 +4,20 @@
 from __future__ import annotations
 
 from plasmatui.model.operation import NodePlan, Order
-from plasmatui.operations.kind import CheckedPlans
+from plasmatui.operations.kind import PreflightResult
 from plasmatui.operations.power.netboot_check import check_netboot_plans
 from plasmatui.operations.power.secure_boot import with_secure_boot_warnings
 from plasmatui.operations.runner.site_access import SiteAccess
 
 
-async def check_network_boot(order: Order, plans: tuple[NodePlan, ...], site: SiteAccess) -> CheckedPlans:
+async def check_network_boot(order: Order, plans: tuple[NodePlan, ...], site: SiteAccess) -> PreflightResult:
     plans, notes = await check_netboot_plans(
         order, plans, site.inventory(), boots=True, progress=site.show_plan_progress
     )
-    return CheckedPlans(await with_secure_boot_warnings(order, plans, site), notes)
+    return PreflightResult(await with_secure_boot_warnings(order, plans, site), notes)
 
 
-async def check_running_installer(order: Order, plans: tuple[NodePlan, ...], site: SiteAccess) -> CheckedPlans:
-    return CheckedPlans(
+async def check_running_installer(order: Order, plans: tuple[NodePlan, ...], site: SiteAccess) -> PreflightResult:
+    return PreflightResult(
         *await check_netboot_plans(order, plans, site.inventory(), boots=False, progress=site.show_plan_progress)
     )

@@ -35,7 +35,7 @@ class StallTimer:
     def __init__(self, grace_after_halt: float = INSTALLER_HALT_GRACE) -> None:
         self._grace_after_halt = grace_after_halt
         self._stopped_at = time.monotonic()
-        self._last_moved_at = self._stopped_at
+        self._last_advanced_at = self._stopped_at
         self._last_progress: object = None
 
     def seconds_left(self, boot: BootTimeline) -> float:
@@ -44,10 +44,10 @@ class StallTimer:
         signs = boot.number, [(span.stage, span.state, span.percent, span.evidence) for span in boot.stages]
         if signs != self._last_progress:
             self._last_progress = signs
-            self._last_moved_at = now
+            self._last_advanced_at = now
         is_known_loop = boot.error is not None and boot.error.id == "ipxe-loop"  # its moves are no progress
         longest = STALL_GRACE if is_known_loop else BOOT_LOOP_TIMEOUT
-        return min(self._last_moved_at + self._grace_seconds(boot), self._stopped_at + longest) - now
+        return min(self._last_advanced_at + self._grace_seconds(boot), self._stopped_at + longest) - now
 
     def _grace_seconds(self, boot: BootTimeline) -> float:
         if boot.halted:

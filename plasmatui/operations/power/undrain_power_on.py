@@ -62,7 +62,7 @@ async def power_on_if_off(work: NodeWork, order: UndrainOrder) -> None:
     async def power_on() -> None:
         if await work.controller().power() is not Power.ON:
             remember_current_boot(work)
-            await work.controller().order_power(PowerAction.ON)
+            await work.controller().request_power_action(PowerAction.ON)
 
     async def is_on() -> bool:
         try:

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.bmc.controller import BmcError, InPostError, NoDriveError
+from plasmatui.bmc.controller import BmcError, InPostError, NoVirtualCdError
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.words import Stage
 from plasmatui.operations.power.boot_after_command import boot_started_by
@@ -25,7 +25,9 @@ _KERNEL_RUNNING_STAGES: Final = frozenset((Stage.KERNEL_START, Stage.INITRD_STAR
 def record_iso_insertion(work: NodeWork, url: str) -> None:
     """Record in the journal that the ISO at `url` is about to be inserted, so that it is ejected even after an engine
     restart."""
-    work.site.memory.put(VIRTUAL_CD_KEY_PREFIX + work.node, msgspec.json.encode(InsertedIso(url, work.operation_mark)))
+    work.site.memory.put(
+        VIRTUAL_CD_KEY_PREFIX + work.node, msgspec.json.encode(InsertedIso(url, work.unique_operation_mark))
+    )
 
 
 async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
@@ -33,11 +35,11 @@ async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
     try:
         await work.controller().set_boot_device(boot)
     except BmcError as error:
-        own = boot.image and find_inserted_iso(work.site, work.node, work.operation_mark)
+        own = boot.image and find_inserted_iso(work.site, work.node, work.unique_operation_mark)
         if not own or isinstance(error, InPostError) or error.id not in ("rejected", "unsupported"):
             raise
         way = f"attach the file of `plasmatui images iso {work.node} -o {work.node}.iso` in the BMC's web console"
-        if not isinstance(error, NoDriveError):
+        if not isinstance(error, NoVirtualCdError):
             raise BmcError(error.id, f"{error.message.removesuffix('.')}. If it takes no URL, {way} first.") from error
         work.site.memory.put(VIRTUAL_CD_KEY_PREFIX + work.node, b"")
         work.log(f"The BMC lists no virtual CD, so only the boot device is set. If the machine finds no CD, {way}.")
@@ -46,7 +48,11 @@ async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
 
 async def eject_if_kernel_runs(work: NodeWork) -> None:
     """Eject the ISO if the boot that this operation started has reached the kernel."""
-    boot = boot_started_by(work, "power-up") if find_inserted_iso(work.site, work.node, work.operation_mark) else None
+    boot = (
+        boot_started_by(work, "power-up")
+        if find_inserted_iso(work.site, work.node, work.unique_operation_mark)
+        else None
+    )
     if boot is not None and any(span.stage in _KERNEL_RUNNING_STAGES for span in boot.stages):
         await eject(work)
 
@@ -54,7 +60,7 @@ async def eject_if_kernel_runs(work: NodeWork) -> None:
 async def eject(work: NodeWork) -> None:
     """Eject the ISO, if the operation has inserted one. A failure does not stop the operation: `eject_leftover_iso`
     tries again."""
-    inserted = find_inserted_iso(work.site, work.node, work.operation_mark)
+    inserted = find_inserted_iso(work.site, work.node, work.unique_operation_mark)
     if inserted is None or inserted.stuck:
         return
     try:

@@ -92,10 +92,10 @@ def parse_reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> Reboo
     kernel = pending_kernel.find_pending_kernel(decode(boot.out))
     if kernel is None or of_packages.answer is Reboot.YES:
         return of_packages
-    return _need_from_kernel(kernel)
+    return _reboot_need_for_new_kernel(kernel)
 
 
-def _need_from_kernel(kernel: pending_kernel.PendingKernel) -> RebootNeed:
+def _reboot_need_for_new_kernel(kernel: pending_kernel.PendingKernel) -> RebootNeed:
     """Return whether a node needs a reboot for the newer `kernel` that is installed. This check is needed because the
     kernel package of a minimal Debian writes no `REBOOT_REQUIRED_FILE`."""
     if not kernel.has_initrd:

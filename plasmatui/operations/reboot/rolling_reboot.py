@@ -20,13 +20,13 @@ from plasmatui.model.words import Stage
 from plasmatui.nix.generations import SYSTEM_PROFILE
 from plasmatui.operations.drain.rolling_steps import (
     LeftOutOfServiceError,
-    in_maintenance,
     is_canary,
     leave_service_steps,
     may_keep_services_stopped,
     plan_rolling_waves,
     return_to_service_steps,
     run_wait_turn_step,
+    take_out_for_maintenance,
     wait_turn_step,
     was_drained_by_user,
     with_waves_and_drains,
@@ -40,7 +40,7 @@ from plasmatui.operations.health_gate.gate import (
     soak_seconds_of,
     wait_for_healthy_node,
 )
-from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, require_same_system_and_boot
+from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import (
     HealthBaseline,
     find_health_problems,
@@ -61,7 +61,7 @@ from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, mark_s
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT, has_rebooted_since, read_boot_id, request_reboot
 from plasmatui.remote.detached_command import require_root
 
-NEED_UNKNOWN_ERROR = "reboot-need-unknown"
+REBOOT_NEED_UNKNOWN_ERROR = "reboot-need-unknown"
 
 
 def plan_steps(order: RebootOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
@@ -140,7 +140,9 @@ async def _complete_node_plan(order: RebootOrder, plan: NodePlan, site: SiteAcce
     except CommandError as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
     if need is not None and need.answer is Reboot.UNKNOWN:
-        return NodePlan(plan.node, skipped=_need_unknown_error(plan.node, need).message, cause=NEED_UNKNOWN_ERROR)
+        return NodePlan(
+            plan.node, skipped=_reboot_need_unknown_error(plan.node, need).message, cause=REBOOT_NEED_UNKNOWN_ERROR
+        )
     if need is not None and need.answer is Reboot.NO:
         return replace(plan, consequences=replace(plan.consequences, unchanged=True))
     other = (
@@ -154,8 +156,8 @@ async def _complete_node_plan(order: RebootOrder, plan: NodePlan, site: SiteAcce
     return msgspec.structs.replace(plan, notes=notes, consequences=consequences, details=details)
 
 
-def _need_unknown_error(node: str, need: RebootNeed) -> NodeFailedError:
-    return NodeFailedError(NEED_UNKNOWN_ERROR, f"{node} will not be rebooted, because {need}")
+def _reboot_need_unknown_error(node: str, need: RebootNeed) -> NodeFailedError:
+    return NodeFailedError(REBOOT_NEED_UNKNOWN_ERROR, f"{node} will not be rebooted, because {need}")
 
 
 @implements(
@@ -173,7 +175,7 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
     asks_first = order.if_needed and not order.run
     has_begun = work.history.was_started_earlier("reboot") or work.history.was_started_earlier(START_COMMAND_STEP)
     had_turn = work.history.has_begun_drain() or has_begun
-    if asks_first and not await _check_need_or_finish(work, "check-reboot"):
+    if asks_first and not await _needs_reboot_else_finish(work, "check-reboot"):
         return
     if work.node in order.unneeded:
         work.update_record(wave=0)
@@ -181,7 +183,7 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
         text = f"{work.node} needs a reboot now, but the plan that you confirmed had none for it, so it is not rebooted"
         raise NodeFailedError("refused", text)
     await run_wait_turn_step(work, order, "nothing was changed on it", had_turn=had_turn)
-    if asks_first and not await _check_need_or_finish(work, "check-reboot-again"):
+    if asks_first and not await _needs_reboot_else_finish(work, "check-reboot-again"):
         return
     if has_begun:
         work.commit()
@@ -192,14 +194,17 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
 
     async def why_not() -> str:
         nonlocal need
-        need = await _recheck_need(work)
+        need = await _recheck_reboot_need(work)
         return "" if need.answer is Reboot.YES else str(need)
 
     try:
         with work.require_precondition(why_not) if asks_first and not has_begun else contextlib.nullcontext():
-            async with in_maintenance(work, order):
+            async with take_out_for_maintenance(work, order):
                 need = await _run_maintenance_steps(
-                    work, order, before, soak if is_canary(work, untried=_earlier_untried_nodes(work, order)) else 0
+                    work,
+                    order,
+                    before,
+                    soak if is_canary(work, untried=_earlier_nodes_unfit_as_canary(work, order)) else 0,
                 )
     except NotNeededError:
         work.update_record(wave=0)
@@ -227,26 +232,26 @@ async def _warn_if_still_needed(work: NodeWork) -> None:
         work.update_record(message=f"warning: it still needs a reboot: {need.reason}")
 
 
-def _earlier_untried_nodes(work: NodeWork, order: RebootOrder) -> set[str]:
+def _earlier_nodes_unfit_as_canary(work: NodeWork, order: RebootOrder) -> set[str]:
     return {node for node in work.turns.nodes_before(work.node) if may_keep_services_stopped(order, node, work.site)}
 
 
-async def _check_need_or_finish(work: NodeWork, step: str) -> bool:
+async def _needs_reboot_else_finish(work: NodeWork, step: str) -> bool:
     """Ask the node, before it is changed, whether it needs a reboot, and return that. If not, record it as not
     rebooted. Raises `NodeFailedError` if the node cannot tell."""
-    need = await _run_need_check_step(work, step)
+    need = await _run_reboot_check_step(work, step)
     if need.answer is not Reboot.YES:
         work.update_record(wave=0)
         _end_without_reboot(work, need)
     return need.answer is Reboot.YES
 
 
-async def _run_need_check_step(work: NodeWork, step: str, *, after_command: bool = False) -> RebootNeed:
+async def _run_reboot_check_step(work: NodeWork, step: str, *, after_command: bool = False) -> RebootNeed:
     ask = partial(read_reboot_need, work.node, work.site, after_command=after_command)
     return await work.run_cached_read_step(step, ask, RebootNeed)
 
 
-async def _recheck_need(work: NodeWork) -> RebootNeed:
+async def _recheck_reboot_need(work: NodeWork) -> RebootNeed:
     """Ask again whether the node needs a reboot. A drain can take hours, in which somebody may have rebooted the
     node."""
     try:
@@ -258,7 +263,7 @@ async def _recheck_need(work: NodeWork) -> RebootNeed:
 def _end_without_reboot(work: NodeWork, need: RebootNeed) -> None:
     if need.answer is Reboot.UNKNOWN:
         work.turns.mark_exempt(work.node)  # it is healthy, so the others continue
-        raise _need_unknown_error(work.node, need)
+        raise _reboot_need_unknown_error(work.node, need)
     work.update_record(after="not rebooted", message=str(need))
 
 
@@ -271,7 +276,7 @@ async def _run_maintenance_steps(
     try:
         if order.run:
             await run_command(work, order)
-            need = await _run_need_check_step(work, "check-reboot", after_command=True) if order.if_needed else None
+            need = await _run_reboot_check_step(work, "check-reboot", after_command=True) if order.if_needed else None
         reboots = need is None or need.answer is Reboot.YES
         if reboots:
             await _reboot_and_wait(work)
@@ -279,7 +284,7 @@ async def _run_maintenance_steps(
             for id_ in ("read-boot", "reboot", "wait-system"):
                 work.skip_step(id_, str(need))
         subject = await work.run_cached_read_step(
-            "check-system", lambda: _check_booted_system(work, has_rebooted=reboots), SystemInBoot
+            "check-system", lambda: _check_booted_system(work, has_rebooted=reboots), SystemAndBootId
         )
         if reboots:
             work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the system answers on SSH")
@@ -309,7 +314,7 @@ async def _read_next_system(work: NodeWork) -> str:
     return facts.next or facts.name
 
 
-async def _check_booted_system(work: NodeWork, *, has_rebooted: bool) -> SystemInBoot:
+async def _check_booted_system(work: NodeWork, *, has_rebooted: bool) -> SystemAndBootId:
     """Check that a NixOS node booted the system that its system profile points to, and return that system and the boot
     id. On other distributions, only the new boot id is known."""
     facts = await read_system_facts(work.node, work.site)
@@ -320,11 +325,16 @@ async def _check_booted_system(work: NodeWork, *, has_rebooted: bool) -> SystemI
             f"{work.node} did not boot the system that its system profile points to",
             (f"{facts.booted} instead of {facts.next}",),
         )
-    return SystemInBoot.from_facts(facts)
+    return SystemAndBootId.from_facts(facts)
 
 
 async def _pass_gate_and_mark_good(
-    work: NodeWork, order: RebootOrder, subject: SystemInBoot, before: HealthBaseline, soak: int, judge: ProblemFinder
+    work: NodeWork,
+    order: RebootOrder,
+    subject: SystemAndBootId,
+    before: HealthBaseline,
+    soak: int,
+    judge: ProblemFinder,
 ) -> None:
     work.log(await wait_for_healthy_node(work, subject, before, order.settle, soak, judge))
     if subject.system and not why_not_working(await read_health_sample(work.node, work.site)):

@@ -24,13 +24,13 @@ from plasmatui.remote.detached_command import (
     COMMAND_UNIT,
     ChildProcess,
     CommandOutput,
-    CommandReading,
+    CommandProgress,
     CommandState,
-    NodeCommand,
+    DetachedCommand,
     describe_children,
     release_earlier_command,
 )
-from plasmatui.remote.inconclusive_results import retry_until_answered
+from plasmatui.remote.inconclusive_results import retry_while_inconclusive
 from plasmatui.remote.reboot_blockers import read_command_blockers
 from plasmatui.text import clean_line
 
@@ -80,16 +80,16 @@ async def run_command(work: NodeWork, order: RebootOrder) -> None:
         NodeFailedError: `RUN_FAILED`, with the command's last lines; `RUN_UNFINISHED` or `RUN_LEFT_PROCESSES`: a
             person has left the node.
     """
-    command = NodeCommand(
-        work.operation_mark,
+    command = DetachedCommand(
+        work.unique_operation_mark,
         await work.run_cached_read_step("read-command-boot", lambda: _check_idle_and_read_boot_id(work), str),
     )
 
     async def start() -> None:
-        await _free_command_unit(work)
+        await _release_earlier_command_unit(work)
         work.commit()
         try:
-            await retry_until_answered(lambda: command.start(system_host(work), order.run))
+            await retry_while_inconclusive(lambda: command.start(system_host(work), order.run))
         except CommandError as error:
             if error.id not in OF_LOGIN:
                 raise
@@ -110,7 +110,7 @@ async def _check_idle_and_read_boot_id(work: NodeWork) -> str:
     return await read_boot_id(work)
 
 
-async def _free_command_unit(work: NodeWork) -> None:
+async def _release_earlier_command_unit(work: NodeWork) -> None:
     """Release the systemd unit of an earlier command, so that a new one can start. Raise `NodeFailedError` if the node
     is still busy. All commands share one unit, which stays active while an earlier one has child processes."""
     if work.hazard_check.ignores_busy_node or not await read_command_blockers(system_host(work)):
@@ -119,7 +119,7 @@ async def _free_command_unit(work: NodeWork) -> None:
         await work.hazard_check.require_not_busy()
 
 
-def _as_last_drawn(line: str) -> str:
+def _apply_carriage_returns(line: str) -> str:
     """Return a line as a terminal would last show it. A progress bar overwrites itself after each carriage return."""
     return clean_line(line.rstrip("\r").rpartition("\r")[2])
 
@@ -127,7 +127,7 @@ def _as_last_drawn(line: str) -> str:
 class _CommandFollower:
     """Logs a command's output until it and its children have ended, and holds the node when a person must decide."""
 
-    def __init__(self, work: NodeWork, command: NodeCommand, timeout: int) -> None:
+    def __init__(self, work: NodeWork, command: DetachedCommand, timeout: int) -> None:
         self._work = work
         self._command = command
         self._timeout = timeout
@@ -174,7 +174,7 @@ class _CommandFollower:
                 )
         return "it exited with status 0"
 
-    async def _poll_command(self) -> CommandReading:
+    async def _poll_command(self) -> CommandProgress:
         """Read the command's state, and log its new output. If the node does not answer, assume that the command is
         still running, since the command itself may have restarted sshd or the network."""
         work = self._work
@@ -184,7 +184,7 @@ class _CommandFollower:
             reading = await self._command.read(system_host(work), self._output_position)
         except CommandError as error:
             work.show_progress(f"{error.message}; the command is left to run")
-            return CommandReading(CommandState.RUNS)
+            return CommandProgress(CommandState.RUNS)
         await self._log_output(reading)
         if reading.children and not self._children:
             names = describe_children(reading.children)
@@ -193,13 +193,13 @@ class _CommandFollower:
         work.show_progress(self._describe_progress(reading))
         return reading
 
-    async def _log_output(self, reading: CommandReading) -> None:
+    async def _log_output(self, reading: CommandProgress) -> None:
         output = reading.output
         self._output_position = output.next_position
         if output.missed_bytes:
             self._log_gap(f"{output.missed_bytes} bytes of output are omitted here")
         for first in range(0, len(output.lines), LOG_BATCH_LINES):
-            lines = [_as_last_drawn(line) for line in output.lines[first : first + LOG_BATCH_LINES]]
+            lines = [_apply_carriage_returns(line) for line in output.lines[first : first + LOG_BATCH_LINES]]
             self._work.log("\n".join(lines))
             self._last_lines.extend(filter(None, lines))
             await asyncio.sleep(0)
@@ -210,11 +210,11 @@ class _CommandFollower:
         self._work.log(f"... {text}")
         self._last_lines.append(f"... {text}")
 
-    def _describe_progress(self, reading: CommandReading) -> str:
+    def _describe_progress(self, reading: CommandProgress) -> str:
         if reading.children:
             return f"waiting for the command's children: {describe_children(reading.children)}"
         last_line = self._last_lines[-1] if self._last_lines else "it has printed nothing yet"
-        return _as_last_drawn(reading.output.unfinished_line) or last_line
+        return _apply_carriage_returns(reading.output.unfinished_line) or last_line
 
     async def _ask_whether_to_wait(self, why: str) -> None:
         work = self._work

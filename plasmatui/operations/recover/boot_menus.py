@@ -89,7 +89,7 @@ async def read_boot_menus(
         why = "its disks have no readable menu of GRUB or systemd-boot" if own_disks else "its disk is missing"
         raise _bootloader_error(host, why)
     menus = sorted(
-        current(menus) or known(menus) or menus, key=lambda menu: menu.loader.newest_generations_sum, reverse=True
+        current(menus) or known(menus) or menus, key=lambda menu: menu.loader.sum_of_newest_generations, reverse=True
     )
     if any(menu.systems.isdisjoint(menus[0].systems) for menu in menus):
         places = " and ".join(menu.file_system.path for menu in menus)

@@ -28,7 +28,7 @@ from plasmatui.nix.boot_loader import BootLoader
 from plasmatui.nix.fallback_entries import fallback_entries, system_of_entry
 from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.health_gate.gate import health_gate_step, wait_for_healthy_node
-from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, require_same_system_and_boot
+from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import HealthBaseline
 from plasmatui.operations.install.disk_checks import check_installer
 from plasmatui.operations.power.boot import (
@@ -38,7 +38,7 @@ from plasmatui.operations.power.boot import (
     power_up_steps,
 )
 from plasmatui.operations.power.boot_goals import REBOOTED_TO_NETWORK_ERROR, SystemSshGoal
-from plasmatui.operations.power.boot_service_control import send_to_disk
+from plasmatui.operations.power.boot_service_control import tell_boot_service_installed
 from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.bootdev import READ_OVERRIDE_STEP, with_firmware_mode
 from plasmatui.operations.power.power import cycle_or_power_on, restart_from_device
@@ -71,7 +71,7 @@ from plasmatui.operations.update.known_generations import (
     note_generations,
     note_recovery_attempt,
 )
-from plasmatui.operations.update.system_change_types import NOT_RECOVERED_ERROR, TargetSystem
+from plasmatui.operations.update.system_change_types import STILL_UNHEALTHY_ERROR, TargetSystem
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT
 
 if TYPE_CHECKING:
@@ -149,7 +149,7 @@ class BootedGeneration(msgspec.Struct, frozen=True):
     another profile."""
 
     system: str
-    subject: SystemInBoot
+    subject: SystemAndBootId
     is_missing: bool = False
 
 
@@ -177,7 +177,7 @@ def _expected_default_system(node: str, site: SiteAccess) -> str:
     return load_known_generations(node, site.memory).broken
 
 
-def why_impossible(node: str, site: SiteAccess) -> str:
+def why_last_good_impossible(node: str, site: SiteAccess) -> str:
     """Return why the node's inventory entry rules out booting our installer to select a generation, or "" if it does
     not."""
     inventory = site.inventory()
@@ -196,7 +196,7 @@ async def why_cannot_netboot(node: str, site: SiteAccess) -> str:
     """Return why the node cannot boot our installer now, or "". Asks the boot servers."""
     from plasmatui.operations.power.netboot_check import check_netboot_plans
 
-    if why := why_impossible(node, site):
+    if why := why_last_good_impossible(node, site):
         return why
     (plan,), _ = await check_netboot_plans(BootOrder(), (NodePlan(node),), site.inventory(), boots=True)
     return without_node(plan.skipped, node)
@@ -310,7 +310,7 @@ async def boot_last_good(work: NodeWork) -> None:
     if work.history.was_started_earlier(CHECK_NETBOOT_STEP):  # the steps of earlier attempts have the same ids
         work.history.forget_before(work.history.started_at(CHECK_NETBOOT_STEP))
         attempt = work.saved_step_value(CHECK_NETBOOT_STEP, BootAttempt) or attempt
-    with _with_error_context(work):
+    with _adding_node_state_to_errors(work):
         while (following := await _boot_next_candidate(work, attempt)) is not None:
             attempt = following
             work.history.forget_before(time.time())
@@ -335,7 +335,7 @@ async def keep_running_generation(work: NodeWork) -> None:
         return GenerationChoice(entry.number, "", facts.booted, broken, entry.profile)
 
     work.update_record(before="its default does not boot")
-    with _with_error_context(work):
+    with _adding_node_state_to_errors(work):
         await _check_health_and_keep(
             work, await work.run_cached_read_step("choose-good", read_running_generation, GenerationChoice)
         )
@@ -375,7 +375,7 @@ async def _check_health_and_keep(work: NodeWork, choice: GenerationChoice) -> No
 
 
 @contextlib.contextmanager
-def _with_error_context(work: NodeWork) -> Iterator[None]:
+def _adding_node_state_to_errors(work: NodeWork) -> Iterator[None]:
     """Add the node's current state to any error of the enclosed steps, and record the chosen generation as tried if it
     has failed."""
     try:
@@ -387,7 +387,7 @@ def _with_error_context(work: NodeWork) -> Iterator[None]:
         if not may_boot:
             _note_failed_generation(work)
         text = f"{error.message.removesuffix('.')}. {_describe_node_state(work, may_boot=may_boot)}"
-        id_ = error.id if error.id in ("refused", "identity-mismatch", DISK_LOCKED_FINDING) else NOT_RECOVERED_ERROR
+        id_ = error.id if error.id in ("refused", "identity-mismatch", DISK_LOCKED_FINDING) else STILL_UNHEALTHY_ERROR
         raise NodeFailedError(id_, text, error.evidence, error.remedy) from None
     except NodeCancelledError as error:
         raise NodeCancelledError(f"{error}. {_describe_node_state(work, may_boot=True)}") from None
@@ -521,7 +521,7 @@ def _choose_generation(work: NodeWork, loader: BootLoader, attempt: BootAttempt)
         untried = entries
     if not untried or loader.default_entry is None:
         text = f"{node}: its boot menu has no earlier generation that has not failed already. No generation can help"
-        raise NodeFailedError(NOT_RECOVERED_ERROR, text)
+        raise NodeFailedError(STILL_UNHEALTHY_ERROR, text)
     entry, broken = untried[0], system_of_entry(loader.default_entry)
     note_broken_default(node, memory, broken)
     chosen = system_of_entry(entry)
@@ -535,14 +535,14 @@ async def _require_netboot_allowed(work: NodeWork, *, is_allowed: bool) -> bool:
     or for an earlier attempt."""
     if why := await why_cannot_netboot(work.node, work.site):
         raise NodeFailedError(
-            NOT_RECOVERED_ERROR, f"{work.node} does not boot, and cannot start the installer either: {why}"
+            STILL_UNHEALTHY_ERROR, f"{work.node} does not boot, and cannot start the installer either: {why}"
         )
     doubt = await why_netboot_needs_consent(work.site)
     if not doubt or is_allowed:
         return is_allowed
     text = f"{work.node} does not boot, and another generation can only be selected from the installer. {doubt}"
     if work.unattended:
-        raise NodeFailedError(NOT_RECOVERED_ERROR, f"{text}. To decide that yourself, run `recover` without --yes")
+        raise NodeFailedError(STILL_UNHEALTHY_ERROR, f"{text}. To decide that yourself, run `recover` without --yes")
     answers = {ANSWER_BOOT: "boot it from the network, which I know to be harmless", **STOP_CHOICE}
     if await work.ask_operator(text, answers, destroying=(ANSWER_BOOT,), undisturbed=True) == ANSWER_STOP:
         raise NodeCancelledError("stopped before the network boot")
@@ -556,7 +556,7 @@ async def _boot_from_disk(work: NodeWork) -> None:
     if _is_rented(work):
         await provider_rescue.reboot(work)
         return
-    await send_to_disk(work)
+    await tell_boot_service_installed(work)
     controller = work.controller()
     power = await controller.power()
     override = await controller.boot_device()
@@ -586,18 +586,18 @@ async def _check_booted_generation(work: NodeWork, choice: GenerationChoice) -> 
         is_chosen = entry is not None and (entry.profile, entry.number) == (choice.profile, choice.number)
     if not is_chosen:
         raise NodeFailedError(
-            NOT_RECOVERED_ERROR, f"{work.node} is up, but is running {entry or facts.base} instead of {choice}"
+            STILL_UNHEALTHY_ERROR, f"{work.node} is up, but is running {entry or facts.base} instead of {choice}"
         )
     # An engine on another host may have set the mark, or an earlier version.
     if entry is not None and entry.mark in (Mark.REJECTED, Mark.UNTRIED):
         raise NodeFailedError(
-            NOT_RECOVERED_ERROR, f"{work.node} is up with {choice}, but that has failed in an earlier update"
+            STILL_UNHEALTHY_ERROR, f"{work.node} is up with {choice}, but that has failed in an earlier update"
         )
     is_missing = entry is None or bool(entry.profile) or entry.number != choice.number
-    return BootedGeneration(facts.base, SystemInBoot.from_facts(facts), is_missing)
+    return BootedGeneration(facts.base, SystemAndBootId.from_facts(facts), is_missing)
 
 
-async def _pass_health_gate(work: NodeWork, subject: SystemInBoot) -> None:
+async def _pass_health_gate(work: NodeWork, subject: SystemAndBootId) -> None:
     """Wait until the node is healthy. Nothing is known of its health before, so every service and the site's own checks
     must pass.
 

@@ -13,17 +13,17 @@ from plasmatui.model.system import Mark
 from plasmatui.operations.runner.interfaces import KeyValueStore
 from plasmatui.operations.update.known_generations import load_known_generations
 
-WORKED_SERVICES_KEY_PREFIX: Final = "worked:"
+ONCE_HEALTHY_SERVICES_KEY_PREFIX: Final = "worked:"
 """Prefix of the journal key with the services that have been healthy on a node's current system. The node's name
 follows it."""
 
 
-class _WorkedServices(msgspec.Struct, frozen=True):
+class _OnceHealthyServices(msgspec.Struct, frozen=True):
     system: str = ""
     services: frozenset[str] = frozenset()
 
 
-_DECODER: Final = msgspec.msgpack.Decoder(_WorkedServices)
+_DECODER: Final = msgspec.msgpack.Decoder(_OnceHealthyServices)
 
 
 def note_working_services(state: NodeState, services: Collection[str], memory: KeyValueStore) -> None:
@@ -31,11 +31,11 @@ def note_working_services(state: NodeState, services: Collection[str], memory: K
     system = state.facts.system
     if system is None or not system.running:
         return
-    known = _load_worked_services(state.name, system.running, memory)
+    known = _load_once_healthy_services(state.name, system.running, memory)
     if not known.issuperset(services):
         memory.put(
-            WORKED_SERVICES_KEY_PREFIX + state.name,
-            msgspec.msgpack.encode(_WorkedServices(system.running, known.union(services))),
+            ONCE_HEALTHY_SERVICES_KEY_PREFIX + state.name,
+            msgspec.msgpack.encode(_OnceHealthyServices(system.running, known.union(services))),
         )
 
 
@@ -46,12 +46,12 @@ def has_worked_on_system(state: NodeState, services: Collection[str], memory: Ke
     if system is None:
         return False
     has_passed_gate = load_known_generations(state.name, memory).marks.get(system.base) is Mark.GOOD
-    return has_passed_gate or not _load_worked_services(state.name, system.running, memory).isdisjoint(services)
+    return has_passed_gate or not _load_once_healthy_services(state.name, system.running, memory).isdisjoint(services)
 
 
-def _load_worked_services(node: str, system: str, memory: KeyValueStore) -> frozenset[str]:
+def _load_once_healthy_services(node: str, system: str, memory: KeyValueStore) -> frozenset[str]:
     try:
-        stored = _DECODER.decode(memory.get(WORKED_SERVICES_KEY_PREFIX + node) or b"")
+        stored = _DECODER.decode(memory.get(ONCE_HEALTHY_SERVICES_KEY_PREFIX + node) or b"")
     except msgspec.DecodeError:
         return frozenset()
     return stored.services if stored.system == system else frozenset()

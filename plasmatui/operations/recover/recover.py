@@ -24,8 +24,8 @@ from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
 from plasmatui.operations.drain.rolling_steps import (
     TURN_TIMEOUT,
     LeftOutOfServiceError,
-    in_maintenance,
     leave_service_steps,
+    take_out_for_maintenance,
     was_drained_by_user,
 )
 from plasmatui.operations.install.provision import with_note
@@ -33,7 +33,7 @@ from plasmatui.operations.kind import implements
 from plasmatui.operations.members.accept import new_hardware_advice
 from plasmatui.operations.power.boot_after_command import remember_current_boot
 from plasmatui.operations.power.boot_goals import SystemSshGoal
-from plasmatui.operations.power.boot_service_control import send_to_disk
+from plasmatui.operations.power.boot_service_control import tell_boot_service_installed
 from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.power.bootdev import with_firmware_mode
 from plasmatui.operations.power.panic_loop import wait_for_boot_after_panic
@@ -86,7 +86,7 @@ DIAGNOSE_TIMEOUT = 120.0
 """Seconds for a diagnosis. On an unreachable rented server, four SSH attempts time out, after 15 s each."""
 UNIT_RESTART_TIMEOUT = 300.0
 
-MAX_WAITS_FOR_LIFE = 2
+MAX_WAITS_FOR_UNRESPONSIVE_NODE = 2
 """Maximum number of waits for an unresponsive node. If it shows a sign of life during the first wait, it gets the full
 time again."""
 
@@ -207,7 +207,7 @@ def plan_steps(order: RecoverOrder, node: str, site: SiteAccess) -> tuple[Step, 
 
 
 def _last_good_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    if last_good_generation.why_impossible(node, site):
+    if last_good_generation.why_last_good_impossible(node, site):
         return ()
     try:
         return (
@@ -240,7 +240,7 @@ async def _complete_node_plan(order: RecoverOrder, plan: NodePlan, site: SiteAcc
     node = plan.node
     now = await read_condition(node, site)
     is_down = now.power is not Power.OFF and not now.evidence.lives and now.cause is not Cause.RESCUE
-    if _is_out_on_purpose(node, site) and not (is_down or now.evidence.default_is_broken):
+    if _is_drained_on_purpose(node, site) and not (is_down or now.evidence.default_is_broken):
         return NodePlan(
             node, skipped=f"{node} is out of service on purpose. To bring it back, run `plasmatui undrain {node}`."
         )
@@ -285,7 +285,7 @@ def _describe_lasting_faults(faults: tuple[str, ...]) -> str:
     return f"It has a fault that no restart fixes: {'; '.join(faults)}."
 
 
-def _is_out_on_purpose(node: str, site: SiteAccess) -> bool:
+def _is_drained_on_purpose(node: str, site: SiteAccess) -> bool:
     return was_drained_by_user(node, site) or site.state(node).is_draining
 
 
@@ -310,7 +310,7 @@ def _new_nic_advice(node: str, site: SiteAccess, now: NodeCondition) -> str:
 
 
 def _out_of_service_notes(node: str, site: SiteAccess) -> tuple[str, ...]:
-    if _is_out_on_purpose(node, site):
+    if _is_drained_on_purpose(node, site):
         return (f"It is still drained. To bring it back, run `plasmatui undrain {node}`.",)
     left = f"A failed operation has left it out of service. Run `plasmatui undrain {node}`."
     return (left,) if node in site.cordoned_nodes() else ()
@@ -404,7 +404,7 @@ def _next_repair(now: NodeCondition, tried: set[Repair], *, was_down: bool) -> R
 def _why_not_recovered(work: NodeWork, order: RecoverOrder, now: NodeCondition, untried: Repair | None) -> str:
     text = _manual_advice(work.node, now)
     if untried is Repair.LAST_GOOD and order.reboots and not work.is_planned("see-last-good"):
-        why = last_good_generation.why_impossible(work.node, work.site) or "its boot device cannot be set"
+        why = last_good_generation.why_last_good_impossible(work.node, work.site) or "its boot device cannot be set"
         return (
             f"It does not boot, and no other generation can be tried, because {why}. "
             f"{last_good_generation.MANUAL_RECOVERY_ADVICE}"
@@ -510,7 +510,7 @@ async def _check_repair_result(work: NodeWork, repair: Repair, previous_boot: st
 
 async def _power_on(work: NodeWork) -> None:
     remember_current_boot(work)
-    await work.controller().order_power(PowerAction.ON)
+    await work.controller().request_power_action(PowerAction.ON)
 
 
 async def _reboot_gently(work: NodeWork, now: NodeCondition) -> NodeCondition:
@@ -531,7 +531,7 @@ async def _reboot_gently(work: NodeWork, now: NodeCondition) -> NodeCondition:
         return await _check_repair_result(work, Repair.REBOOT, "")
     async with (
         _one_node_at_a_time(work, is_resumed=resumed),
-        in_maintenance(work, _CHANGE_METHOD, requires_drain=False, asks_if_drain_fails=True),
+        take_out_for_maintenance(work, _CHANGE_METHOD, requires_drain=False, asks_if_drain_fails=True),
     ):
         boot = await work.run_cached_read_step("read-boot", lambda: read_boot_id(work), str)
         await work.run_change_step(
@@ -563,7 +563,7 @@ async def _one_node_at_a_time(work: NodeWork, *, is_resumed: bool) -> AsyncItera
 
 
 async def _leave_installer(work: NodeWork) -> None:
-    await send_to_disk(work)
+    await tell_boot_service_installed(work)
     disk = with_firmware_mode(BootDevice(Device.DISK), work.node, work.site)
     await restart_from_device(work, await work.controller().power(), disk)
 
@@ -586,7 +586,7 @@ async def _wait_out_self_test(work: NodeWork) -> LivenessReading:
                 signs.liveness is Liveness.UNRESPONSIVE
                 and work.site.monitoring.seconds_without_sign_of_life(work.node) < MAX_SELF_TEST_SECONDS
             )
-            if not has_given_sign or waits >= MAX_WAITS_FOR_LIFE:
+            if not has_given_sign or waits >= MAX_WAITS_FOR_UNRESPONSIVE_NODE:
                 return signs
             work.correct_last_step(StepResult.SKIPPED, "it showed a sign of life, so the wait starts over")
             continue

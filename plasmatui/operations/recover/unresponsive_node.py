@@ -23,7 +23,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.timeouts import POWER_CYCLE_TIMEOUT
-from plasmatui.remote.inconclusive_results import retry_until_answered
+from plasmatui.remote.inconclusive_results import retry_while_inconclusive
 
 MAX_SELF_TEST_SECONDS: Final = 900.0
 """Seconds without any sign of life after which a machine is no longer assumed to be in its power-on self-test. Servers
@@ -69,7 +69,7 @@ async def read_liveness(node: str, site: SiteAccess) -> LivenessReading:
     from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
     try:
-        await retry_until_answered(site.hosts().system(node).read_boot_id)
+        await retry_while_inconclusive(site.hosts().system(node).read_boot_id)
     except CommandError as error:
         silent = (ConnectFailure.REFUSED, ConnectFailure.UNREACHABLE, ConnectFailure.SILENT, ConnectFailure.DROPPED)
         if error.lasting or (isinstance(error, ConnectError) and error.why not in silent):
@@ -206,7 +206,7 @@ async def restart_by_bmc(work: NodeWork, signs: LivenessReading) -> None:
     if signs.liveness is not Liveness.DEAD and power is not Power.OFF:
         work.show_progress("pressing its power button")
         with contextlib.suppress(BmcError):  # a power strip has no button
-            await controller.order_power(PowerAction.SOFT)
+            await controller.request_power_action(PowerAction.SOFT)
             await work.site.bmcs.wait_for_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
         signs, power = await read_liveness(work.node, work.site), await controller.power()
         if signs.liveness not in (Liveness.UNRESPONSIVE, Liveness.DEAD) and power is not Power.OFF:

@@ -34,7 +34,7 @@ from plasmatui.operations.health_gate.gate import (
 )
 from plasmatui.operations.health_gate.same_boot_check import (
     UNEXPECTED_RESET_ERROR,
-    SystemInBoot,
+    SystemAndBootId,
     console_lines_before_boot,
     unexpected_reset_error,
 )
@@ -78,7 +78,7 @@ from plasmatui.operations.update.generation_queries import (
 )
 from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.operations.update.system_change_types import (
-    NOT_RECOVERED_ERROR,
+    STILL_UNHEALTHY_ERROR,
     ChangeMethod,
     ChangePurpose,
     SystemChange,
@@ -245,9 +245,9 @@ async def roll_back_automatically(work: NodeWork, change: SystemChange, why: Nod
     try:
         if not work.history.was_started_earlier("reboot-back"):
             found = await _make_reachable(work, change)
-            reason = _blame_lock_up(work, reason, found.lock_up)
+            reason = _attribute_to_kernel_lock_up(work, reason, found.lock_up)
             reason = await _refine_reason(work, change, reason)
-            reason = await _blame_power_cut(work, reason, was_off=found.was_off)
+            reason = await _attribute_to_power_cut(work, reason, was_off=found.was_off)
         await work.run_change_step("go-back", lambda: _restore_old_system(work, change, reason), restores=True)
         if boot := await work.run_cached_read_step("check-back", lambda: _boot_id_if_reboot_needed(work, change), str):
             await work.run_change_step(
@@ -269,7 +269,7 @@ async def roll_back_automatically(work: NodeWork, change: SystemChange, why: Nod
         left_out = await _failed_rollback_error(work, change, reason, error)
         faults = error.faults if isinstance(error, UnhealthyError) else GateFaults()
         text = left_out.message.rstrip(".")
-        if await _withdraw_rejection(work, change, reason, faults.hardware_only):
+        if await _unmark_rejected_if_not_at_fault(work, change, reason, faults.hardware_only):
             return LeftOutOfServiceError(left_out.id, f"{text}. {_SAME_FAULT_TEXT}", left_out.evidence)
         if faults != faults.hardware_only and _should_reject(change, reason.id) and not reason.untried:
             return LeftOutOfServiceError(
@@ -280,7 +280,7 @@ async def roll_back_automatically(work: NodeWork, change: SystemChange, why: Nod
     work.update_record(after=f"{old} again")
     state = "healthy again" if change.method.purpose is ChangePurpose.ROUTINE else "as it was before"
     text = f"{reason.message.rstrip('.')}. Rolled back to {old}"
-    if await _withdraw_rejection(work, change, reason, await _preexisting_faults(work, change, reason)):
+    if await _unmark_rejected_if_not_at_fault(work, change, reason, await _preexisting_faults(work, change, reason)):
         return NodeFailedError(reason.id, f"{text}. {_SAME_FAULT_TEXT}", work.record.evidence)
     return NodeFailedError(reason.id, f"{text}; {state}", work.record.evidence, work.record.remedy)
 
@@ -299,7 +299,7 @@ async def _preexisting_faults(work: NodeWork, change: SystemChange, reason: Roll
         return GateFaults()
 
 
-async def _withdraw_rejection(
+async def _unmark_rejected_if_not_at_fault(
     work: NodeWork, change: SystemChange, reason: RollbackReason, innocent: GateFaults
 ) -> bool:
     """Undo the new system's "rejected" mark if it caused none of the faults that failed its health gate, which means
@@ -309,7 +309,7 @@ async def _withdraw_rejection(
         innocent: faults from before the change, or of hardware. It is not enough that the old system has a fault
             afterwards, since it may refuse the data that the new one has migrated.
     """
-    if not reason.faults.are_all_in(innocent):
+    if not reason.faults.is_nonempty_subset_of(innocent):
         return False
     if _should_reject(change, reason.id):
         with work.defer_cancel(), contextlib.suppress(CommandError):
@@ -379,7 +379,7 @@ def _has_step_failed(work: NodeWork, step: str) -> bool:
     return last is not None and last.result is StepResult.FAILED
 
 
-async def _blame_power_cut(work: NodeWork, reason: RollbackReason, *, was_off: bool) -> RollbackReason:
+async def _attribute_to_power_cut(work: NodeWork, reason: RollbackReason, *, was_off: bool) -> RollbackReason:
     """Return a power cut as the rollback's reason if this node and others went down together without a command.
     Otherwise return `reason`."""
     went_down = was_off or reason.id in (UNEXPECTED_RESET_ERROR, POWER_CUT) or _has_step_failed(work, "check-system")
@@ -400,7 +400,9 @@ async def _blame_power_cut(work: NodeWork, reason: RollbackReason, *, was_off: b
     return cut
 
 
-def _blame_lock_up(work: NodeWork, reason: RollbackReason, lock_up: MachineFault | None) -> RollbackReason:
+def _attribute_to_kernel_lock_up(
+    work: NodeWork, reason: RollbackReason, lock_up: MachineFault | None
+) -> RollbackReason:
     """Return `reason` with the message of a kernel `lock_up`, if that explains why contact was lost. The reason needs
     this correction because the health gate fails before monitoring has detected the lock-up."""
     if lock_up is None or not may_have_lost_machine(reason.id):
@@ -477,7 +479,8 @@ def _should_reject(change: SystemChange, cause: str) -> bool:
     """Whether the error with the id `cause` marks the new system as rejected. A system that merely failed to cure an
     unhealthy node is not rejected."""
     return (
-        cause not in ("", NOT_RECOVERED_ERROR, *_ERRORS_THAT_DO_NOT_REJECT) and change.new.system != change.old.default
+        cause not in ("", STILL_UNHEALTHY_ERROR, *_ERRORS_THAT_DO_NOT_REJECT)
+        and change.new.system != change.old.default
     )
 
 
@@ -551,5 +554,11 @@ async def _verify_rollback(work: NodeWork, change: SystemChange, reason: Rollbac
     has_failed_unit = reason.id == "activation-failed" and bool(reason.faults.subjects)
     soak = soak_seconds_of(0, settle) if has_failed_unit else 0
     return await wait_for_healthy_node(
-        work, SystemInBoot.from_facts(facts), change.health_before, settle, soak, find_regressions, offers_ignore=False
+        work,
+        SystemAndBootId.from_facts(facts),
+        change.health_before,
+        settle,
+        soak,
+        find_regressions,
+        offers_ignore=False,
     )

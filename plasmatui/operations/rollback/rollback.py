@@ -29,7 +29,7 @@ from plasmatui.operations.kind import implements
 from plasmatui.operations.rollback.declared_ssh_keys import ssh_key_warnings
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.plan_assumptions import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
@@ -90,7 +90,7 @@ def _is_only_for_next_boot(order: RollbackOrder) -> bool:
 
 def choose_target_step(node: str) -> Step:
     """Return the step of `choose_target_once`."""
-    command = f"ssh {node} find {system_history.PROFILES_DIR} {system_history.MARKS_DIR}"
+    command = f"ssh {node} find {system_history.PROFILES_DIR} {system_history.SYSTEM_MARKS_DIR}"
     return Step(
         "read-generations", "Choose the generation", command, REBOOT_TIMEOUT + QUERY_TIMEOUT, phase=Phase.PREPARE
     )
@@ -163,7 +163,7 @@ async def _complete_node_plan(
     details = plan.details if doubtful else (*plan.details, chosen)
     plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes), details=details)
     method = _change_method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)
-    plan = with_reboot_and_rollback(plan, method, state, PlanContract(order, site))
+    plan = with_reboot_and_rollback(plan, method, state, PlanAssumptions(order, site))
     return await with_package_diff_on_node(plan, facts.base, entry.system, site), target, bool(wrong)
 
 
@@ -222,7 +222,7 @@ async def _generation_chosen_by_0_2_0(work: NodeWork) -> int:
     """Return the target generation of a rollback that plasmatui 0.2.0 began. Wait for its activation or reboot to
     finish first."""
     await system_host(work).wait_until_up(REBOOT_TIMEOUT, on_try=lambda each: work.log_ssh_wait(each.reason))
-    await wait_for_activation(work, f"plasmatui-rollback-{work.operation_mark}.service")
+    await wait_for_activation(work, f"plasmatui-rollback-{work.unique_operation_mark}.service")
     return (await read_nixos_facts(work.node, work.site)).generation
 
 

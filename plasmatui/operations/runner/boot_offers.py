@@ -15,7 +15,7 @@ LEGACY_UNIT_STATE_DIR = Path("/var/lib/plasmatui-serve/plasmatui/serve")
 """The boot service's state directory if it runs under the systemd unit from the manual of version 0.2.0."""
 
 
-def writable_state_files(inventory: Inventory) -> list[Path]:
+def writable_boot_state_files(inventory: Inventory) -> list[Path]:
     own = boot_states(inventory.path)
     return [path for path in (own, LEGACY_UNIT_STATE_DIR / own.name) if os.access(path, os.W_OK)]
 
@@ -24,7 +24,7 @@ def withdraw_boot_offer(inventory: Inventory, node: str, mark: str) -> str:
     """Withdraw the installer offer that the operation with this `mark` has made for a node. Return the reason if that
     fails, else an empty string."""
     try:
-        for path in writable_state_files(inventory):
+        for path in writable_boot_state_files(inventory):
             Offers(path).change(node, lambda offer: None if offer is None or offer.owner == mark else offer)
     except StateFileError as error:
         return f"the boot service could not be notified, so it offers the installer until that offer expires: {error}"

@@ -11,16 +11,16 @@ from plasmatui.model.bmc import BootDevice
 from plasmatui.model.words import PowerAction
 
 
-class CheckedBmc:
+class IdentityCheckingBmc:
     """A `Controller` that awaits `check` before it changes the power or the boot device."""
 
     def __init__(self, controller: Controller, check: Callable[[], Awaitable[None]]) -> None:
         self._controller = controller
         self._check_identity = check
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         await self._run_check()
-        return await self._controller.order_power(action)
+        return await self._controller.request_power_action(action)
 
     async def set_boot_device(self, boot: BootDevice) -> None:
         await self._run_check()

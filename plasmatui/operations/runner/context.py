@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from plasmatui.model.operation import NodeRecord, Origin, Pace, Step
 from plasmatui.operations.runner.interfaces import RaftAbsence
-from plasmatui.operations.runner.plan_assumptions import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.rollout import OneAtATime, WaveScheduler
 
 
@@ -52,7 +52,7 @@ class OperationContext:
     wait_while_held: Callable[[], Awaitable[None]]
     wait_while_lent: Callable[[], Awaitable[tuple[Step, ...] | None]]
     is_held: Callable[[], bool]
-    contract: PlanContract
+    contract: PlanAssumptions
     unattended: bool
     overridden_workloads: frozenset[str]
     break_lock: bool

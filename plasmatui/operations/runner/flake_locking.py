@@ -81,7 +81,7 @@ async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteA
             found = await _copy_with_files(found, files, latest)
         if isinstance(order, UpdateOrder):
             found = await _with_renewed_lock(found, site) if order.renew_lock else found
-            found = await asyncio.to_thread(_with_package_facts, found)
+            found = await asyncio.to_thread(_with_nixpkgs_date_and_origin, found)
         found = await _copy_to_own_checkout(found, site)
     except (CommandError, OSError, ValueError) as error:
         why = str(error) or f"timed out after {LOCK_TIMEOUT:g} s"
@@ -237,7 +237,7 @@ async def turn_into_git_checkout(copy: Path, flake: LockedFlake, inventory: Inve
     return False
 
 
-def _with_package_facts(flake: LockedFlake) -> LockedFlake:
+def _with_nixpkgs_date_and_origin(flake: LockedFlake) -> LockedFlake:
     """Return `flake` with the date of its nixpkgs and whether plasmatui generated it, if its lock file can be read. The
     plan uses these to suggest `--renew-lock`."""
     from plasmatui.flake.deployed import was_rendered

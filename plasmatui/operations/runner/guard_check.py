@@ -13,7 +13,7 @@ from typing import Final
 
 from plasmatui.model.step import Step
 from plasmatui.operations.runner.context import OperationContext
-from plasmatui.operations.runner.interfaces import Guard, RefusalEnds
+from plasmatui.operations.runner.interfaces import Guard, RefusalEndCondition
 
 LONG_STEP_SECONDS: Final = 600.0
 """A step with a timeout of at least this many seconds counts as long. The raft group may change during such a step, so
@@ -123,8 +123,8 @@ class GuardCheck:
                         self._guard.release_node(self._node, context.number)
                     continue
                 waited = loop.time() - begin
-                turns = refusal.ends is RefusalEnds.WHEN_NODE_IS_RELEASED and not self._counts_as_lost
-                if refusal.ends is RefusalEnds.WHEN_PERSON_ACTS or (waited >= timeout and not turns):
+                turns = refusal.ends is RefusalEndCondition.WHEN_NODE_IS_RELEASED and not self._counts_as_lost
+                if refusal.ends is RefusalEndCondition.WHEN_PERSON_ACTS or (waited >= timeout and not turns):
                     return refusal.text + (
                         f" The step waited {waited:.0f} s for this to change." if waited >= GUARD_POLL_INTERVAL else ""
                     )

@@ -40,12 +40,12 @@ from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE
 from plasmatui.operations.runner.rollout_hazards import (
     MAX_HAZARD_READING_AGE,
     RolloutHazards,
-    RolloutWork,
+    RolloutNodeWork,
     effects_on_success,
     read_storage_and_units,
 )
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.remote.inconclusive_results import retry_until_answered
+from plasmatui.remote.inconclusive_results import retry_while_inconclusive
 from plasmatui.trace.surprises import check_skipped
 
 BUSY_TIMEOUT: Final = 1800.0
@@ -78,7 +78,7 @@ async def read_node_blockers(node: str, site: SiteAccess) -> tuple[Blocker, ...]
         return None
     try:
         async with asyncio.timeout(READ_TIMEOUT):
-            return await retry_until_answered(lambda: read_blockers(site.hosts().system(node), READ_TIMEOUT))
+            return await retry_while_inconclusive(lambda: read_blockers(site.hosts().system(node), READ_TIMEOUT))
     except CommandError as error:
         log_skipped(error.message)
     except TimeoutError:
@@ -132,7 +132,7 @@ async def _plan_with_hazard_notes(plan: NodePlan, kind: OperationKind, site: Sit
     return replace(plan, notes=(*plan.notes, *notes, *redundancy_notes(state, effects)), hazards=tuple(notes))
 
 
-class HoldableWork(RolloutWork, Protocol):
+class HoldableNodeWork(RolloutNodeWork, Protocol):
     """The part of `NodeWork`'s interface that `HazardCheck` needs to hold a step and ask the operator."""
 
     @property
@@ -158,7 +158,7 @@ class HazardCheck:
         has_stopped_for_lost_storage: the node lost storage after its plan, and nobody has answered "continue".
     """
 
-    def __init__(self, work: HoldableWork, context: OperationContext) -> None:
+    def __init__(self, work: HoldableNodeWork, context: OperationContext) -> None:
         self.has_stopped_for_lost_storage = False
         self._work = work
         self._context = context

@@ -64,7 +64,7 @@ class OperationRecorder(Protocol):
         """Save an operation's header and send it to the clients. `record.nodes` is either empty, or has the records of
         all its nodes."""
 
-    def save_row(self, number: int, index: int, row: NodeRecord) -> None:
+    def save_node_record(self, number: int, index: int, row: NodeRecord) -> None:
         """Save one node's record and send it to the clients. `index` is the node's position in the operation."""
 
     def publish_progress(self, number: int, row: NodeRecord) -> None:
@@ -199,7 +199,7 @@ class BootObserver(Protocol):
         """Return the serial port names, such as ttyS1, that the installer printed on the console in the current
         boot."""
 
-    def unfollowed_offers(self, since: float, own_address: str) -> list[BootOffer]:
+    def dhcp_offers_without_download(self, since: float, own_address: str) -> list[BootOffer]:
         """Return the DHCP boot offers made after `since` (Unix seconds) that no request for a boot file has
         followed."""
 
@@ -322,7 +322,7 @@ class RaftAbsence(Enum):
     """The node is removed for good."""
 
 
-class RefusalEnds(Enum):
+class RefusalEndCondition(Enum):
     """What has to happen before the guard stops refusing."""
 
     WHEN_NODE_IS_RELEASED = "turn"
@@ -344,7 +344,7 @@ class Refusal:
     """
 
     text: str
-    ends: RefusalEnds = RefusalEnds.WHEN_PERSON_ACTS
+    ends: RefusalEndCondition = RefusalEndCondition.WHEN_PERSON_ACTS
     risk: str = ""
 
 

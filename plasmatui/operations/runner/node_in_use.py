@@ -27,7 +27,7 @@ from plasmatui.trace.surprises import check_skipped
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
 
-USE_QUERY_TIMEOUT: Final = 8.0
+USAGE_QUERY_TIMEOUT: Final = 8.0
 """Seconds for asking the services of all nodes of a plan."""
 
 MAX_SYSTEM_READING_AGE: Final = 30.0
@@ -37,7 +37,7 @@ NEVER_INSTALLED_STATES: Final = frozenset((Lifecycle.DISCOVERED, Lifecycle.ENROL
 """Lifecycle states of nodes that plasmatui has neither installed nor wiped. Such a node may be blank, or a cluster
 member that was installed by other means."""
 
-TIMES_SERVED_KEY_PREFIX: Final = "served:"
+SERVICE_COUNT_KEY_PREFIX: Final = "served:"
 """Prefix of the journal key that counts how often a node has entered service. The node's name follows it."""
 
 MAX_NAMED_SERVICES: Final = 4
@@ -45,13 +45,14 @@ MAX_NAMED_SERVICES: Final = 4
 
 
 @dataclass(frozen=True)
-class NodeUse:
+class NodeUsageSnapshot:
     """What a node is being used for: its running services, its raft memberships and its workloads.
 
     Attributes:
         services: the services that answer.
         member_of: raft groups that list it as a member. voter_of: raft groups in which it is a healthy voter.
-        work: its VMs, pods and jobs. is_work_counted: a workload reports a count, so an empty `work` means idle.
+        work: its VMs, pods and jobs. is_workload_count_known: a workload reports a count, so an empty `work` means
+            idle.
         any_group_answers: at least one raft group of the cluster has just answered.
         is_known_host: ssh has a host key for it, although this engine has not seen a system on it.
     """
@@ -60,7 +61,7 @@ class NodeUse:
     member_of: tuple[str, ...] = ()
     voter_of: tuple[str, ...] = ()
     work: tuple[Work, ...] = ()
-    is_work_counted: bool = False
+    is_workload_count_known: bool = False
     any_group_answers: bool = False
     is_known_host: bool = False
 
@@ -85,7 +86,7 @@ async def read_answering_services(clients: ClusterClients, node: str) -> tuple[s
     )
 
 
-async def read_node_use(nodes: Collection[str], site: SiteAccess) -> dict[str, NodeUse]:
+async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str, NodeUsageSnapshot]:
     """Query the nodes' services and the raft groups, and return each node's use. If a query times out, its last known
     result is used."""
     services = {node: () if _is_off(node, site) else _last_answering_services(node, site) for node in nodes}
@@ -122,12 +123,12 @@ async def read_node_use(nodes: Collection[str], site: SiteAccess) -> dict[str, N
         members += _last_seen_members(site)
         asked.append(ask_groups())
     try:
-        async with asyncio.timeout(USE_QUERY_TIMEOUT):
+        async with asyncio.timeout(USAGE_QUERY_TIMEOUT):
             await asyncio.gather(*asked)
     except TimeoutError:
         for node in nodes:
-            check_skipped(node, "whether the node is in use now", f"no answer within {USE_QUERY_TIMEOUT:g} s")
-    uses = {node: _build_use(node, services[node], members, site) for node in nodes}
+            check_skipped(node, "whether the node is in use now", f"no answer within {USAGE_QUERY_TIMEOUT:g} s")
+    uses = {node: _build_node_usage(node, services[node], members, site) for node in nodes}
     return {
         node: replace(use, any_group_answers=groups_answer, is_known_host=node in known_hosts)
         for node, use in uses.items()
@@ -160,23 +161,23 @@ def _can_read_host_keys(node: str, site: SiteAccess) -> bool:
     return True
 
 
-def known_use(node: str, site: SiteAccess, observed: NodeUse | None) -> NodeUse:
+def last_known_usage(node: str, site: SiteAccess, observed: NodeUsageSnapshot | None) -> NodeUsageSnapshot:
     """Return what a node is used for, without querying anything. If `observed` is given, it is preferred to
     monitoring's last checks, which are older."""
     if observed is None:
-        return _build_use(
+        return _build_node_usage(
             node, () if _is_off(node, site) else _last_answering_services(node, site), _last_seen_members(site), site
         )
     members = [(group, node, group in observed.voter_of) for group in observed.member_of]
-    use = _build_use(node, observed.services, members, site)
+    use = _build_node_usage(node, observed.services, members, site)
     return replace(use, any_group_answers=observed.any_group_answers, is_known_host=observed.is_known_host)
 
 
-def why_in_use(node: str, use: NodeUse, site: SiteAccess, *, takes_over: bool = False) -> str:
+def why_in_use(node: str, use: NodeUsageSnapshot, site: SiteAccess, *, takes_over: bool = False) -> str:
     """Return why a node must not be installed over, or "" if it may be. `takes_over` means that the operation is meant
     to replace a running system, as with `--kexec`."""
     state, off = site.state(node), _is_off(node, site)
-    use = known_use(node, site, use)
+    use = last_known_usage(node, site, use)
     ready = not off and any(each.ready for each in state.facts.workloads)
     if (use.services or ready) and not _runs_installer(state):
         return "; ".join(use.descriptions) or "its cluster reports it as ready"
@@ -198,7 +199,7 @@ def why_in_use(node: str, use: NodeUse, site: SiteAccess, *, takes_over: bool = 
     return ""
 
 
-def _why_system_is_protected(state: NodeState, use: NodeUse, site: SiteAccess) -> str:
+def _why_system_is_protected(state: NodeState, use: NodeUsageSnapshot, site: SiteAccess) -> str:
     """Return why a machine with an installed system must not be installed over, or "" if its whole cluster is
     unreachable."""
     if use.member_of:
@@ -250,17 +251,17 @@ def _runs_installer(state: NodeState) -> bool:
     return state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
 
 
-def times_served(node: str, memory: KeyValueStore) -> int:
+def times_entered_service(node: str, memory: KeyValueStore) -> int:
     """Return how many times the node has entered service."""
-    return int(memory.get(TIMES_SERVED_KEY_PREFIX + node) or 0)
+    return int(memory.get(SERVICE_COUNT_KEY_PREFIX + node) or 0)
 
 
-def service_history(node: str, use: NodeUse, site: SiteAccess) -> ServiceHistory:
+def service_history(node: str, use: NodeUsageSnapshot, site: SiteAccess) -> ServiceHistory:
     """Return whether a node is installed and in service now, and how many times it has entered service."""
     state = site.state(node)
     installed = state.lifecycle in INSTALLED
     serving = bool(use.services or (installed and use.member_of)) and not _runs_installer(state)
-    return ServiceHistory(times_served(node, site.memory), serving, installed)
+    return ServiceHistory(times_entered_service(node, site.memory), serving, installed)
 
 
 def includes_drain(steps: Iterable[Step]) -> bool:
@@ -268,7 +269,7 @@ def includes_drain(steps: Iterable[Step]) -> bool:
     return any(step.effect is Effect.MOVES_WORK for step in steps)
 
 
-def summarize_node(plan: NodePlan, use: NodeUse, site: SiteAccess, absence: RaftAbsence) -> Summary:
+def summarize_node(plan: NodePlan, use: NodeUsageSnapshot, site: SiteAccess, absence: RaftAbsence) -> Summary:
     """Return the plan's summary of a node: which machine it is, what runs on it, and what it would lose."""
     state = site.state(plan.node)
     ssh, off = state.facts.identity("ssh"), _is_off(plan.node, site)
@@ -307,13 +308,15 @@ def summarize_node(plan: NodePlan, use: NodeUse, site: SiteAccess, absence: Raft
     )
 
 
-def _build_use(node: str, services: tuple[str, ...], members: list[tuple[str, str, bool]], site: SiteAccess) -> NodeUse:
+def _build_node_usage(
+    node: str, services: tuple[str, ...], members: list[tuple[str, str, bool]], site: SiteAccess
+) -> NodeUsageSnapshot:
     off = _is_off(node, site)
     listed = tuple(group for group, name, _ in members if name == node)
     votes = tuple(group for group, name, votes in members if name == node and votes and not off)
     workloads = site.state(node).facts.workloads
     work = () if off else tuple(Work(each.count, each.noun) for each in workloads if each.count)
-    return NodeUse(services, listed, votes, work, any(each.count is not None for each in workloads))
+    return NodeUsageSnapshot(services, listed, votes, work, any(each.count is not None for each in workloads))
 
 
 def _last_seen_members(site: SiteAccess) -> list[tuple[str, str, bool]]:

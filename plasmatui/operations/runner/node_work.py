@@ -27,7 +27,7 @@ from plasmatui.model.phases import Phases
 from plasmatui.model.step import Effect, Phase, record_of
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.runner.checked_bmc import CheckedBmc
+from plasmatui.operations.runner.checked_bmc import IdentityCheckingBmc
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import (
@@ -136,7 +136,7 @@ class NodeWork:
         self.times_lent = 0
         self.wait_count = 0
         self._precondition: Precondition | None = None
-        self._compared_circumstances: object = None  # the circumstances of the last comparison with the plan
+        self._lends_and_lock_at_last_check: object = None  # the circumstances of the last comparison with the plan
         self._message_before_waiting: str | None = None
         self._progress_sent_at = 0.0
         self._progress_text = self._quorum_risk = self._ssh_wait_reason = ""
@@ -152,7 +152,7 @@ class NodeWork:
             False  # a cancel answers the open question, even if the node's part is committed
         )
         self._step_timeout: asyncio.Timeout | None = None
-        self.operation_mark = context.mark
+        self.unique_operation_mark = context.mark
         self.all_nodes = context.all_nodes
         self.is_retry = context.is_retry
         self.pace = context.pace
@@ -266,7 +266,7 @@ class NodeWork:
                 if step.disruptive:
                     self._guard_check.resume_as_lost()
                 return
-            checked = self._interruptions_and_lock()
+            checked = self._lend_count_and_lock()
             switches = step in self._switch_steps and not self._has_begun(self._switch_steps)
             await self.check_records_writable()
             self.refuse_if_own_host(id_)
@@ -277,11 +277,11 @@ class NodeWork:
             waits = self.wait_count
             if step.disruptive:
                 await self._require_guard_permission(step, restores=restores)
-            elif step.destroys or switches or (self._is_untouched and checked != self._compared_circumstances):
+            elif step.destroys or switches or (self._is_untouched and checked != self._lends_and_lock_at_last_check):
                 await self.recheck_plan()
             await self._wait_while_held_or_lent()
             if (
-                checked != self._interruptions_and_lock()
+                checked != self._lend_count_and_lock()
                 or waits != self.wait_count
                 or await self._recheck_precondition(step)
             ):
@@ -491,7 +491,7 @@ class NodeWork:
         a BMC."""
         return cast(
             Controller,
-            CheckedBmc(self.site.bmcs.controller(self.node, self.user), self._plan_recheck.check_bmc_identity),
+            IdentityCheckingBmc(self.site.bmcs.controller(self.node, self.user), self._plan_recheck.check_bmc_identity),
         )
 
     # --- for the runner -------------------------------------------------------------------------------------------
@@ -501,9 +501,9 @@ class NodeWork:
         return self._message_before_waiting is not None
 
     @property
-    def stops_at_lock(self) -> bool:
+    def would_stop_for_user_lock(self) -> bool:
         """Whether a user's lock, if it were set now, would still stop this operation from changing the node."""
-        return self._is_untouched and bool(self._remaining_basis().lock)
+        return self._is_untouched and bool(self._remaining_plan_basis().lock)
 
     async def run(self, run_node: Callable[[NodeWork], Awaitable[None]]) -> None:
         """Run the node's part. Its record always reaches an ended state, unless it is suspended. A failure affects
@@ -553,10 +553,10 @@ class NodeWork:
     async def _wait_and_recheck_plan(self) -> None:
         """Wait while the operation is held. Then compare the node with the plan, unless it is disrupted already."""
         await self._wait_while_held_or_lent()
-        self._compared_circumstances = self._interruptions_and_lock()
+        self._lends_and_lock_at_last_check = self._lend_count_and_lock()
         if self._is_untouched:
             await self._plan_recheck.check_before_disruption(
-                self._remaining_basis(), lambda now: self.update_record(basis=now)
+                self._remaining_plan_basis(), lambda now: self.update_record(basis=now)
             )
 
     async def _ask_about_difference(self, question: str, answers: Mapping[str, str]) -> str:
@@ -565,12 +565,12 @@ class NodeWork:
             await self._wait_while_held_or_lent()
         return answer
 
-    def _interruptions_and_lock(self) -> object:
+    def _lend_count_and_lock(self) -> object:
         """Return how often the node was lent, and its user lock. If this value changes during the checks before a step,
         they must be repeated."""
         return self.times_lent, self.site.state(self.node).lock
 
-    def _remaining_basis(self) -> Basis:
+    def _remaining_plan_basis(self) -> Basis:
         """Return the plan's assumptions about the node (its `Basis`) that must still hold. The running system no longer
         counts once this operation has begun to switch it. A user's lock no longer counts once a non-disruptive
         operation has begun, so that a new lock does not stop it halfway."""
@@ -618,7 +618,7 @@ class NodeWork:
                 )
                 raise NodeFailedError("journal", text)
             async with (
-                self._blame_machine_fault(step),
+                self._attributing_errors_to_machine(step),
                 self._guard_check.monitor_quorum_risk(step.limit, self._show_quorum_risk),
                 asyncio.timeout(step.limit) as self._step_timeout,
             ):
@@ -653,7 +653,7 @@ class NodeWork:
             self._step_timeout = None
 
     @contextlib.asynccontextmanager
-    async def _blame_machine_fault(self, step: Step) -> AsyncIterator[None]:
+    async def _attributing_errors_to_machine(self, step: Step) -> AsyncIterator[None]:
         """If the enclosed step fails because the machine lost power or locked up, replace the error's message and
         evidence with those of that fault. The error's id is kept."""
         try:

@@ -35,12 +35,12 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.flake_locking import site_for_order
 from plasmatui.operations.runner.inserted_iso import eject_leftover_iso, has_inserted_iso
 from plasmatui.operations.runner.node_claims import Claim, NodeAccess, PauseReason, has_touched_node, last_boot_ended_at
-from plasmatui.operations.runner.node_in_use import times_served
+from plasmatui.operations.runner.node_in_use import times_entered_service
 from plasmatui.operations.runner.node_lending import Claimant, NodeLending
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.own_console_typing import without_own_typing
 from plasmatui.operations.runner.pacing import BandwidthBudget, StartLimiter
-from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX, PlanContract, running_system_digest
+from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX, PlanAssumptions, running_system_digest
 from plasmatui.operations.runner.rollout import OneAtATime, Waves, WaveScheduler
 from plasmatui.operations.runner.site_access import SiteAccess
 
@@ -84,7 +84,7 @@ class OperationRun:
         self._nodes_started_earlier = frozenset(node.node for node in record.nodes if node.steps)
         self._order = order_of(record)
         self._kind = kind_of(self._order)
-        self._contract = PlanContract(self._order, site, len(record.nodes))
+        self._plan_assumptions = PlanAssumptions(self._order, site, len(record.nodes))
         self._index_by_node = {node.node: place for place, node in enumerate(record.nodes)}
         self.all_nodes = frozenset(self._index_by_node)
         self._claimant = Claimant(self._order, self.all_nodes)
@@ -188,10 +188,10 @@ class OperationRun:
         """Whether any step was started for a node, by this engine or an earlier one."""
         return node in self._work_by_node or node in self._nodes_started_earlier
 
-    def is_too_far_for_lock(self, node: str) -> bool:
+    def is_past_stopping_by_lock(self, node: str) -> bool:
         """Whether the work on `node` has gone so far that a user's lock would no longer stop it."""
         return (
-            not self._work_by_node[node].stops_at_lock
+            not self._work_by_node[node].would_stop_for_user_lock
             if node in self._work_by_node
             else has_touched_node(self.node_record(node))
         )
@@ -374,7 +374,7 @@ class OperationRun:
         else:
             if name in self._queued_nodes:
                 self._save_record(
-                    msgspec.structs.replace(node, message="", behind=0, basis=self._basis_after_waiting(node))
+                    msgspec.structs.replace(node, message="", behind=0, basis=self._plan_basis_after_queueing(node))
                 )
             if not had:
                 self.on_node_acquired(name)
@@ -390,7 +390,7 @@ class OperationRun:
         wait.last_holder = max(wait.last_holder, claim.holder)
         return msgspec.structs.replace(node, message=claim.text, behind=claim.holder)
 
-    def _basis_after_waiting(self, node: NodeRecord) -> Basis | None:
+    def _plan_basis_after_queueing(self, node: NodeRecord) -> Basis | None:
         """Return the plan's assumptions (`Basis`) for a node that was queued. If the node only waited for operations
         that its plan named, accept the system that they left running. A rollback does not accept it, because its target
         was chosen from the earlier system."""
@@ -410,8 +410,8 @@ class OperationRun:
         operation are no longer valid."""
         if not self.header.retry_of or not node.steps or node.planned:
             return False
-        service = ServiceHistory(times_served(node.node, self._site.memory))
-        return not kept_steps(self._contract.steps_of(node.node), node, service)
+        service = ServiceHistory(times_entered_service(node.node, self._site.memory))
+        return not kept_steps(self._plan_assumptions.steps_of(node.node), node, service)
 
     def _has_booted_since_request(self, node: str) -> bool:
         """Whether a power command is obsolete, because the node has booted since it was requested. A spontaneous boot
@@ -462,7 +462,7 @@ class OperationRun:
         self._status_before_by_node[node.node] = self._site.recorder.describe_status(node.node)
         self._start_limiter.note_started(node.node)
         self._lent_nodes.discard(node.node)
-        served = times_served(node.node, self._site.memory)
+        served = times_entered_service(node.node, self._site.memory)
         work = self._create_node_work(msgspec.structs.replace(node, planned=len(steps), served=served), steps)
         self._work_by_node[node.node] = work
         task = asyncio.create_task(self._run_node(work), name=f"operation {self.header.number}: {node.node}")
@@ -497,7 +497,7 @@ class OperationRun:
             wait_while_held=partial(self._wait_while_held, node.node),
             wait_while_lent=partial(self._wait_while_lent, node.node),
             is_held=lambda: not self._not_held.is_set(),
-            contract=self._contract,
+            contract=self._plan_assumptions,
             unattended=record.unattended,
             overridden_workloads=frozenset(record.overridden),
             break_lock=record.break_lock,
@@ -577,7 +577,7 @@ class OperationRun:
             nodes = [node for node in self._nodes_started_earlier if has_inserted_iso(self._site, node, self.header)]
             problems = await asyncio.gather(*(eject_leftover_iso(self._site, node, self.header) for node in nodes))
             for node, problem in zip(nodes, problems, strict=True):
-                self._save_record(_with_problem(self.node_record(node), problem))
+                self._save_record(_with_appended_problem(self.node_record(node), problem))
 
     def _on_node_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
@@ -601,7 +601,7 @@ class OperationRun:
 
     def _save_record(self, node: NodeRecord) -> None:
         self._replace_record(node)
-        self._site.recorder.save_row(self.header.number, self._index_by_node[node.node], node)
+        self._site.recorder.save_node_record(self.header.number, self._index_by_node[node.node], node)
         before = self.header
         self._update_held_state()
         if self.header is not before:
@@ -625,8 +625,10 @@ class OperationRun:
         if may_have_offer and node.steps:  # here, since a node may end without running again
             from plasmatui.operations.runner.boot_offers import withdraw_boot_offer
 
-            node = _with_problem(node, withdraw_boot_offer(self._site.inventory(), node.node, self.header.mark))
-        node = _with_problem(node, self._eject_problems.pop(node.node, ""))
+            node = _with_appended_problem(
+                node, withdraw_boot_offer(self._site.inventory(), node.node, self.header.mark)
+            )
+        node = _with_appended_problem(node, self._eject_problems.pop(node.node, ""))
         node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
         self._save_record(node)
         self._audit_end(node)
@@ -687,7 +689,7 @@ def final_operation_state(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> 
     return OperationState.DONE
 
 
-def _with_problem(node: NodeRecord, problem: str) -> NodeRecord:
+def _with_appended_problem(node: NodeRecord, problem: str) -> NodeRecord:
     return msgspec.structs.replace(node, message=f"{node.message}; {problem}".removeprefix("; ")) if problem else node
 
 

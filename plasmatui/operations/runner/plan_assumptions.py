@@ -28,10 +28,10 @@ from plasmatui.operations.runner.flake_locking import site_for_order
 from plasmatui.operations.runner.interfaces import BmcAccess, IdentityCheckDepth
 from plasmatui.operations.runner.node_in_use import (
     NEVER_INSTALLED_STATES,
-    NodeUse,
+    NodeUsageSnapshot,
     includes_drain,
-    known_use,
-    read_node_use,
+    last_known_usage,
+    read_node_usage,
     service_history,
     summarize_node,
     why_in_use,
@@ -61,7 +61,7 @@ _DIFFERENCE_TEXT_BY_FIELD: Final = {
 """The message for a change in each field of a `Basis`."""
 
 
-class PlanContract:
+class PlanAssumptions:
     """Records the facts that one operation's plan assumes about its nodes, and reports when a node no longer matches
     them.
 
@@ -82,12 +82,12 @@ class PlanContract:
             site, bmcs=cast(BmcAccess, _DriverIndependentBmcs()), state=NodeState, cordoned_nodes=frozenset
         )
         self._steps_cache: dict[str, tuple[Order, Inventory, tuple[Step, ...]]] = {}
-        self._use_readings: dict[str, tuple[float, NodeUse]] = {}
+        self._usage_by_node: dict[str, tuple[float, NodeUsageSnapshot]] = {}
 
-    async def read_identity_and_use(self, nodes: Collection[str]) -> None:
+    async def read_identity_and_usage(self, nodes: Collection[str]) -> None:
         """Read the hardware identity of `nodes`. Also read whether a node is in use if the operation destroys its data,
         or is a retry that could keep finished steps."""
-        asked = [node for node in nodes if self._needs_identity(node)]
+        asked = [node for node in nodes if self._needs_identity_check(node)]
         if not asked:
             return
         destroyed = [node for node in asked if self._destroys_data(node)]
@@ -108,10 +108,10 @@ class PlanContract:
         due = [
             node
             for node in used
-            if time.monotonic() - self._use_readings.get(node, (-MAX_READING_AGE,))[0] >= MAX_READING_AGE
+            if time.monotonic() - self._usage_by_node.get(node, (-MAX_READING_AGE,))[0] >= MAX_READING_AGE
         ]
-        _, uses = await asyncio.gather(survey, read_node_use(due, self._site))
-        self._use_readings |= {node: (time.monotonic(), use) for node, use in uses.items()}
+        _, uses = await asyncio.gather(survey, read_node_usage(due, self._site))
+        self._usage_by_node |= {node: (time.monotonic(), use) for node, use in uses.items()}
 
     def identity_problem(self, node: str, system: str = "") -> Problem | None:
         """Return a problem if the node may be a different machine from the one in the inventory, or if the operation
@@ -119,7 +119,7 @@ class PlanContract:
         return _prefix_with_node(node, self._find_identity_problem(node, system))
 
     def _find_identity_problem(self, node: str, system: str) -> Problem | None:
-        if not self._needs_identity(node):
+        if not self._needs_identity_check(node):
             return None
         found = self._site.identities.contradictions(node, system)
         first = next(
@@ -178,11 +178,11 @@ class PlanContract:
         continues with the node."""
         if (problem := self._find_identity_problem(node, system)) is not None:
             return problem
-        if not self._kind.needs_unused_node or begun or node not in self._use_readings:
+        if not self._kind.needs_unused_node or begun or node not in self._usage_by_node:
             return None
         if not (
             reason := why_in_use(
-                node, self._use_readings[node][1], self._site, takes_over=getattr(self.order, "kexec", False)
+                node, self._usage_by_node[node][1], self._site, takes_over=getattr(self.order, "kexec", False)
             )
         ):
             return None
@@ -205,15 +205,17 @@ class PlanContract:
         """Return a node's plan with its basis, and with a summary if it disrupts the node."""
         node = plan.node
         disturbs = any(step.disruptive or step.destroys for step in plan.steps)
-        summary = summarize_node(plan, self._known_use(node), self._site, self._kind.absence) if disturbs else None
-        return msgspec.structs.replace(plan, basis=self.current_basis(node), summary=summary)
+        summary = (
+            summarize_node(plan, self._last_known_usage(node), self._site, self._kind.absence) if disturbs else None
+        )
+        return msgspec.structs.replace(plan, basis=self.current_plan_basis(node), summary=summary)
 
-    def current_basis(self, node: str) -> Basis:
+    def current_plan_basis(self, node: str) -> Basis:
         """Return the node's current `Basis`: digests of the facts that a plan for it depends on. Contacts nothing."""
         site = self._site
         if node not in site.inventory().nodes:
             return Basis(entry=_digest(None))
-        same = self._needs_identity(node) and not self._kind.allows_new_hardware
+        same = self._needs_identity_check(node) and not self._kind.allows_new_hardware
         bmc, system = (mark and _digest(mark) for mark in (site.identities.uuids(node) if same else ("", "")))
         return Basis(
             entry=_digest(_relevant_entry_parts((site.latest_inventory or site.inventory)(), node)),
@@ -252,7 +254,7 @@ class PlanContract:
         """Describe each way in which the node now differs from the `confirmed` basis. Values that are unknown on either
         side do not count. Neither do workloads that have left, a lock that has ended, or a switch to the target
         `system`."""
-        now, state = self.current_basis(node), self._site.state(node)
+        now, state = self.current_plan_basis(node), self._site.state(node)
         if now.protocol != confirmed.protocol:
             now = msgspec.structs.replace(now, bmc="")
         if (facts := state.facts.system) is not None and system and facts.base == facts.next == system:
@@ -262,15 +264,15 @@ class PlanContract:
         )
         found = [text for before, after, text in parts if before and after and before != after]
         if (confirmed.use, now.use) == (IDLE, BUSY):
-            found.append(f"it was idle, and is now running {', '.join(self._known_use(node).descriptions)}")
+            found.append(f"it was idle, and is now running {', '.join(self._last_known_usage(node).descriptions)}")
         if confirmed.lock not in ("", now.lock) and (lock := _active_lock_of(state)) is not None:
             found.append(f"{lock.who} has locked it: {lock.reason}")
         return tuple(found)
 
-    def complete_basis(self, node: str, confirmed: Basis) -> Basis:
+    def complete_plan_basis(self, node: str, confirmed: Basis) -> Basis:
         """Return the `confirmed` basis with its unknown fields filled in from the node's current state. The running
         system is not filled in, because its last reading may be old."""
-        now = msgspec.structs.replace(self.current_basis(node), running="")
+        now = msgspec.structs.replace(self.current_plan_basis(node), running="")
         if self._kind.is_rollout:
             now = msgspec.structs.replace(now, hazards=None)
         return msgspec.structs.replace(now, **msgspec.to_builtins(confirmed))
@@ -278,7 +280,7 @@ class PlanContract:
     def service_history_of(self, node: str) -> ServiceHistory:
         """Return the node's `ServiceHistory`, which decides whether a retry may keep the steps that were already
         done."""
-        return service_history(node, self._known_use(node), self._site)
+        return service_history(node, self._last_known_usage(node), self._site)
 
     def steps_kept_by_retry(self, row: NodeRecord) -> tuple[StepRecord, ...]:
         """Return the steps of an earlier try that a retry would keep now."""
@@ -288,19 +290,19 @@ class PlanContract:
         """Forget the identity of the node's old system, because its data is being destroyed."""
         self._site.identities.forget_wiped_system(node, replaced=self._kind.allows_new_hardware)
 
-    def _known_use(self, node: str) -> NodeUse:
-        return known_use(node, self._site, self._use_readings[node][1] if node in self._use_readings else None)
+    def _last_known_usage(self, node: str) -> NodeUsageSnapshot:
+        return last_known_usage(node, self._site, self._usage_by_node[node][1] if node in self._usage_by_node else None)
 
     def _idle_or_busy(self, node: str) -> str:
         """Return IDLE or BUSY, "" if that is unknown or the operation moves work away first."""
         if not self._disrupts(node) or includes_drain(self.steps_of(node)):
             return ""
-        use = self._known_use(node)
-        if node in self._use_readings:
+        use = self._last_known_usage(node)
+        if node in self._usage_by_node:
             return BUSY if use.services or use.work else IDLE
-        return "" if not use.is_work_counted or self._destroys_data(node) else BUSY if use.work else IDLE
+        return "" if not use.is_workload_count_known or self._destroys_data(node) else BUSY if use.work else IDLE
 
-    def _needs_identity(self, node: str) -> bool:
+    def _needs_identity_check(self, node: str) -> bool:
         return self.uses_bmc or self.depends_on_running_system or self._disrupts(node)
 
     def _disrupts(self, node: str) -> bool:

@@ -39,7 +39,7 @@ class PlanRecheck:
         self.target_system = ""
         self._node = node
         self._site = site
-        self._contract = context.contract
+        self._plan_assumptions = context.contract
         self._unattended = context.unattended
         self._is_guard_overridden = context.is_guard_overridden
         self._ask_operator = ask
@@ -53,7 +53,7 @@ class PlanRecheck:
             NodeFailedError: "identity-mismatch".
         """
         since = max(self._started_at, time.monotonic() - MAX_READING_AGE)
-        if (problem := await self._contract.check_bmc_identity(self._node, since)) is not None:
+        if (problem := await self._plan_assumptions.check_bmc_identity(self._node, since)) is not None:
             raise NodeFailedError(problem.id, problem.message)
 
     async def check_before_disruption(self, basis: Basis, accept: Callable[[Basis], None]) -> None:
@@ -67,19 +67,21 @@ class PlanRecheck:
         node = self._node
         while True:
             await self._site.refresh_inventory()
-            await self._contract.read_identity_and_use((node,))
-            if (problem := self._contract.why_refused(node, self.target_system)) is not None:
+            await self._plan_assumptions.read_identity_and_usage((node,))
+            if (problem := self._plan_assumptions.why_refused(node, self.target_system)) is not None:
                 raise NodeFailedError(problem.id, problem.message)
             if not self._is_guard_overridden and (
-                refusal := lost_cluster_refusal(self._contract.order, (node,), self._site)
+                refusal := lost_cluster_refusal(self._plan_assumptions.order, (node,), self._site)
             ):
                 raise NodeFailedError("refused", f"{node}: {refusal}")
             if basis.lock and not self._break_lock and (locked := self._site.describe_locks((node,), self._origin)):
                 raise NodeFailedError("locked", f"{locked}; it was not disrupted")
-            differences = self._contract.describe_differences(node, basis, self.target_system)
+            differences = self._plan_assumptions.describe_differences(node, basis, self.target_system)
             if not differences:
                 return
-            basis = replace(self._contract.current_basis(node), hazards=basis.hazards)  # this question names no hazard
+            basis = replace(
+                self._plan_assumptions.current_plan_basis(node), hazards=basis.hazards
+            )  # this question names no hazard
             text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
             choices = {ANSWER_CONTINUE: "continue as planned", **STOP_CHOICE}
             if self._unattended or await self._ask_operator(text, choices) == ANSWER_STOP:

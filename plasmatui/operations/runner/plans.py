@@ -31,7 +31,7 @@ from plasmatui.operations.runner.interfaces import GuardJudgement, RaftAbsence
 from plasmatui.operations.runner.logout_warning import logout_warning
 from plasmatui.operations.runner.node_claims import Claim, NodeAccess
 from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
-from plasmatui.operations.runner.plan_assumptions import PlanContract, entry_is_outdated
+from plasmatui.operations.runner.plan_assumptions import PlanAssumptions, entry_is_outdated
 from plasmatui.operations.runner.plan_consequences import ConsequenceEstimator, with_batch_suggestion
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.writable_records import why_records_unwritable
@@ -74,12 +74,12 @@ async def _make_plan(
     flake, site = flake_of(order), site_for_order(site, order)
     inventory = site.inventory()  # what changes while the plan is made is not part of it
     unlooked = plans = tuple(_initial_node_plan(kind, order, node, site, claims[node]) for node in nodes)
-    contract = PlanContract(
+    contract = PlanAssumptions(
         order, dataclasses.replace(site, inventory=lambda: inventory, latest_inventory=None), len(nodes), retry=retry
     )
     taking = tuple(plan.node for plan in plans if not plan.skipped)
     # Those: at their turn.
-    await contract.read_identity_and_use([node for node in taking if claims[node].access is not NodeAccess.WAITS])
+    await contract.read_identity_and_usage([node for node in taking if claims[node].access is not NodeAccess.WAITS])
     plans = tuple(
         plan if plan.skipped else _skip_if_refused(plan, contract.identity_problem(plan.node)) for plan in plans
     )
@@ -93,7 +93,9 @@ async def _make_plan(
         plans = tuple(
             plan
             if plan.skipped
-            else _blame_running_operation(_explain_missing_system(next(found), off, kind, site), claims[plan.node])
+            else _explain_skip_by_other_operation(
+                _explain_missing_system(next(found), off, kind, site), claims[plan.node]
+            )
             for plan in plans
         )
     if kind.needs_unused_node:  # in a rescue, the refusal counts, and not what the installer shows of a broken machine
@@ -164,7 +166,7 @@ async def find_refusals(
 ) -> dict[str, Problem | GuardRefusal]:
     """Return why a plan would skip or refuse each node in `claims`. This applies the rules of `make_plan`, but queries
     only the guards: it builds nothing, and logs in to a node only if a guard does."""
-    kind, contract = kind_of(order), PlanContract(order, site, len(claims))
+    kind, contract = kind_of(order), PlanAssumptions(order, site, len(claims))
     found: dict[str, Problem | GuardRefusal] = {}
     for node, claim in claims.items():
         if (problem := why_skipped(kind, node, site, claim) or contract.why_refused(node)) is not None:
@@ -249,7 +251,7 @@ def why_skipped(kind: OperationKind, node: str, site: SiteAccess, claim: Claim) 
     return problem
 
 
-def _blame_running_operation(plan: NodePlan, claim: Claim) -> NodePlan:
+def _explain_skip_by_other_operation(plan: NodePlan, claim: Claim) -> NodePlan:
     """If a node was skipped while another operation works on it, give that operation as the reason. The original
     reason, such as an installer's host key, would mislead."""
     holder = claim.holder if plan.skipped and claim.access is NodeAccess.WAITS else 0

@@ -42,7 +42,7 @@ _HAZARDS_OF_TOUCHED_NODE: Final = (HazardKind.CONSOLE_IN_USE, HazardKind.STOPPED
 apply only to a node that is down."""
 
 
-class RolloutWork(Protocol):
+class RolloutNodeWork(Protocol):
     """The part of `NodeWork`'s interface that `RolloutHazards` needs: the node's record, step history and waits."""
 
     node: str
@@ -93,12 +93,12 @@ class RolloutHazards:
     """Finds the hazards on one node of a rollout. It reads the node again when the last reading is stale, and ignores
     what the rollout itself has caused."""
 
-    def __init__(self, work: RolloutWork) -> None:
+    def __init__(self, work: RolloutNodeWork) -> None:
         self._work = work
         self._read_at = time.monotonic()  # its plan has just read it
         self._waits_at_last_check: int | None = None
         self._commands_at_last_check = 0
-        self._excused_stops: frozenset[str] | None = None
+        self._excused_stopped_units: frozenset[str] | None = None
         self._excused_mounts: frozenset[str] = frozenset()
 
     def needs_check_before(self, step: Step, steps: Collection[Step]) -> bool:
@@ -127,11 +127,11 @@ class RolloutHazards:
             await self._read_node()
         state = work.site.state(work.node)
         if has_command_run:  # it may stop services and unmount their storage to prepare the reboot
-            self._excused_stops = frozenset(state.units_down.stopped)
+            self._excused_stopped_units = frozenset(state.units_down.stopped)
             self._excused_mounts = frozenset(part.name for part in _missing_storage(state))
         found = self.known_hazards(steps, is_untouched=is_untouched)
-        if self._excused_stops is None:  # from now on, our own cordon must not hide a newly stopped service
-            self._excused_stops = frozenset(state.units_down.stopped)
+        if self._excused_stopped_units is None:  # from now on, our own cordon must not hide a newly stopped service
+            self._excused_stopped_units = frozenset(state.units_down.stopped)
         self._waits_at_last_check, self._commands_at_last_check = work.wait_count, commands
         return found
 
@@ -140,7 +140,7 @@ class RolloutHazards:
         site = self._work.site
         state = site.state(self._work.node)
         found = hazards_of(
-            effects_on_success(steps), state, site.failed_operations(), excused_stops=self._excused_stops
+            effects_on_success(steps), state, site.failed_operations(), excused_stops=self._excused_stopped_units
         )
         if is_untouched:
             return [each for each in found if each.kind not in _CHANGED_SYSTEM_HAZARDS]

@@ -48,7 +48,7 @@ from plasmatui.operations.runner.node_lending import Claimant, NodeLending
 from plasmatui.operations.runner.operation_run import OperationRun
 from plasmatui.operations.runner.own_console_typing import without_own_typing
 from plasmatui.operations.runner.pacing import BandwidthBudget
-from plasmatui.operations.runner.plan_assumptions import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.plans import (
     command_line,
     find_refusals,
@@ -80,7 +80,7 @@ class EngineStoppingError(Exception):
 
 
 @dataclass(frozen=True)
-class BusyWith:
+class OccupyingOperation:
     """The operation that a node is busy with, or will be."""
 
     operation_number: int
@@ -114,15 +114,15 @@ class Runner:
         """Return the nodes that an operation works on, or will."""
         return frozenset(self.operation_by_busy_node())
 
-    def operation_by_busy_node(self) -> dict[str, BusyWith]:
+    def operation_by_busy_node(self) -> dict[str, OccupyingOperation]:
         """Return the busy nodes, each with its operation. An operation that has already started with the node comes
         first."""
-        found: dict[str, BusyWith] = {}
+        found: dict[str, OccupyingOperation] = {}
         for number, run in self._runs.items():
             for node in run.unfinished_nodes():
                 begun = run.has_begun(node)
                 if begun or node not in found:
-                    found[node] = BusyWith(number, begun)
+                    found[node] = OccupyingOperation(number, begun)
         return found
 
     def guarded_workloads(self) -> tuple[str, ...]:
@@ -151,7 +151,9 @@ class Runner:
         )
         site = without_own_typing(site, by, origin, until=math.inf)
         claims = self._check_claims(order, nodes)
-        queues = {node: self._queue_basis_fields(node, claim) for node, claim in claims.items() if claim.holder}
+        queues = {
+            node: self._queue_fields_for_plan_basis(node, claim) for node, claim in claims.items() if claim.holder
+        }
         plan = await make_plan(order, nodes, self._pace_for(order, chosen), site, claims, retry=retry)
         plans = tuple(
             msgspec.structs.replace(each, basis=msgspec.structs.replace(each.basis, **queues[each.node]))
@@ -168,7 +170,7 @@ class Runner:
 
     def possible_effects(self, order: Order, node: str) -> tuple[Effect, ...]:
         """Return the distinct effects of all steps that `order` may run on `node`."""
-        steps = PlanContract(order, self._site).steps_of(node)
+        steps = PlanAssumptions(order, self._site).steps_of(node)
         return tuple(sorted({step.effect for step in steps}))
 
     async def read_blockers(self, node: str) -> tuple[Blocker, ...]:
@@ -194,9 +196,9 @@ class Runner:
             return ("the inventory's `flake` has changed since the plan was made",)
         rows = {row.node: row for row in failed}
         bases = {node: basis for node, basis in bases.items() if basis.entry or basis.kept}  # the others say nothing
-        contract = PlanContract(order, self._site, len(bases), retry=bool(rows))
+        contract = PlanAssumptions(order, self._site, len(bases), retry=bool(rows))
         claims = self._check_claims(order, bases)
-        await contract.read_identity_and_use([node for node in bases if claims[node].access is not NodeAccess.WAITS])
+        await contract.read_identity_and_usage([node for node in bases if claims[node].access is not NodeAccess.WAITS])
         claims = self._check_claims(order, bases)
         found: dict[str, list[str]] = {}
         for node, basis in bases.items():
@@ -241,7 +243,7 @@ class Runner:
             EngineStoppingError: the engine is stopping.
         """
         nodes = tuple(dict.fromkeys(nodes))
-        contract = PlanContract(order, self._site)
+        contract = PlanAssumptions(order, self._site)
         claims = self._check_claims(order, nodes)
         records = tuple(self._admit_node(order, node, contract, bases, claims[node]) for node in nodes)
         return self._create_operation(
@@ -286,7 +288,7 @@ class Runner:
         if not record.state.ended or not again:
             raise UnknownOperationError(record.number)
         order = order_of(record)
-        contract = PlanContract(order, self._site)
+        contract = PlanAssumptions(order, self._site)
         claims = self._check_claims(order, [node.node for node in again])
         records = tuple(self._admit_for_retry(order, node, contract, bases, claims[node.node]) for node in again)
         return self._create_operation(
@@ -358,7 +360,7 @@ class Runner:
         found: dict[tuple[int, str, bool], list[str]] = {}
         for node in nodes:
             for run in map(self._runs.__getitem__, self._lending.unfinished_operations_on(node)):
-                key = run.header.number, order_of(run.header).brief(), run.is_too_far_for_lock(node)
+                key = run.header.number, order_of(run.header).brief(), run.is_past_stopping_by_lock(node)
                 found.setdefault(key, []).append(node)
         return found
 
@@ -421,7 +423,7 @@ class Runner:
         claimant, now = Claimant(order, frozenset(nodes)), time.time()
         return {node: self._lending.check_claim(claimant, node, now) for node in nodes}
 
-    def _queue_basis_fields(self, node: str, claim: Claim) -> dict[str, int]:
+    def _queue_fields_for_plan_basis(self, node: str, claim: Claim) -> dict[str, int]:
         """Return the `Basis` fields that name the operation which the node is queued behind, or which a power command
         cuts into."""
         if claim.access is NodeAccess.WAITS:
@@ -433,7 +435,7 @@ class Runner:
         booting it or starting to wait for its boot."""
         if not isinstance(order, PowerOrder):
             return ()
-        awaited = self._queue_basis_fields(node, claim).get("awaited", 0)
+        awaited = self._queue_fields_for_plan_basis(node, claim).get("awaited", 0)
         if awaited != confirmed.awaited:
             return (
                 f"operation {awaited} is now waiting for it"
@@ -511,14 +513,14 @@ class Runner:
         )
 
     def _admit_node(
-        self, order: Order, node: str, contract: PlanContract, bases: Mapping[str, Basis] | None, claim: Claim
+        self, order: Order, node: str, contract: PlanAssumptions, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
         if (problem := why_skipped(kind_of(order), node, self._site, claim)) is not None:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
         if (problem := contract.why_refused(node)) is not None:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
         confirmed = (
-            msgspec.structs.replace(Basis(), **self._queue_basis_fields(node, claim))
+            msgspec.structs.replace(Basis(), **self._queue_fields_for_plan_basis(node, claim))
             if bases is None
             else bases.get(node)
         )
@@ -528,10 +530,10 @@ class Runner:
         usual = functools.partial(self._site.recorder.typical_duration, command_name_of(order))
         phases = Phases(contract.steps_of(node), usual, self._site.inventory().policy.phase_times)
         state = OperationState.WAITING
-        return NodeRecord(node, state, basis=contract.complete_basis(node, confirmed), phases=phases.of((), state))
+        return NodeRecord(node, state, basis=contract.complete_plan_basis(node, confirmed), phases=phases.of((), state))
 
     def _admit_for_retry(
-        self, order: Order, node: NodeRecord, contract: PlanContract, bases: Mapping[str, Basis] | None, claim: Claim
+        self, order: Order, node: NodeRecord, contract: PlanAssumptions, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
         """Return a node's initial record for a retry, as `_admit_node` does, with the finished steps that the confirmed
         plan keeps. Without a confirmed plan, keep the steps that are still valid now."""

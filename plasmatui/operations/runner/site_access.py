@@ -15,7 +15,7 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin
-from plasmatui.operations.mac_learning_state import BootingNics
+from plasmatui.operations.mac_learning_state import SharedMacLearningState
 from plasmatui.operations.runner.interfaces import (
     BmcAccess,
     BootObserver,
@@ -55,7 +55,7 @@ async def _no_console(node: str, since: float, limit: int) -> bytes:
     return b""
 
 
-async def _no_recording(node: str, until: float, limit: int) -> tuple[int, bytes]:
+async def _no_console_recording(node: str, until: float, limit: int) -> tuple[int, bytes]:
     return 0, b""
 
 
@@ -129,10 +129,10 @@ class SiteAccess:
     copy_limiter: CopyLimiter = field(default_factory=CopyLimiter)
     console_since: Callable[[str, float, int], Awaitable[bytes]] = field(default=_no_console, kw_only=True)
     console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = field(
-        default=_no_recording, kw_only=True
+        default=_no_console_recording, kw_only=True
     )
     program_info: dict[tuple[str, int], str] = field(default_factory=dict)
     program_info_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     flake_write_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
-    booting_nics: BootingNics = field(default_factory=BootingNics, kw_only=True)
+    booting_nics: SharedMacLearningState = field(default_factory=SharedMacLearningState, kw_only=True)
     monitoring: Monitoring = field(default_factory=NoMonitoring, kw_only=True)

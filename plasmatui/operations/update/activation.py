@@ -24,7 +24,11 @@ from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.remote.batch import MustSucceed, StopIfFails, run_batch
-from plasmatui.remote.inconclusive_results import has_unexplained_failure, is_unanswered, retry_until_answered
+from plasmatui.remote.inconclusive_results import (
+    has_unexplained_failure,
+    is_inconclusive_error,
+    retry_while_inconclusive,
+)
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.remote.units import UnitsSnapshot, read_units
 from plasmatui.text import clean_line
@@ -63,7 +67,7 @@ class ActivationResult:
 def activation_unit_name(work: NodeWork, toplevel: str, action: str) -> str:
     """Return the name of an activation's unit. It contains part of the system's store hash, so that an old unit of
     another activation is not mistaken for this one."""
-    return f"plasmatui-update-{work.operation_mark}-{action}-{toplevel.rpartition('/')[2][:8]}.service"
+    return f"plasmatui-update-{work.unique_operation_mark}-{action}-{toplevel.rpartition('/')[2][:8]}.service"
 
 
 async def activate(work: NodeWork, toplevel: str, action: str) -> ActivationResult:
@@ -127,7 +131,7 @@ async def start_activation(
             first = await _run_on_node(work, (*before, *same_bus, *launch, *_argvs_to_follow_unit(unit, after)))
             break
         except CommandError as error:
-            if error.id != "ssh-timeout" and not is_unanswered(error):
+            if error.id != "ssh-timeout" and not is_inconclusive_error(error):
                 raise
             done = await wait_for_activation(work, unit, after, unreachable_timeout=unreachable_timeout)
             if done is not None:
@@ -136,7 +140,7 @@ async def start_activation(
             if (
                 poll.is_last
                 or known is None
-                or await retry_until_answered(system_host(work).read_boot_id) != known.boot_id
+                or await retry_while_inconclusive(system_host(work).read_boot_id) != known.boot_id
             ):
                 raise
     results = first[len(before) + len(same_bus) :]

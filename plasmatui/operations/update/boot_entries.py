@@ -66,7 +66,7 @@ async def prepare_one_time_boot(work: NodeWork, change: SystemChange, state: Boo
         else (system_history.set_mark_argv(new.system, Mark.UNTRIED),)
     )
     if not (why := state.why_no_rollback(old)):
-        added = boot_loader.systems_to_add(
+        added = boot_loader.systems_to_add_as_generations(
             state.loader, state.generations, old.default, new.system, is_new=not new.generation
         )
         if old.default in added:

@@ -38,7 +38,7 @@ class BootState:
 
     Attributes:
         system_to_run: the new system, or its specialisation with the same name as the running one.
-        new_mark: the new system's mark. A system that failed its live trial has a mark, but no generation.
+        new_system_mark: the new system's mark. A system that failed its live trial has a mark, but no generation.
     """
 
     facts: SystemFacts
@@ -46,7 +46,7 @@ class BootState:
     loader: boot_loader.BootLoader
     boot_changes: tuple[Change, ...]
     system_to_run: str
-    new_mark: Mark = Mark.NONE
+    new_system_mark: Mark = Mark.NONE
 
     @property
     def running_system(self) -> OldSystem:
@@ -122,5 +122,5 @@ async def read_boot_state(node: str, site: SiteAccess, new: str, parts: BootPart
         ),
         changes,
         runs or new,
-        system_history.mark_of(parse_links(results[0].out.decode(errors="replace").splitlines()), new)[1],
+        system_history.system_mark_of(parse_links(results[0].out.decode(errors="replace").splitlines()), new)[1],
     )

@@ -27,9 +27,9 @@ from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FIN
 from plasmatui.operations.disk_unlock.initrd_key import initrd_key_steps, send_initrd_key
 from plasmatui.operations.drain.rolling_steps import (
     LeftOutOfServiceError,
-    in_maintenance,
     leave_service_steps,
     return_to_service_steps,
+    take_out_for_maintenance,
 )
 from plasmatui.operations.health_gate.gate import (
     baseline_step,
@@ -70,7 +70,7 @@ from plasmatui.operations.update.trial_activation import (
     why_not_activated_live,
 )
 from plasmatui.operations.update.trial_health_check import pass_health_gate
-from plasmatui.operations.update.trial_reboot import reboot_case, run_trial_reboot, trial_reboot_steps
+from plasmatui.operations.update.trial_reboot import reboot_step_condition, run_trial_reboot, trial_reboot_steps
 from plasmatui.remote.batch import MustSucceed
 from plasmatui.remote.retrying import run_with_retries
 
@@ -166,7 +166,11 @@ def plan_change_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tupl
             if method.reboot_rule is RebootRule.NEVER
             else (
                 health_gate_step(
-                    "see-health-again", site, method.settle_seconds, method.soak_seconds, case=reboot_case(method)
+                    "see-health-again",
+                    site,
+                    method.settle_seconds,
+                    method.soak_seconds,
+                    case=reboot_step_condition(method),
                 ),
             )
         ),
@@ -254,7 +258,9 @@ async def change_system(
         method, start.old, target, start.runs, before, start.boot_changes, start.found, start.boots_on_trial
     )
     insist, asks = method.purpose is ChangePurpose.ROUTINE, method.purpose is ChangePurpose.RECOVERY_ATTEMPT
-    async with in_maintenance(work, method, method.lifecycle, requires_drain=insist, asks_if_drain_fails=asks):
+    async with take_out_for_maintenance(
+        work, method, method.lifecycle, requires_drain=insist, asks_if_drain_fails=asks
+    ):
         if work.history.was_started_earlier("check-why"):
             raise await roll_back_automatically(work, change, None)
         try:

@@ -16,8 +16,8 @@ from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import shadowed_networks, unit_changes
-from plasmatui.nix.boot_loader import LoaderKind, would_lose_entry
-from plasmatui.operations.runner.plan_assumptions import PlanContract
+from plasmatui.nix.boot_loader import LoaderKind, would_drop_boot_entry
+from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, describe_no_rollback
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
@@ -60,7 +60,7 @@ def with_reboot_and_rollback(
     plan: NodePlan,
     method: ChangeMethod,
     state: BootState | None,
-    contract: PlanContract,
+    contract: PlanAssumptions,
     options: Mapping[str, Any] | None = None,
 ) -> NodePlan:
     """Add to a plan whether the node reboots, and how it can roll back. Skip the node if it must not reboot.
@@ -103,7 +103,7 @@ def boot_entry_limit(options: Mapping[str, Any]) -> int | None:
 def lost_fallback_warning(state: BootState, options: Mapping[str, Any], keep: int) -> str | None:
     """Return a warning if an update without a reboot drops the booted generation from the boot menu."""
     limit = options.get(_GRUB_LIMIT_OPTION if state.loader.kind is LoaderKind.GRUB else _SYSTEMD_BOOT_LIMIT_OPTION)
-    if not would_lose_entry(
+    if not would_drop_boot_entry(
         state.loader, state.generations, state.facts.booted, limit if isinstance(limit, int) else None, keep
     ):
         return None

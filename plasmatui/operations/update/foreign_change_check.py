@@ -4,17 +4,19 @@ different system."""
 from __future__ import annotations
 
 from plasmatui.model.facts import SystemFacts
-from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, require_same_system_and_boot
+from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.update.generation_queries import read_nixos_facts
 from plasmatui.operations.update.system_change_types import SystemChange
 
 
-def system_on_trial(work: NodeWork, change: SystemChange) -> SystemInBoot:
+def system_on_trial(work: NodeWork, change: SystemChange) -> SystemAndBootId:
     """Return the new system, with the id of the boot in which it was last activated or booted."""
     step = "check-system" if work.history.started_at("wait-system") else "arm"
-    return SystemInBoot(change.system_to_run, (work.saved_step_value(step, SystemInBoot) or SystemInBoot()).boot_id)
+    return SystemAndBootId(
+        change.system_to_run, (work.saved_step_value(step, SystemAndBootId) or SystemAndBootId()).boot_id
+    )
 
 
 async def require_no_foreign_change(

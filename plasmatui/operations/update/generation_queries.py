@@ -21,7 +21,7 @@ from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
-from plasmatui.operations.update.known_generations import note_marks
+from plasmatui.operations.update.known_generations import note_generation_marks
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.facts import facts_from_result, parse_links, read_facts, toplevel_of_init
 from plasmatui.remote.retrying import run_with_retries
@@ -94,12 +94,12 @@ async def resolve_system_paths(host: Host, paths: list[str]) -> list[str]:
 async def mark_systems(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Sequence[str]] = ()) -> None:
     """Run the programs `before`, and then set `marks` on the node and in the journal. A mark that cannot be written is
     only logged, because a full disk must not fail a change that has worked."""
-    note_marks(work.node, work.site.memory, marks)
+    note_generation_marks(work.node, work.site.memory, marks)
     programs = (*before, *(system_history.set_mark_argv(path, word) for path, word in marks.items()))
     results = await run_batch_with_retries(system_host(work), programs, timeout=QUERY_TIMEOUT) if programs else []
     for (path, word), ran in zip(marks.items(), results[len(before) :], strict=True):
         if ran.status != 0 and word is not Mark.UNTRIED:  # that one gives way to any mark that exists
-            work.log(f"{path} could not be marked as {word} in {system_history.MARKS_DIR}")
+            work.log(f"{path} could not be marked as {word} in {system_history.SYSTEM_MARKS_DIR}")
 
 
 async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:

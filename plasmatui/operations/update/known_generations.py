@@ -88,7 +88,7 @@ def note_generations(node: str, memory: KeyValueStore, history: Sequence[History
     _save_known_generations(node, memory, replace(known, marks=marks, booted=booted))
 
 
-def note_marks(node: str, memory: KeyValueStore, marks: Mapping[str, Mark]) -> None:
+def note_generation_marks(node: str, memory: KeyValueStore, marks: Mapping[str, Mark]) -> None:
     """Store in the journal the `marks` that are being set on the node's systems. A good mark also clears the failed
     attempts of `recover`."""
     known = load_known_generations(node, memory)

@@ -23,7 +23,7 @@ from plasmatui.nix import lockfile
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 
-OFFER_RENEWAL_AGE: Final = 7 * 86400.0
+SUGGEST_RENEWAL_AGE: Final = 7 * 86400.0
 """If a generated flake's nixpkgs is older than this many seconds, the plan suggests `--renew-lock`, even if it has
 other changes."""
 
@@ -73,7 +73,8 @@ def with_lock_notes(order: UpdateOrder, plans: tuple[NodePlan, ...]) -> tuple[No
                 "fixes. Name the next release in flake.nix"
             )
     elif flake.generated and (
-        0 < flake.packages_date < time.time() - OFFER_RENEWAL_AGE or all(plan.consequences.unchanged for plan in taking)
+        0 < flake.packages_date < time.time() - SUGGEST_RENEWAL_AGE
+        or all(plan.consequences.unchanged for plan in taking)
     ):
         date = f" from {units.date(flake.packages_date)}" if flake.packages_date else ""
         notes = [f"The flake is locked to packages{date}. For newer ones, add --renew-lock (p in the dialog)"]

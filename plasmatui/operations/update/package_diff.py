@@ -30,7 +30,7 @@ from plasmatui.operations.install.closures import builds_on_node
 from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.plan_assumptions import PlanContract
+from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.boot_state import boot_changes_argvs, parse_boot_changes, read_boot_state
@@ -121,7 +121,7 @@ async def with_update_preview(
 ) -> tuple[NodePlan, ...]:
     """Build every node's system, and add to the plans what it changes. Skip a node that would get another host's
     system, or that could not roll back. If nobody will read the plan, nothing is built until the operation runs."""
-    contract = PlanContract(order, site)
+    contract = PlanAssumptions(order, site)
     plans = [plan if plan.skipped else with_reboot_and_rollback(plan, method, None, contract) for plan in plans]
     taking = [plan for plan in plans if not plan.skipped]
     preview = _UpdatePreview(order, method, site, len(taking))
@@ -155,7 +155,7 @@ class _UpdatePreview:
         self._method = method
         self._site = site
         self._progress = PlanProgress(site, count)
-        self._contract = PlanContract(order, site)
+        self._plan_assumptions = PlanAssumptions(order, site)
         self._lines_by_change_set: dict[object, tuple[str, ...]] = {}
 
     async def preview_node(self, plan: NodePlan) -> NodePlan:
@@ -182,7 +182,7 @@ class _UpdatePreview:
             return replace(plan, consequences=replace(plan.consequences, does_not_build=True))
         finally:
             self._progress.built_count += 1
-        if (problem := self._contract.identity_problem(node, built.toplevel)) is not None:
+        if (problem := self._plan_assumptions.identity_problem(node, built.toplevel)) is not None:
             return NodePlan(node, skipped=problem.message, error=problem.id)
         host = site.hosts().system(node)
         try:
@@ -206,13 +206,13 @@ class _UpdatePreview:
         ]
         parts = kernel_changes.parse_store_output(listing, parameters)
         state = await read_boot_state(plan.node, self._site, new, parts)
-        plan = with_reboot_and_rollback(plan, self._method, state, self._contract, options)
+        plan = with_reboot_and_rollback(plan, self._method, state, self._plan_assumptions, options)
         if self._method.has_nothing_to_change(state.facts, state.boot_changes, new):
             self.nodes_by_detail.setdefault(
                 ("nothing to change: it is already running the flake's system",), set()
             ).add(plan.node)
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))
-        if state.new_mark is Mark.REJECTED:
+        if state.new_system_mark is Mark.REJECTED:
             self._add_note(plan.node, REJECTED_BEFORE_TEXT)
         if plan.consequences.reboots is Reboot.NO and not plan.skipped and new != state.facts.booted:
             keep = self._site.inventory().policy.keep_generations

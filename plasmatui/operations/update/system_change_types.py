@@ -13,10 +13,10 @@ from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.words import Lifecycle, RebootRule
 from plasmatui.nix import system_history
-from plasmatui.nix.boot_loader import TrialBoot
+from plasmatui.nix.boot_loader import TrialBootRollbackTarget
 from plasmatui.operations.health_gate.verdict import HealthBaseline
 
-NOT_RECOVERED_ERROR = "not-recovered"
+STILL_UNHEALTHY_ERROR = "not-recovered"
 """Error id for a system that is no worse than the previous one, but did not make the node healthy."""
 
 
@@ -110,8 +110,10 @@ class OldSystem(msgspec.Struct, frozen=True):
         number = entry.number if entry is not None and not entry.profile else facts.generation
         return cls(number, default, facts.running, facts.specialisation)
 
-    def as_boot_trial(self, *, written: bool = False) -> TrialBoot:
-        return TrialBoot(self.number, (self.default, *((self.running,) if self.specialisation else ())), written)
+    def as_boot_trial(self, *, written: bool = False) -> TrialBootRollbackTarget:
+        return TrialBootRollbackTarget(
+            self.number, (self.default, *((self.running,) if self.specialisation else ())), written
+        )
 
     def __str__(self) -> str:
         return f"generation {self.number}: {self.running}"

@@ -14,7 +14,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.nix import generations, trial_commands
 from plasmatui.nix.switch_outcome import SwitchOutcome, SwitchResult
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.health_gate.same_boot_check import SystemInBoot, unexpected_reset_error
+from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, unexpected_reset_error
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -32,7 +32,7 @@ from plasmatui.operations.update.foreign_change_check import (
 )
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, parse_nixos_facts
 from plasmatui.operations.update.system_change_types import ChangeMethod, SystemChange
-from plasmatui.remote.batch import MustAnswer, MustSucceed, StopIfFails, run_batch_with_retries
+from plasmatui.remote.batch import MustProduceOutput, MustSucceed, StopIfFails, run_batch_with_retries
 from plasmatui.remote.facts import FACTS_ARGV
 from plasmatui.remote.inconclusive_results import failed_without_reason
 
@@ -46,16 +46,16 @@ REARM_DELAY = trial_commands.ARM_DELAY / 3
 activation."""
 
 
-class _GuardedQuestion(StopIfFails, MustAnswer):
+class _GuardedQuestion(StopIfFails, MustProduceOutput):
     __slots__ = ()
 
 
 def trial_unit_name(work: NodeWork) -> str:
-    return f"plasmatui-update-{work.operation_mark}.service"
+    return f"plasmatui-update-{work.unique_operation_mark}.service"
 
 
 def rollback_unit_name(work: NodeWork) -> str:
-    return f"plasmatui-update-{work.operation_mark}-back.service"
+    return f"plasmatui-update-{work.unique_operation_mark}-back.service"
 
 
 def self_recovery_timeout(method: ChangeMethod) -> float:
@@ -194,7 +194,7 @@ async def _forget_expired_trial(work: NodeWork, change: SystemChange) -> None:
 
 async def _arm_rollback_timer(work: NodeWork, change: SystemChange) -> None:
     work.commit()
-    work.save_step_value("arm", SystemInBoot.from_facts(await require_no_foreign_change(work, change)))
+    work.save_step_value("arm", SystemAndBootId.from_facts(await require_no_foreign_change(work, change)))
     argv = trial_commands.arm_rollback_argv(
         rollback_unit_name(work),
         trial_unit_name(work),
@@ -318,7 +318,7 @@ async def _remove_rollback_units(work: NodeWork, *then: MustSucceed) -> None:
     release = generations.remove_unit_argv(trial_unit_name(work))
     programs = (
         _GuardedQuestion(trial_commands.check_not_rolling_back_argv(back)),
-        *map(MustAnswer, trial_commands.disarm_rollback_argvs(back)),
+        *map(MustProduceOutput, trial_commands.disarm_rollback_argvs(back)),
         release,
         *then,
     )

@@ -94,7 +94,9 @@ async def _restart_if_untried(work: NodeWork, change: SystemChange, error: NodeF
     ):
         return False
     is_stuck_in_shutdown = error.id == SHUTDOWN_HANGS_ERROR
-    if not is_stuck_in_shutdown and not (change.has_trial_boot and _may_be_untried(trial_boot_timeline(work))):
+    if not is_stuck_in_shutdown and not (
+        change.has_trial_boot and _may_not_have_reached_new_system(trial_boot_timeline(work))
+    ):
         return False
 
     async def observe() -> LivenessReading:
@@ -118,7 +120,7 @@ async def _restart_if_untried(work: NodeWork, change: SystemChange, error: NodeF
     return True
 
 
-def _may_be_untried(boot: BootTimeline | None) -> bool:
+def _may_not_have_reached_new_system(boot: BootTimeline | None) -> bool:
     if boot is None:
         return True
     if boot.halted:  # the old kernel may panic while it shuts down

@@ -17,7 +17,7 @@ from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import trial_commands
 from plasmatui.operations.health_gate.same_boot_check import (
-    SystemInBoot,
+    SystemAndBootId,
     console_lines_before_boot,
     unexpected_reset_error,
     was_reset_by_watchdog,
@@ -37,7 +37,7 @@ from plasmatui.operations.update.system_change_types import ChangeMethod, System
 from plasmatui.operations.update.trial_activation import why_not_activated_live
 from plasmatui.operations.update.trial_boot_wait import force_boot_steps, wait_for_trial_boot
 from plasmatui.remote.batch import StopIfFails, run_batch
-from plasmatui.remote.inconclusive_results import is_unanswered, retry_until_answered
+from plasmatui.remote.inconclusive_results import is_inconclusive_error, retry_while_inconclusive
 
 REBOOT_TIMEOUT = 1800.0
 """Seconds from the reboot to SSH. Servers test their memory for minutes."""
@@ -66,7 +66,7 @@ class RebootDecision(msgspec.Struct, frozen=True):
         return "as requested" if self.reboots else NO_REBOOT_NEEDED_TEXT
 
 
-def reboot_case(method: ChangeMethod) -> Case | None:
+def reboot_step_condition(method: ChangeMethod) -> Case | None:
     """Return `Case.REBOOT` if the reboot steps run only when a reboot is needed, or None if they always run."""
     return Case.REBOOT if method.reboot_rule is RebootRule.AUTO else None
 
@@ -76,7 +76,7 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
     if method.reboot_rule is RebootRule.NEVER:
         return ()
     ssh = f"ssh {node} "
-    case = reboot_case(method)
+    case = reboot_step_condition(method)
     only = case or ""
     return (
         Step(
@@ -181,7 +181,7 @@ async def run_trial_reboot(work: NodeWork, change: SystemChange) -> bool:
     before = await work.run_cached_read_step("read-boot", read_boot, str)
     await work.run_change_step("reboot", send_reboot, took_effect=lambda: has_rebooted_since(work, before))
     await wait_for_trial_boot(work, change, before)
-    await work.run_cached_read_step("check-system", lambda: _check_booted_system(work, change), SystemInBoot)
+    await work.run_cached_read_step("check-system", lambda: _check_booted_system(work, change), SystemAndBootId)
     work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
     return True
 
@@ -199,7 +199,7 @@ async def _require_unchanged_by_others(
 
 async def read_boot_id(work: NodeWork) -> str:
     """Return the id of the node's present boot. Raises `CommandError`."""
-    return await retry_until_answered(system_host(work).read_boot_id)
+    return await retry_while_inconclusive(system_host(work).read_boot_id)
 
 
 async def request_reboot(work: NodeWork, boot: str = "") -> None:
@@ -212,7 +212,7 @@ async def request_reboot(work: NodeWork, boot: str = "") -> None:
     try:
         await system_host(work).run(_reboot_argv(work), timeout=QUERY_TIMEOUT, check=True)
     except CommandError as error:
-        if error.id != "ssh-timeout" and not is_unanswered(error):
+        if error.id != "ssh-timeout" and not is_inconclusive_error(error):
             await work.hazard_check.require_not_busy()  # since systemd 257, a new inhibitor makes the command fail
             raise
         work.log(f"{error.message}; the reboot may be the cause")
@@ -243,7 +243,7 @@ async def _repeat_reboot_if_lost(work: NodeWork, boot: str) -> None:
                         await run_batch(system_host(work), again, timeout=QUERY_TIMEOUT)
                         return
                 except CommandError as error:
-                    if not is_unanswered(error):  # a lost answer does not show that it goes down
+                    if not is_inconclusive_error(error):  # a lost answer does not show that it goes down
                         return
                 await asyncio.sleep(0.5)
 
@@ -256,7 +256,7 @@ async def has_rebooted_since(work: NodeWork, before: str) -> bool:
         return True
 
 
-async def _check_booted_system(work: NodeWork, change: SystemChange) -> SystemInBoot:
+async def _check_booted_system(work: NodeWork, change: SystemChange) -> SystemAndBootId:
     """Check that the new system was booted, and activate its specialisation if the boot menu had none."""
     facts = await require_no_foreign_change(work, change)
     if facts.booted not in (change.new.system, change.system_to_run):
@@ -274,4 +274,4 @@ async def _check_booted_system(work: NodeWork, change: SystemChange) -> SystemIn
         await require_success_before_gate(
             work, await activate(work, change.system_to_run, "test"), change.health_before
         )
-    return SystemInBoot(change.system_to_run, facts.boot_id)
+    return SystemAndBootId(change.system_to_run, facts.boot_id)

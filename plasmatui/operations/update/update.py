@@ -164,7 +164,7 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
         if _finish_if_unchanged(work, order, state, target):  # somebody has switched it while it waited
             return False
         method = _change_method(order, canary=is_canary(work))
-        with _naming_earlier_rejection(work, state):
+        with _warn_of_earlier_rejection(work, state):
             await change_system(work, method, target, state, boot_entry_limit(options or {}))
         if order.reboot is RebootRule.NEVER and why_not_activated_live(work):
             work.turns.mark_exempt(work.node)  # the new system has not run, so the next node is the canary
@@ -177,10 +177,10 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
 
 
 @contextlib.contextmanager
-def _naming_earlier_rejection(work: NodeWork, state: BootState | None) -> Iterator[None]:
+def _warn_of_earlier_rejection(work: NodeWork, state: BootState | None) -> Iterator[None]:
     """If the new system was rejected on this node before, add a warning to the log and to the block's result or error.
     With -y, nobody has read that warning in the plan."""
-    if state is None or state.new_mark is not Mark.REJECTED:
+    if state is None or state.new_system_mark is not Mark.REJECTED:
         yield
         return
     warning = f"Warning: {REJECTED_BEFORE_TEXT}"

@@ -11,7 +11,7 @@ from plasmatui.model.next_step import ByHand
 from plasmatui.report.fault_text import build_fault_text, without_shown_facts
 from plasmatui.report.faults import faults_to_show, fits_on_tile
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.repair_next_steps import recipe_of
+from plasmatui.report.repair_next_steps import manual_section_for_fault
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import step_lines
 from plasmatui.ui.screens.docs import Place
@@ -28,7 +28,7 @@ def place_of(context: Context, recipe: Recipe, node: str, step: ByHand | None = 
     shown = set()
     for fault in faults_to_show(state):
         kind = FINDINGS.get(fault.finding.id)
-        if kind is None or recipe != recipe_of(fault):
+        if kind is None or recipe != manual_section_for_fault(fault):
             continue
         shown.add(kind.id)
         text = build_fault_text(state, (fault,), context.clock())

@@ -479,7 +479,7 @@ class OrderDialog(Confirm[Outcome]):
 
     def _step_lines(self, plan: Plan) -> list[TextLine]:
         lines: list[TextLine] = []
-        alike = {} if self._every else report.groups_worth_folding(plan)
+        alike = {} if self._every else report.node_groups_with_same_steps(plan)
         for names, first in (alike or {(node.node,): node for node in plan.nodes if not node.skipped}).items():
             lines += [
                 text_line((f"On {'each of ' * (len(names) > 1)}{fold(names)}:", "bold")),

@@ -23,12 +23,12 @@ from plasmatui.report.node import describe_boot_override, joined_finding_ids, sy
 from plasmatui.report.node_summary import NodeStatus as NodeStatus
 from plasmatui.report.node_summary import (
     bmc_cell,
+    coloured_cell,
     health_cell,
     last_event_text,
     lifecycle_cell,
     name_cell,
     node_status,
-    role_cell,
 )
 from plasmatui.report.node_summary import role_style as role_style
 from plasmatui.report.system_labels import describe_workloads, raft_role_of, revision_of
@@ -68,51 +68,53 @@ def _node(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
 def _power(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     """Return on or off. The next column says why it is unknown."""
     name, role = glyphs.POWER_SIGNS[state.power.value]
-    return role_cell(glyph[name] if state.power.value is Power.UNKNOWN else f"{glyph[name]} {state.power.value}", role)
+    return coloured_cell(
+        glyph[name] if state.power.value is Power.UNKNOWN else f"{glyph[name]} {state.power.value}", role
+    )
 
 
 def _stage(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     """Return the stage of the last boot, whatever else is known about the node."""
     stage = state.stage
     if stage is None:
-        return role_cell(glyph["none"], "muted")
+        return coloured_cell(glyph["none"], "muted")
     if stage.outcome == "running":
-        return role_cell(f"{glyph['busy']} {stage.stage.words}", "busy")
+        return coloured_cell(f"{glyph['busy']} {stage.stage.words}", "busy")
     if stage.outcome == "stopped" or stage.state == "failed":
-        return role_cell(f"{glyph['error']} {stage.stage.words}", "error")
-    return role_cell(f"{glyph['ok']} {stage.stage.words}", "ok")
+        return coloured_cell(f"{glyph['error']} {stage.stage.words}", "error")
+    return coloured_cell(f"{glyph['ok']} {stage.stage.words}", "ok")
 
 
 def _boot(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     if state.boot_verified is False:
-        return role_cell(f"{glyph['error']} {describe_boot_override(state)}", "error")
+        return coloured_cell(f"{glyph['error']} {describe_boot_override(state)}", "error")
     text = describe_boot_override(state)
-    return role_cell(text or glyph["none"], "" if text and text != "none" else "muted")
+    return coloured_cell(text or glyph["none"], "" if text and text != "none" else "muted")
 
 
 def _console(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     if state.console.pen is not None:
         activity = "open" if state.console.typist is None else "typing"
-        return role_cell(f"{glyph['write']} {activity}: {clean_line(state.console.pen.user, 20)}", "write")
+        return coloured_cell(f"{glyph['write']} {activity}: {clean_line(state.console.pen.user, 20)}", "write")
     name, role = glyphs.CONSOLE_SIGNS[state.console.status]
-    return role_cell(f"{glyph[name]} {state.console.status}", role)
+    return coloured_cell(f"{glyph[name]} {state.console.status}", role)
 
 
 def _findings(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     worst = glyphs.worst_severity(state)
     if worst is None:
-        return role_cell(glyph["none"], "muted")
+        return coloured_cell(glyph["none"], "muted")
     name, role = glyphs.SEVERITY_SIGNS[worst]
-    return role_cell(f"{glyph[name]} " + clean_line(joined_finding_ids(state), 240), role)
+    return coloured_cell(f"{glyph[name]} " + clean_line(joined_finding_ids(state), 240), role)
 
 
 def _place(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     unit = "" if node.unit is None else f"/{node.unit}"
-    return role_cell(clean_line(node.rack, 16) + unit or glyph["none"], "" if node.rack else "muted")
+    return coloured_cell(clean_line(node.rack, 16) + unit or glyph["none"], "" if node.rack else "muted")
 
 
 def _event(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    return role_cell(glyph.to_displayable(last_event_text(state)) or glyph["none"], "muted")
+    return coloured_cell(glyph.to_displayable(last_event_text(state)) or glyph["none"], "muted")
 
 
 def _number(state: NodeState) -> int:
@@ -120,11 +122,11 @@ def _number(state: NodeState) -> int:
 
 
 def _generation(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    return role_cell(str(_number(state) or ""), "muted")
+    return coloured_cell(str(_number(state) or ""), "muted")
 
 
 def _plain(text: str, limit: int = 40) -> Cell:
-    return role_cell(clean_line(text, limit) or "-", "" if text else "muted")
+    return coloured_cell(clean_line(text, limit) or "-", "" if text else "muted")
 
 
 LEAST_REST = 12
@@ -186,7 +188,7 @@ def activity_order(column: str, activity: ShownActivity) -> int:
 
 
 def _activity_cell(reading: Shown | None) -> Cell:
-    return Cell("") if reading is None else role_cell(str(reading), "muted" if reading.age else "")
+    return Cell("") if reading is None else coloured_cell(str(reading), "muted" if reading.age else "")
 
 
 ALIKE: dict[str, Callable[[Node], object]] = {"place": lambda node: node.rack, "profile": lambda node: node.profile}
@@ -268,8 +270,8 @@ def row_cells(
         "state": Cell(word, told.style),
         "detail": Cell(f"{bar}{told.detail.text}", told.detail.style),
         "time": Cell(told.time, told.style if told.condition in BUSY_CONDITIONS else "role-muted"),
-        "system": role_cell(system, "muted" if system == revision == cluster.revision else "warning"),
-        "role": role_cell(raft_role_of(node, cluster.groups), "" if node.voter else "muted"),
+        "system": coloured_cell(system, "muted" if system == revision == cluster.revision else "warning"),
+        "role": coloured_cell(raft_role_of(node, cluster.groups), "" if node.voter else "muted"),
         **{column: _activity_cell(reading_of(activity)) for column, reading_of in OF_ACTIVITY.items()},
     }
     return {field.id: cells[field.id] if field.cell is None else field.cell(node, state, glyph) for field in fields}

@@ -13,7 +13,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Health, Power
-from plasmatui.report.failure_cause import aftermaths_of_finding
+from plasmatui.report.failure_cause import describe_failures_from_finding
 from plasmatui.report.fault_text import build_fault_text, without_shown_facts
 from plasmatui.report.faults import (
     explanation_lines,
@@ -25,7 +25,7 @@ from plasmatui.report.faults import (
 )
 from plasmatui.report.finding import REMEDY_LABEL, with_nodes_in_remedy
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.lost_majority import CONSEQUENT_FINDINGS, QUORUM_LOST, voter_lines
+from plasmatui.report.lost_majority import QUORUM_LOSS_SYMPTOMS, QUORUM_LOST, voter_lines
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import advice_lines, evidence_lines, fix_key, step_for, step_lines
 
@@ -84,7 +84,7 @@ def fault_lines(
 
     majority = next((each for each in context.problems[:1] if each.key == QUORUM_LOST and name in each.nodes), None)
     if majority is not None and not whole:
-        without = {*without, *CONSEQUENT_FINDINGS}
+        without = {*without, *QUORUM_LOSS_SYMPTOMS}
     groups = group_by_finding([fault for fault in faults_to_show(state) if fault.finding.id not in without])
     of_journal = next((faults for faults in reversed(groups) if _is_of_units(faults[0])), None)
     blocks: list[tuple[list[TextLine], list[TextLine]]] = []
@@ -151,7 +151,7 @@ def detail_lines(state: NodeState, faults: Sequence[Fault], now: float) -> list[
 
 def aftermath_lines(context: Context, name: str, finding: str) -> list[TextLine]:
     """Return what became of the operations that a node's finding has made fail."""
-    texts = aftermaths_of_finding(context.store.state(name), context.store.failed, finding)
+    texts = describe_failures_from_finding(context.store.state(name), context.store.failed, finding)
     return [text_line((f"   {text}", ""), hang=3) for text in texts]
 
 

@@ -260,7 +260,9 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
         lines.append(text_line(("   ", ""), *told))
     once = tuple(replace(step, message="") if _repeats_failure(step, node) else step for step in node.steps)
     if node.phases[1:]:
-        lines.append(text_line(("   ", ""), *pipeline.phase_strip_parts(context.glyphs, node, context.clock()), hang=3))
+        lines.append(
+            text_line(("   ", ""), *pipeline.node_phases_line_parts(context.glyphs, node, context.clock()), hang=3)
+        )
     if short:
         return lines + [line for step in once[-1:] for line in _step_lines(context, step)]
     lines += report.step_record_lines(context.glyphs, context.clock(), replace(node, steps=once), 3, short=True)

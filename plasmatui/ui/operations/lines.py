@@ -18,7 +18,7 @@ from plasmatui.report.fault_text import without_shown_facts
 from plasmatui.report.faults import standalone_finding_lines
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.operation import count_nodes_by_state, is_held, operation_title
-from plasmatui.report.pipeline import PipelineRow
+from plasmatui.report.pipeline import PhaseTableRow
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import RETRY, step_for, step_lines
 from plasmatui.ui.operations.jobs import bar_parts
@@ -47,7 +47,7 @@ class Opened:
         self.operations[record.number] = on
         self.groups.pop(record.number, None)
 
-    def unfold(self, number: int, row: PipelineRow) -> None:
+    def unfold(self, number: int, row: PhaseTableRow) -> None:
         """Give each node of a row its own."""
         self.groups.setdefault(number, set()).add(row.group)
 
@@ -55,7 +55,7 @@ class Opened:
         """Return whether the nodes of an operation are listed."""
         return self.operations.get(record.number, not record.state.ended or record.number == self.newest)
 
-    def rows(self, operations: Mapping[int, OperationRecord], room: int) -> dict[int, list[PipelineRow]]:
+    def rows(self, operations: Mapping[int, OperationRecord], room: int) -> dict[int, list[PhaseTableRow]]:
         """Return the rows of the open operations, which share `room` lines."""
         self.newest = max(operations, default=0)
         shown = [record for record in operations.values() if self.shows(record)]
@@ -66,7 +66,7 @@ class Opened:
         }
 
 
-def key_of(record: OperationRecord, row: PipelineRow | None = None) -> str:
+def key_of(record: OperationRecord, row: PhaseTableRow | None = None) -> str:
     """Return the line key of an operation, or of one of its rows."""
     return f"{record.number}/{'' if row is None else '@' * (len(row.nodes) > 1) + row.nodes[0].node}"
 
@@ -80,8 +80,8 @@ def parse_key(key: str) -> tuple[int, str]:
 
 def operation_lines(
     context: Context,
-    rows: Mapping[int, Sequence[PipelineRow]],
-    chosen: tuple[PipelineRow, Phase | None] | None,
+    rows: Mapping[int, Sequence[PhaseTableRow]],
+    chosen: tuple[PhaseTableRow, Phase | None] | None,
     width: int,
 ) -> list[TextLine]:
     """Return all operations: running ones, then the others, newest first. `chosen`: the cell to mark."""
@@ -111,11 +111,11 @@ def operation_lines(
 def _pipeline(
     context: Context,
     record: OperationRecord,
-    rows: Sequence[PipelineRow],
-    chosen: tuple[PipelineRow, Phase | None] | None,
+    rows: Sequence[PhaseTableRow],
+    chosen: tuple[PhaseTableRow, Phase | None] | None,
     width: int,
 ) -> list[TextLine]:
-    return pipeline.pipeline_lines(
+    return pipeline.phase_table_lines(
         context.glyphs,
         record,
         rows,

@@ -24,7 +24,7 @@ from plasmatui.report.operation import (
     sort_by_urgency,
     step_record_lines,
 )
-from plasmatui.report.pipeline import PipelineRow
+from plasmatui.report.pipeline import PhaseTableRow
 from plasmatui.ui.console.tile import Tile
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.nodes.room import BARS
@@ -74,7 +74,7 @@ class OperationsView(View):
         self.log_panel = OperationLogPanel(self)
         self.opened = Opened()
         self.in_log = self.in_commands = False
-        self._rows: dict[int, list[PipelineRow]] = {}
+        self._rows: dict[int, list[PhaseTableRow]] = {}
         self._picked = False
         self._followed = ""
         """The node of the selected row. The cursor stays with it when rows are folded and unfolded."""
@@ -313,7 +313,7 @@ class OperationsView(View):
         number = parse_key(self.pane.cursor)[0] or max(operations, default=0)
         return operations.get(number)
 
-    def _row(self, cursor: str) -> PipelineRow | None:
+    def _row(self, cursor: str) -> PhaseTableRow | None:
         """Return the row of a line. For an operation's own line, return that of its most important node."""
         number, name = parse_key(cursor)
         record, rows = self.context.store.operations.get(number), self._rows.get(number, ())

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from plasmatui.bmc import consoles
-from plasmatui.bmc.consoles import BmcConsoleSource, ConsoleKeeper
+from plasmatui.bmc.consoles import BmcConsoleSource, ConsoleSupervisor
 from plasmatui.bmc.controller import Backoff, BmcError
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.fleet_member import FleetOptions
@@ -30,7 +30,7 @@ class Setup:
         self.events: list[Event] = []
         self.heard: dict[str, bytearray] = {name: bytearray() for name in rack.nodes}
         self.fleet = Fleet(rack.targets(), IpmiController, self.events.append, options=QUICK)
-        self.keeper = ConsoleKeeper(
+        self.keeper = ConsoleSupervisor(
             lambda node: BmcConsoleSource(self.fleet, node),
             self.events.append,
             self._data,
@@ -47,7 +47,7 @@ class Setup:
         return [e.payload.state for e in self.events if e.node == node and isinstance(e.payload, ConsoleChanged)]
 
     async def open(self) -> None:
-        self.keeper.set_wanted(frozenset(self.rack.nodes))
+        self.keeper.set_consoles_to_keep_open(frozenset(self.rack.nodes))
         await until(lambda: all(self.status(name) is ConsoleStatus.OPEN for name in self.rack.nodes))
 
 
@@ -80,7 +80,7 @@ async def test_one_session_carries_polls_orders_and_the_console() -> None:
     async with setup() as made:
         await made.open()
         assert [state.status for state in made.states()][-2:] == [ConsoleStatus.CONNECTING, ConsoleStatus.OPEN]
-        await made.fleet.controller("node01").order_power(PowerAction.ON)
+        await made.fleet.controller("node01").request_power_action(PowerAction.ON)
         assert await made.fleet.wait_for_power("node01", Power.ON, 5)
         await until(lambda: b"login: " in made.heard["node01"], 20)
         assert made.rack.sessions == 1
@@ -115,7 +115,7 @@ async def test_nothing_is_lost_on_a_network_that_loses_packets() -> None:
 
 async def test_a_held_console_is_taken_over_only_when_asked() -> None:
     async with setup(on=1, faults={"node01": "sol-held"}) as made:
-        made.keeper.set_wanted(frozenset({"node01"}))
+        made.keeper.set_consoles_to_keep_open(frozenset({"node01"}))
         await until(lambda: made.status() is ConsoleStatus.HELD)
         assert made.keeper.state("node01").finding == "sol-in-use"
         assert made.keeper.state("node01").retry_at > 0
@@ -137,7 +137,7 @@ async def test_a_console_comes_when_what_kept_it_closed_is_over(
     monkeypatch.setattr(consoles, "IN_USE_RETRY_INTERVAL", 0.05)
     monkeypatch.setattr(consoles, "UNAVAILABLE_RETRY_INTERVAL", 0.05)
     async with setup(on=1, faults={"node01": fault}) as made:
-        made.keeper.set_wanted(frozenset({"node01"}))
+        made.keeper.set_consoles_to_keep_open(frozenset({"node01"}))
         await until(lambda: made.status() is status)
         finding = made.keeper.state("node01").finding
         seen = len(made.states())
@@ -187,7 +187,7 @@ async def test_the_console_comes_back_after_the_bmc_lost_its_sessions() -> None:
 
 async def test_a_console_without_sol_is_unavailable_with_a_remedy() -> None:
     async with setup(faults={"node01": "sol-disabled"}) as made:
-        made.keeper.set_wanted(frozenset({"node01"}))
+        made.keeper.set_consoles_to_keep_open(frozenset({"node01"}))
         await until(lambda: made.status() is ConsoleStatus.UNAVAILABLE)
         state = made.keeper.state("node01")
         assert state.finding == "console-silent"
@@ -199,7 +199,7 @@ async def test_a_console_without_sol_is_unavailable_with_a_remedy() -> None:
 
 async def test_a_console_waits_for_its_bmc() -> None:
     async with setup(2, on=2, faults={"node01": "bmc-slots"}) as made:
-        made.keeper.set_wanted(frozenset(made.rack.nodes))
+        made.keeper.set_consoles_to_keep_open(frozenset(made.rack.nodes))
         await until(lambda: made.status("node02") is ConsoleStatus.OPEN)
         await until(lambda: "no free session" in made.keeper.state("node01").message)
         assert made.status("node01") is ConsoleStatus.WAITING
@@ -216,7 +216,7 @@ async def test_a_new_inventory_moves_the_console_with_its_bmc() -> None:
         await until(lambda: made.status("node02") is ConsoleStatus.UNAVAILABLE)
         assert made.status("node01") is ConsoleStatus.OPEN
         assert "names no BMC" in made.keeper.state("node02").message
-        made.keeper.set_wanted(frozenset({"node01"}))
+        made.keeper.set_consoles_to_keep_open(frozenset({"node01"}))
         with pytest.raises(BmcError, match="not open"):
             made.keeper.write("node02", b"x")
         assert [state.status for state in made.states("node01")].count(ConsoleStatus.OPEN) == 1

@@ -71,7 +71,7 @@ class FakeController:
             raise BmcError("bmc-reset", f"{self.target.node}: lost its session")
         return self.state
 
-    async def order_power(self, action: PowerAction) -> str:
+    async def request_power_action(self, action: PowerAction) -> str:
         self.orders.append(action)
         if self.order_error is not None:
             raise self.order_error
@@ -181,7 +181,7 @@ async def test_a_change_is_attributed_to_the_order_that_it_follows() -> None:
     async with lab("a") as made:
         fake = made.controllers["a"]
         await until(lambda: bool(made.powers("a")))
-        await made.fleet.controller("a", "anna").order_power(PowerAction.ON)
+        await made.fleet.controller("a", "anna").request_power_action(PowerAction.ON)
         fake.state = Power.ON
         assert await made.fleet.wait_for_power("a", Power.ON, 2)
         fake.state = Power.OFF
@@ -193,7 +193,7 @@ async def test_both_halves_of_a_cycle_are_attributed() -> None:
     async with lab("a", prepare=lambda c: setattr(c, "state", Power.ON)) as made:
         fake = made.controllers["a"]
         await until(lambda: bool(made.powers("a")))
-        await made.fleet.controller("a", "anna").order_power(PowerAction.CYCLE)
+        await made.fleet.controller("a", "anna").request_power_action(PowerAction.CYCLE)
         for power in (Power.OFF, Power.ON):
             fake.state = power
             assert await made.fleet.wait_for_power("a", power, 2)
@@ -206,7 +206,7 @@ async def test_a_refused_order_attributes_nothing() -> None:
         await until(lambda: bool(made.powers("a")))
         fake.order_error = BmcError("rejected", "no")
         with pytest.raises(BmcError):
-            await made.fleet.controller("a", "anna").order_power(PowerAction.ON)
+            await made.fleet.controller("a", "anna").request_power_action(PowerAction.ON)
         assert made.fleet.state("a").status is BmcStatus.UP
         fake.state = Power.ON
         assert await made.fleet.wait_for_power("a", Power.ON, 2)
@@ -255,7 +255,7 @@ async def test_a_reading_is_asked_again_when_the_session_was_lost() -> None:
         fake.lost_sessions = 1
         assert await made.fleet.query("a", "power") is Power.OFF
         assert made.standings("a")[-2:] == [BmcStatus.WAITING, BmcStatus.UP]
-        await made.fleet.controller("a", "anna").order_power(PowerAction.ON)
+        await made.fleet.controller("a", "anna").request_power_action(PowerAction.ON)
         fake.lost_sessions = 2
         with pytest.raises(BmcError, match="lost its session"):
             await made.fleet.query("a", "power")
@@ -277,7 +277,7 @@ async def test_a_refusal_is_final_until_a_person_asks(id_: str) -> None:
         await asyncio.sleep(0.3)
         assert len(fake.connects) == 1
         assert made.fleet.state("a").retry_at == 0
-        for call in (made.fleet.query("a", "sensors"), made.fleet.controller("a").order_power(PowerAction.ON)):
+        for call in (made.fleet.query("a", "sensors"), made.fleet.controller("a").request_power_action(PowerAction.ON)):
             with pytest.raises(BmcError) as caught:
                 await call
             assert caught.value.id == id_
@@ -471,7 +471,7 @@ async def test_a_slow_reading_is_not_an_outage_but_a_slow_poll_is() -> None:
         await until(lambda: bool(made.powers("a")))
         fake.order_error = BmcError("timeout", "a: slow")
         with pytest.raises(BmcError, match="slow"):
-            await made.fleet.controller("a").order_power(PowerAction.RESET)
+            await made.fleet.controller("a").request_power_action(PowerAction.RESET)
         assert made.fleet.state("a").status is BmcStatus.UP
         fake.error = fake.order_error
         await until(lambda: made.fleet.state("a").status is BmcStatus.WAITING)

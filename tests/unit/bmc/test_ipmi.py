@@ -48,21 +48,21 @@ async def test_logon_with_each_cipher_suite(suite: int | None) -> None:
 async def test_power_orders_take_effect() -> None:
     async with LabRack(RackOptions(nodes=1, on=0, speed=200)) as rack:
         bmc, machine = rack.controller(), rack.machines["node01"]
-        await bmc.order_power(PowerAction.ON)
+        await bmc.request_power_action(PowerAction.ON)
         await until(lambda: machine.powered)
         assert await bmc.power() is Power.ON
-        await bmc.order_power(PowerAction.RESET)
+        await bmc.request_power_action(PowerAction.RESET)
         await until(lambda: machine.counters.resets == 1)
-        await bmc.order_power(PowerAction.CYCLE)
+        await bmc.request_power_action(PowerAction.CYCLE)
         await until(lambda: machine.counters.powered_off == 1 and machine.powered)
-        await bmc.order_power(PowerAction.OFF)
+        await bmc.request_power_action(PowerAction.OFF)
         await until(lambda: not machine.powered)
 
 
 async def test_operator_level_is_enough_or_says_so() -> None:
     async with LabRack(RackOptions(nodes=1, on=0)) as rack:
         bmc = rack.controller(username="operator")
-        await bmc.order_power(PowerAction.ON)
+        await bmc.request_power_action(PowerAction.ON)
         assert bmc.session is not None
         assert bmc.session.privilege == 3
 
@@ -73,10 +73,10 @@ async def test_what_a_bmc_lacks_is_made_of_off_and_on(action: PowerAction, name:
     async with LabRack(RackOptions(nodes=1, on=1, speed=200)) as rack:
         lacks(rack, 2, 3, 5)
         bmc, machine = rack.controller(), rack.machines["node01"]
-        assert await bmc.order_power(action) == f"the BMC offers no {name}: it was switched off and on"
+        assert await bmc.request_power_action(action) == f"the BMC offers no {name}: it was switched off and on"
         await until(lambda: machine.counters.powered_off == 1 and machine.powered)
         with pytest.raises(BmcError, match=r"offers no soft shutdown\. .* `plasmatui power off node01`"):
-            await bmc.order_power(PowerAction.SOFT)
+            await bmc.request_power_action(PowerAction.SOFT)
 
 
 def lacks(rack: LabRack, *controls: int) -> None:
@@ -242,7 +242,7 @@ async def test_event_log_ends_at_a_record_that_was_already_read(monkeypatch: pyt
 async def test_readings() -> None:
     async with LabRack(RackOptions(nodes=1, on=1, speed=200)) as rack:
         bmc = rack.controller()
-        await bmc.order_power(PowerAction.OFF)
+        await bmc.request_power_action(PowerAction.OFF)
         await until(lambda: not rack.machines["node01"].powered)
         sensors, sel, inventory = await asyncio.gather(bmc.sensors(), bmc.sel(), bmc.inventory())
         assert any(sensor.units == "°C" and sensor.value is not None for sensor in sensors)
@@ -354,7 +354,7 @@ async def test_a_power_order_is_sent_again_for_a_short_while_only(monkeypatch: p
         bmc, machine = rack.controller(), rack.machines["node01"]
         await bmc.connect()
         await rack.set_fault("node01", "bmc-latency=1300")
-        await bmc.order_power(PowerAction.RESET)
+        await bmc.request_power_action(PowerAction.RESET)
         assert machine.counters.orders == 1
 
 

@@ -31,7 +31,7 @@ async def test_a_bmc_that_we_did_not_write(tmp_path: Path, driver) -> None:
         console = await bmc.open_console(heard.extend, lambda *_end: None, takeover=False)
 
         assert await bmc.power() is Power.OFF
-        await bmc.order_power(PowerAction.ON)
+        await bmc.request_power_action(PowerAction.ON)
         assert await bmc.power() is Power.ON
         await until(lambda: b"login: " in heard, 20)
         assert all(line.encode() in heard for line in BOOT_LINES)

@@ -13,7 +13,7 @@ from typing import cast
 
 import pytest
 
-from plasmatui.bmc.consoles import ConsoleKeeper, ConsoleSource, PowerDependentSource
+from plasmatui.bmc.consoles import ConsoleSource, ConsoleSupervisor, PowerDependentConsoleSource
 from plasmatui.bmc.controller import Backoff, BmcError, Console
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.lines import stream
@@ -161,8 +161,10 @@ async def test_a_program_that_gives_no_console(
 async def test_the_keeper_opens_it_again() -> None:
     heard = bytearray()
     line = python("import time; print('here', flush=True); time.sleep(0.5)")
-    keeper = ConsoleKeeper(lambda _: line, lambda _: None, lambda _, data: heard.extend(data), backoff=Backoff(0.01))
-    keeper.set_wanted(frozenset({"n1"}))
+    keeper = ConsoleSupervisor(
+        lambda _: line, lambda _: None, lambda _, data: heard.extend(data), backoff=Backoff(0.01)
+    )
+    keeper.set_consoles_to_keep_open(frozenset({"n1"}))
     await until(lambda: heard.count(b"here") >= 2)
     await until(lambda: keeper.state("n1").status is ConsoleStatus.OPEN)
     await keeper.close()
@@ -189,10 +191,12 @@ async def test_a_console_that_is_there_only_while_the_machine_is_on(
     monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 10.0)
     file, powers, tries = tmp_path / "on", Powers(), tmp_path / "tries"
     script = f"echo >> {tries}; test -e {file} || {{ echo not running; exit 1; }}; echo BIOS; exec sleep 60"
-    line = PowerDependentSource(ProgramConsoleSource("n1", ("sh", "-c", script)), cast(Fleet, powers), "n1")
+    line = PowerDependentConsoleSource(ProgramConsoleSource("n1", ("sh", "-c", script)), cast(Fleet, powers), "n1")
     heard = bytearray()
-    keeper = ConsoleKeeper(lambda _: line, lambda _: None, lambda _, data: heard.extend(data), backoff=Backoff(0.01))
-    keeper.set_wanted(frozenset({"n1"}))
+    keeper = ConsoleSupervisor(
+        lambda _: line, lambda _: None, lambda _, data: heard.extend(data), backoff=Backoff(0.01)
+    )
+    keeper.set_consoles_to_keep_open(frozenset({"n1"}))
     await until(lambda: "the machine is off" in keeper.state("n1").message)
     monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 0.2)
     assert keeper.state("n1").finding == ""

@@ -93,19 +93,22 @@ async def test_orders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(emulated_power_cycle, "POWER_OFF_POLL_INTERVAL", 0.01)
     made = power(tmp_path)
     assert await made.power() is Power.OFF
-    await made.order_power(PowerAction.ON)
-    assert await made.order_power(PowerAction.ON) == ""  # an error of the program, and no failure
+    await made.request_power_action(PowerAction.ON)
+    assert await made.request_power_action(PowerAction.ON) == ""  # an error of the program, and no failure
     assert await made.power() is Power.ON
-    assert "switched off and on" in await made.order_power(PowerAction.RESET)
+    assert "switched off and on" in await made.request_power_action(PowerAction.RESET)
     assert await made.power() is Power.ON
     with pytest.raises(BmcError, match="run `plasmatui power off n1`"):
-        await made.order_power(PowerAction.SOFT)
+        await made.request_power_action(PowerAction.SOFT)
     cycles = power(tmp_path, cycle=("true",))
-    assert await cycles.order_power(PowerAction.RESET) == "`power` has no command for reset, so the power was cycled"
+    assert (
+        await cycles.request_power_action(PowerAction.RESET)
+        == "`power` has no command for reset, so the power was cycled"
+    )
     (tmp_path / "on").unlink()
     (tmp_path / "on").mkdir()  # it cannot be switched off now
     with pytest.raises(BmcError, match="sh failed: code 1, rm: ") as caught:
-        await made.order_power(PowerAction.OFF)
+        await made.request_power_action(PowerAction.OFF)
     assert caught.value.id == "rejected"
 
 
@@ -140,4 +143,4 @@ async def test_error_of_a_power_program_shows_no_secret(monkeypatch: pytest.Monk
         BmcTarget("n1", "program", "", 0, "", Secret()), PowerCommands(failing, failing, failing), None
     )
     with pytest.raises(BmcError, match=r"false -P \*{8};"):
-        await power.order_power(PowerAction.ON)
+        await power.request_power_action(PowerAction.ON)

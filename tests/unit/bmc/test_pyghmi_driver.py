@@ -39,7 +39,7 @@ async def test_orders_console_and_logout(monkeypatch):
             ipmi, orders = rack.nodes["node01"].ipmi, []
             wrap(rack, CONTROL, lambda usual, call: (orders.append((call.data, call.session)), usual(call))[1])
             refused_for(rack, CONTROL, 0xC0, 0.5)
-            await node.bmc.order_power(PowerAction.OFF)
+            await node.bmc.request_power_action(PowerAction.OFF)
             session = ipmi.owner
             assert orders == [(b"\x00", session)], "console and orders share a session"
         assert ipmi.sessions.get(session.id) is None
@@ -51,7 +51,7 @@ async def test_a_slow_answer_makes_it_send_nothing_twice():
         assert await node.bmc.power() is Power.ON
         orders = done(rack, CONTROL)
         await rack.set_fault("node01", "bmc-latency=1500")
-        await node.bmc.order_power(PowerAction.OFF)
+        await node.bmc.request_power_action(PowerAction.OFF)
         await rack.clear_faults("node01")
         assert orders == [b"\x00"]
 
@@ -71,7 +71,7 @@ async def test_an_answer_that_comes_before_pyghmi_waits_for_it_is_seen(monkeypat
     async with LabRack(ONE) as rack, watched_rack(rack, driver="pyghmi") as node:
         orders = done(rack, CONTROL)
         async with asyncio.timeout(30):
-            await node.bmc.order_power(PowerAction.OFF)
+            await node.bmc.request_power_action(PowerAction.OFF)
         assert orders == [b"\x00"]
 
 

@@ -58,7 +58,7 @@ async def test_an_account_for_looking_only(status: Status) -> None:
         assert await bmc.power() is Power.ON
         assert await bmc.sensors()
         with pytest.raises(BmcError, match="has user level, which does not suffice"):
-            await bmc.order_power(PowerAction.OFF)
+            await bmc.request_power_action(PowerAction.OFF)
 
 
 async def test_the_inventory_can_ask_for_less() -> None:
@@ -187,7 +187,7 @@ async def test_a_console_without_encryption_works_and_says_so() -> None:
         bmc = rack.controller()
         console = await bmc.open_console(heard.extend, lambda *_: None, takeover=False)
         assert "without encryption" in console.notice
-        await bmc.order_power(PowerAction.ON)
+        await bmc.request_power_action(PowerAction.ON)
         await until(lambda: len(heard) > 200)
         await console.close()
 

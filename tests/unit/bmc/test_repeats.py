@@ -24,7 +24,7 @@ class Machine:
             raise error
         return self.state
 
-    async def order_power(self, action):
+    async def request_power_action(self, action):
         if error := next(self.orders, None):
             raise error
         self.state = Power.OFF if action is PowerAction.OFF else Power.ON

@@ -10,16 +10,16 @@ import pytest
 from plasmatui.checks import automatic_restart, checklist
 from plasmatui.checks.automatic_restart import (
     AutoRestartAssessment,
-    RestartFacts,
+    AutoRestartSettings,
     WillRestart,
+    restart_verdict_after_hang,
+    restart_verdict_after_panic,
     summarize_verdicts,
-    verdict_on_hang,
-    verdict_on_panic,
 )
 from plasmatui.checks.automatic_restart import check_after_panic as check_after_panic
 from plasmatui.cli.site.online import exit_code
 from plasmatui.model.command import Completed
-from plasmatui.remote.panic_watchdog_settings import parse_self_restart
+from plasmatui.remote.panic_watchdog_settings import parse_auto_reboot_settings
 from plasmatui.storage import unlock_method
 from plasmatui.storage.unlock_method import UnlockMethod, read_unlock_method
 
@@ -34,7 +34,9 @@ def watchdog(number=0, **attributes):
 
 
 def system(panic, more="", *, is_nixos=True):
-    return RestartFacts(parse_self_restart(f"/proc/sys/kernel/panic:{panic}\n{more}"), UnlockMethod.AUTOMATIC, is_nixos)
+    return AutoRestartSettings(
+        parse_auto_reboot_settings(f"/proc/sys/kernel/panic:{panic}\n{more}"), UnlockMethod.AUTOMATIC, is_nixos
+    )
 
 
 ARMED, IDLE = watchdog(state="active", identity="iTCO_wdt"), watchdog(state="inactive", identity="iTCO_wdt")
@@ -63,33 +65,33 @@ AMT = watchdog(state="active", identity="iamt_wdt")
     ],
 )
 def test_answers_of_the_kernel(panic, more, after_panic, after_hang):
-    verdicts = verdict_on_panic(system(panic, more)), verdict_on_hang(system(panic, more))
+    verdicts = restart_verdict_after_panic(system(panic, more)), restart_verdict_after_hang(system(panic, more))
     assert [each.answer for each in verdicts] == [after_panic, after_hang]
     assert [bool(each.fix) for each in verdicts] == [each.answer is NO for each in verdicts]
 
 
 @pytest.mark.parametrize("output", ["", ARMED, "/proc/sys/kernel/panic:" + "9" * 5000])
 def test_no_answer_is_not_a_no(output):
-    assert parse_self_restart(output) is None
+    assert parse_auto_reboot_settings(output) is None
 
 
 def test_fix_fits_the_system_and_the_device():
     small = watchdog(state="inactive", max_timeout=127)
-    assert 'RuntimeWatchdogSec = "300s";' in verdict_on_hang(system(0, IDLE)).fix
-    assert "RuntimeWatchdogSec=127s" in verdict_on_hang(system(0, small, is_nixos=False)).fix
-    assert "crash dump" in verdict_on_hang(system(0, IDLE + CRASH_KERNEL)).fix
-    assert "sysctl" in verdict_on_panic(system(0, is_nixos=False)).fix
+    assert 'RuntimeWatchdogSec = "300s";' in restart_verdict_after_hang(system(0, IDLE)).fix
+    assert "RuntimeWatchdogSec=127s" in restart_verdict_after_hang(system(0, small, is_nixos=False)).fix
+    assert "crash dump" in restart_verdict_after_hang(system(0, IDLE + CRASH_KERNEL)).fix
+    assert "sysctl" in restart_verdict_after_panic(system(0, is_nixos=False)).fix
 
 
 def test_fix_names_the_device_if_the_first_one_only_raises_an_alarm():
     both = AMT + watchdog(1, state="inactive", identity="iTCO_wdt")
-    assert 'Manager.WatchdogDevice = "/dev/watchdog1";' in verdict_on_hang(system(0, both)).fix
-    assert "`WatchdogDevice=/dev/watchdog1`" in verdict_on_hang(system(0, both, is_nixos=False)).fix
-    assert "WatchdogDevice" not in verdict_on_hang(system(0, IDLE)).fix
+    assert 'Manager.WatchdogDevice = "/dev/watchdog1";' in restart_verdict_after_hang(system(0, both)).fix
+    assert "`WatchdogDevice=/dev/watchdog1`" in restart_verdict_after_hang(system(0, both, is_nixos=False)).fix
+    assert "WatchdogDevice" not in restart_verdict_after_hang(system(0, IDLE)).fix
 
 
 def test_fix_warns_that_another_program_may_need_an_idle_watchdog():
-    assert "unless a program such as Patroni" in verdict_on_hang(system(0, IDLE)).fix
+    assert "unless a program such as Patroni" in restart_verdict_after_hang(system(0, IDLE)).fix
 
 
 def test_equal_nodes_are_named_together_and_each_no_has_its_fix():

@@ -62,7 +62,7 @@ async def test_services_are_reached_at_the_provisioning_address_without_another(
 
 async def test_services_without_tls_need_no_certificate_and_no_ca(context: CheckContext) -> None:
     assert (await certificates.check_chain(context)).state is SKIPPED
-    assert (await certificates.check_ca(context)).state is SKIPPED
+    assert (await certificates.check_cluster_ca(context)).state is SKIPPED
     assert await certificates.describe_live_certificates(context, ("node01",)) == ()
 
 

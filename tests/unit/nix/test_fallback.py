@@ -7,7 +7,7 @@ import pytest
 
 from plasmatui.model.system import Mark
 from plasmatui.nix import grub
-from plasmatui.nix.boot_loader import LoaderKind, parse_loader, would_lose_entry
+from plasmatui.nix.boot_loader import LoaderKind, parse_loader, would_drop_boot_entry
 from plasmatui.nix.fallback_entries import fallback_entries, system_of_entry
 from plasmatui.nix.system_history import HistoryEntry
 from tests.unit.nix.test_loader import entry
@@ -154,4 +154,4 @@ def test_default_that_cannot_be_stored_is_refused(menu, title):
 )
 def test_next_update_drops_the_booted_generation(generations, booted, limit, keep, is_lost):
     history = [HistoryEntry("", "abcde".index(system) + 1, 0.0, system) for system in generations]
-    assert would_lose_entry(FIVE, history, booted, limit, keep) is is_lost
+    assert would_drop_boot_entry(FIVE, history, booted, limit, keep) is is_lost

@@ -2,7 +2,7 @@ import pytest
 
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.nix import system_history
-from plasmatui.nix.system_history import MARKS_DIR, PROFILES_DIR
+from plasmatui.nix.system_history import PROFILES_DIR, SYSTEM_MARKS_DIR
 
 
 def previous(generations, runs, boots=None, marks=(), comin=()):
@@ -11,7 +11,7 @@ def previous(generations, runs, boots=None, marks=(), comin=()):
     links |= {
         f"{PROFILES_DIR}/system-profiles/comin-{n}-link": (at, f"/nix/store/{s}") for n, (s, at) in enumerate(comin, 1)
     }
-    links |= {f"{MARKS_DIR}/{system}": (at, word) for system, word, at in marks}
+    links |= {f"{SYSTEM_MARKS_DIR}/{system}": (at, word) for system, word, at in marks}
     known = system_history.build_history(links, {path: target for path, (_, target) in links.items()})
     facts = SystemFacts(0.0, SystemKind.NIXOS, base=f"/nix/store/{runs}", next=f"/nix/store/{boots or runs}")
     found = system_history.previous_system(known, facts)

@@ -296,7 +296,7 @@ def systemd(private_directories: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     )
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
-    jobs._SHARED_STARTER.close()
+    jobs._SHARED_FORK_SERVER.close()
     monkeypatch.setattr(logouts, "CGROUP", private_directories / "cgroup")
     monkeypatch.setattr(logouts, "LOGIND", private_directories)
     monkeypatch.setattr(logouts, "LINGERING", private_directories / "linger")
@@ -353,7 +353,7 @@ def test_which_manager_is_asked(
         (private_directories / "run" / "systemd" / "private").unlink()
     if system:
         (private_directories / "private").touch()
-    argv = next((argv for argv, _ in jobscope.scope_commands()), ())
+    argv = next((argv for argv, _ in jobscope.systemd_scope_prefixes()), ())
     assert (expected in argv) if expected else argv == ()
     assert ("--user" in argv) == (expected == "--user")
 
@@ -366,4 +366,4 @@ def test_system_service_keeps_its_jobs_out_of_a_manager_that_ends_at_a_logout(
     (private_directories / "cgroup").write_text(SYSTEM_SERVICE)
     (private_directories / "linger").mkdir()
     (private_directories / "linger" / ("anna" if lingers else "ben")).touch()
-    assert any("--user" in argv for argv, _ in jobscope.scope_commands()) is lingers
+    assert any("--user" in argv for argv, _ in jobscope.systemd_scope_prefixes()) is lingers

@@ -6,11 +6,17 @@ import subprocess
 import pytest
 
 from plasmatui.nix import grub
-from plasmatui.nix.boot_loader import LoaderKind, TrialBoot, parse_loader, systems_to_add, why_no_rollback
+from plasmatui.nix.boot_loader import (
+    LoaderKind,
+    TrialBootRollbackTarget,
+    parse_loader,
+    systems_to_add_as_generations,
+    why_no_rollback,
+)
 from plasmatui.nix.system_history import HistoryEntry
 
 OLD, REJECTED, NEW = (f"/nix/store/{name}" for name in ("old", "rejected", "new"))
-BEFORE, WRITTEN = TrialBoot(1, (OLD,)), TrialBoot(1, (OLD,), is_loader_written=True)
+BEFORE, WRITTEN = TrialBootRollbackTarget(1, (OLD,)), TrialBootRollbackTarget(1, (OLD,), is_loader_written=True)
 
 
 def entry(title, system, options=""):
@@ -119,7 +125,7 @@ def test_limit_of_one_is_foreseen(entries, systems, limit, is_one):
 )
 def test_both_systems_stay_among_the_newest_generations(systems, shown, is_new, added):
     loader = of_systemd_boot(dict(list(enumerate(systems, 1))[-shown:]), len(systems))
-    assert systems_to_add(loader, history(*systems), OLD, NEW, is_new=is_new) == added
+    assert systems_to_add_as_generations(loader, history(*systems), OLD, NEW, is_new=is_new) == added
 
 
 def test_environment_block_keeps_its_size_and_its_other_variables():

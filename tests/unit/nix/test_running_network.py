@@ -330,5 +330,7 @@ def test_network_is_tried_only_where_the_installer_can_stand_in(access, reason):
 def test_plan_warns_if_the_installer_may_not_answer(bridge, kilobytes, warning):
     links = [link("eno1", master=bridge), link(bridge, address(f"{V4}/26"), kind="bridge")]
     network = running(links, more=f"==== memory\nMemTotal:  {kilobytes} kB\n")
-    notes = kexec_notes(CurrentConnection(network, "", "root", (), uses_host_name=False, refuses_on_doubt=True))
+    notes = kexec_notes(
+        CurrentConnection(network, "", "root", (), uses_host_name=False, refuses_uncertain_obstacles=True)
+    )
     assert [warning in note for note in notes] == [True] * bool(warning)

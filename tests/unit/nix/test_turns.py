@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.nix import tools
-from plasmatui.nix.evaluation_queue import EVALUATION_BYTES, EvaluationQueue, free_memory
+from plasmatui.nix.evaluation_queue import EVALUATION_MEMORY_BYTES, EvaluationQueue, free_memory
 from plasmatui.nix.local_programs import ProgramResult
 
 pytestmark = pytest.mark.simulated_time
@@ -14,7 +14,12 @@ pytestmark = pytest.mark.simulated_time
 
 @pytest.mark.parametrize(("cores", "gigabytes", "at_once"), [(2, 64, 2), (32, 4, 3), (32, 2.2, 2), (32, 0.2, 1)])
 async def test_cores_and_memory_limit_evaluations(cores, gigabytes, at_once):
-    turns, running, counts, shown = EvaluationQueue(cores, lambda: int(gigabytes * EVALUATION_BYTES)), set(), [], []
+    turns, running, counts, shown = (
+        EvaluationQueue(cores, lambda: int(gigabytes * EVALUATION_MEMORY_BYTES)),
+        set(),
+        [],
+        [],
+    )
 
     async def evaluate(number):
         async with turns.acquire(shown.append):
@@ -68,7 +73,7 @@ def test_limit_of_a_cgroup_counts_without_its_caches(tmp_path):
 
 @pytest.mark.parametrize(("fitting", "code", "tries"), [(8, 0, 8), (2, 0, 24), (1, 0, 32), (0, -9, 32)])
 async def test_killed_evaluations_are_repeated_fewer_at_a_time_and_fail_only_alone(fitting, code, tries):
-    turns = EvaluationQueue(8, lambda: 64 * EVALUATION_BYTES)
+    turns = EvaluationQueue(8, lambda: 64 * EVALUATION_MEMORY_BYTES)
     running, log = [], []
 
     async def attempt():
@@ -85,7 +90,7 @@ async def test_killed_evaluations_are_repeated_fewer_at_a_time_and_fail_only_alo
 
 
 async def test_error_of_an_evaluation_is_not_repeated():
-    turns, log = EvaluationQueue(2, lambda: 64 * EVALUATION_BYTES), []
+    turns, log = EvaluationQueue(2, lambda: 64 * EVALUATION_MEMORY_BYTES), []
     await asyncio.gather(
         *(turns.run(lambda: asyncio.sleep(1, ProgramResult(1, b"")), log=log.append) for _ in range(2))
     )

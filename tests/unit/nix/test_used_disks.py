@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from plasmatui.nix.disks.disks import Disk, parse_disks
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.disks.stale_signatures import clear_script_arguments
-from plasmatui.nix.disks.storage_group_clashes import disks_in_arguments, group_clashes
+from plasmatui.nix.disks.stale_signatures import clear_signatures_arguments
+from plasmatui.nix.disks.storage_group_clashes import group_clashes, unlisted_disks_in_arguments
 from plasmatui.operations.install.disk_checks import check_other_disks
 from plasmatui.operations.runner.errors import NodeFailedError
 
@@ -84,7 +84,7 @@ def test_labels_and_devices_in_the_arguments_of_btrfs_count():
     there = parse_disks(b'{"blockdevices": [{"name": "vdb", "type": "disk", "fstype": "btrfs", "label": "nixos"}]}')
     for words, refused in (("-f -L nixos /dev/vdb1", True), ("-L nixos2 /dev/vdba", False)):
         own = layout({"type": "btrfs", "arguments": words})
-        assert bool(endangered(own, there)) is bool(disks_in_arguments(own, there)) is refused
+        assert bool(endangered(own, there)) is bool(unlisted_disks_in_arguments(own, there)) is refused
     with pytest.raises(NodeFailedError, match="writes to /dev/vdb"):
         check_other_disks("n1", layout({"type": "btrfs", "arguments": "/dev/vdb"}), there)
 
@@ -101,9 +101,9 @@ def test_labels_and_devices_in_the_arguments_of_btrfs_count():
 def test_the_edges_of_new_partitions_are_cleared_on_wiped_disks_only(partitions, places):
     there = [Disk(name, f"/dev/{name}", size=100 * GIB) for name in ("vda", "vdb", "vdc")]
     own = layout({"partitions": partitions}, {"destroy": False})
-    path, _, _, text = clear_script_arguments(own, there)
+    path, _, _, text = clear_signatures_arguments(own, there)
     ranges = [tuple(map(int, each.split("+"))) for each in text.split(",")]
     assert path == "/dev/vda"
     assert all(any(start <= place < start + size for start, size in ranges) for place in places)
     assert sum(size for _, size in ranges) < GIB
-    assert not list(clear_script_arguments(own, there[1:]))
+    assert not list(clear_signatures_arguments(own, there[1:]))

@@ -61,13 +61,13 @@ async def test_drain_of_work_that_never_ends_fails_at_its_time_limit():
     facts = SimpleNamespace(count=1, load="1 job", work=("job 7",))
     loop = Mock(
         _clock=clock,
-        _apply_and_read_facts=AsyncMock(return_value=facts),
+        _change_and_read_workload=AsyncMock(return_value=facts),
         _sleep_unless_cancelled=lambda *_: asyncio.sleep(10),
     )
     step = Step("cordon", "", "", cordon_workloads.MARGIN + 60)
     with pytest.raises(NodeFailedError, match=r"timed out after 1m.* with 1 job left: job 7"):
         await asyncio.wait_for(
-            cordon_workloads._WorkloadStepRunner.cordon_until_empty(loop, Mock(), step, Mock()), step.limit + 60
+            cordon_workloads._CordonStepRunner.cordon_until_empty(loop, Mock(), step, Mock()), step.limit + 60
         )
 
 
@@ -82,5 +82,5 @@ def test_drain_that_stops_services_plans_how_to_start_them_again(monkeypatch, st
         monkeypatch.setattr(drain, name, lambda *_: ())
     monkeypatch.setattr("plasmatui.cluster.services.stop_steps", lambda *_: stops)
     monkeypatch.setattr("plasmatui.cluster.services.start_steps", lambda *_: [])
-    monkeypatch.setattr(drain, "start_again_step", lambda *_: "start again")
+    monkeypatch.setattr(drain, "restart_services_step", lambda *_: "start again")
     assert drain.drain_steps(Mock(), "n1", Mock()) == steps

@@ -9,7 +9,7 @@ from plasmatui.remote.inconclusive_results import (
     NoAnswerError,
     failed_without_reason,
     has_unexplained_failure,
-    is_unanswered,
+    is_inconclusive_error,
     multi_query_argv,
     script_errors_of,
 )
@@ -39,6 +39,6 @@ def test_one_silent_question_of_a_script_is_a_gap(question, gap, errors):
 
 
 def test_only_an_error_that_leaves_the_answer_open_is_asked_again():
-    assert is_unanswered(NoAnswerError("n1", ("true",), Completed(1)))
-    assert is_unanswered(CommandError("ssh-lost", "the connection has ended"))
-    assert not is_unanswered(CommandError("ssh-refused", "the key is not accepted"))
+    assert is_inconclusive_error(NoAnswerError("n1", ("true",), Completed(1)))
+    assert is_inconclusive_error(CommandError("ssh-lost", "the connection has ended"))
+    assert not is_inconclusive_error(CommandError("ssh-refused", "the key is not accepted"))

@@ -278,7 +278,10 @@ async def test_a_sudo_that_refuses_or_is_not_there(as_ops: Rig, script: str) -> 
         yield b"x"
 
     host = as_ops.hosts.system("node01")
-    for copied in (host.run_into_sink(["tar"], sink, timeout=10), host.run_from_source(["tar"], source(), timeout=10)):
+    for copied in (
+        host.run_into_sink(["tar"], sink, timeout=10),
+        host.run_with_streamed_input(["tar"], source(), timeout=10),
+    ):
         with pytest.raises(CommandError, match=r"tar did not run: .*NOPASSWD"):
             await copied
 

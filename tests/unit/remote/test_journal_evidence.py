@@ -10,7 +10,7 @@ from plasmatui.remote.shutdown_evidence import ShutdownEvidence, read_shutdown_e
 from plasmatui.remote.unit_crash_detection import (
     UNIT_FAILURE_MESSAGE_ID,
     UNIT_SUCCESS_MESSAGE_ID,
-    RunOutcomes,
+    UnitRunOutcomes,
     classify_runs,
     find_crash_loops,
 )
@@ -35,12 +35,12 @@ def answer(monkeypatch, module, *outputs):
 @pytest.mark.parametrize(
     ("text", "policy", "expected"),
     [
-        (journal("---"), "always", RunOutcomes(crashes=3)),
-        (journal("--+"), "always", RunOutcomes(has_good_run=True)),
-        (journal("-+-"), "always", RunOutcomes(crashes=1, has_good_run=True)),
-        ("[]\n{}\nnonsense", "always", RunOutcomes()),
-        ("", "on-failure", RunOutcomes(crashes=3)),
-        ("", "on-success", RunOutcomes(has_good_run=True)),
+        (journal("---"), "always", UnitRunOutcomes(crashes=3)),
+        (journal("--+"), "always", UnitRunOutcomes(has_good_run=True)),
+        (journal("-+-"), "always", UnitRunOutcomes(crashes=1, has_good_run=True)),
+        ("[]\n{}\nnonsense", "always", UnitRunOutcomes()),
+        ("", "on-failure", UnitRunOutcomes(crashes=3)),
+        ("", "on-success", UnitRunOutcomes(has_good_run=True)),
     ],
 )
 def test_only_runs_that_end_badly_are_crashes(text, policy, expected):
@@ -96,7 +96,7 @@ async def test_a_journal_that_will_not_show_a_crash_is_named(monkeypatch, output
     assert await why_shutdown_is_not_recorded(None) == why
 
 
-@pytest.mark.parametrize(("statuses", "expected"), [("", RunOutcomes(crashes=3)), ("3 4", RunOutcomes())])
+@pytest.mark.parametrize(("statuses", "expected"), [("", UnitRunOutcomes(crashes=3)), ("3 4", UnitRunOutcomes())])
 def test_restart_on_failure_proves_no_crash_of_a_service_that_may_ask_for_its_restart(statuses, expected):
     shown = f"running\n--\n[]\n--\nId=syncthing.service\nRestart=on-failure\nRestartForceExitStatus={statuses}\n"
     assert classify_runs(parse_units(shown.encode()).get("syncthing"), 3, "") == expected

@@ -230,7 +230,7 @@ async def test_running_agent_is_kept_and_does_not_help_a_key_that_is_tested(
     await hosts.system("n1").read_boot_id()
     assert os.environ["SSH_AUTH_SOCK"] == own
     with pytest.raises(ConnectError, match="is not accepted"):
-        await hosts.system_with_key("n1", str(servers[0].key_file)).read_boot_id()
+        await hosts.system_host_using_key("n1", str(servers[0].key_file)).read_boot_id()
 
 
 @pytest.mark.needs("ssh-agent")

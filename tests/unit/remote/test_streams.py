@@ -50,9 +50,11 @@ async def pieces(count: int, size: int) -> AsyncIterator[bytes]:
 async def test_input_is_given_piece_by_piece(rig: Rig) -> None:
     host = rig.hosts.system("node01")
     wanted = hashlib.sha256(b"".join([part async for part in pieces(50, 200_000)])).hexdigest()
-    done = await host.run_from_source(["sha256sum"], pieces(50, 200_000), timeout=60)
+    done = await host.run_with_streamed_input(["sha256sum"], pieces(50, 200_000), timeout=60)
     assert done.out.split()[0].decode() == wanted
-    early = await host.run_from_source(["sh", "-c", "head -c 5 >/dev/null; exit 3"], pieces(50, 200_000), timeout=60)
+    early = await host.run_with_streamed_input(
+        ["sh", "-c", "head -c 5 >/dev/null; exit 3"], pieces(50, 200_000), timeout=60
+    )
     assert early.status == 3
 
 
@@ -64,5 +66,5 @@ async def test_input_that_fails_ends_the_program(rig: Rig) -> None:
         raise OSError(5, "Input/output error")
 
     with pytest.raises(OSError, match="Input/output"):
-        await host.run_from_source(["cat"], broken(), timeout=60)
+        await host.run_with_streamed_input(["cat"], broken(), timeout=60)
     assert (await host.run(["echo", "on"], timeout=10)).out == b"on\n"

@@ -11,7 +11,7 @@ from plasmatui.model import wire
 from plasmatui.model.access import role_of_request
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Role
-from plasmatui.remote.failed_unit_logs import read_failed_runs
+from plasmatui.remote.failed_unit_logs import read_failed_unit_logs
 from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
 from plasmatui.remote.unit_journal import MAX_LINE_LENGTH, MAX_LINES, NO_PERMISSION_MESSAGE, read_journal
 from plasmatui.remote.units import parse_units
@@ -153,13 +153,13 @@ START, FAILURE = of_systemd("b", "Starting"), of_systemd("b", "Failed", UNIT_FAI
     ],
 )
 async def test_evidence_comes_only_from_the_run_that_failed(entries, messages):
-    journal = await read_failed_runs(journal_host(entries), ("job.service",), 3)
+    journal = await read_failed_unit_logs(journal_host(entries), ("job.service",), 3)
     assert journal == wire.Journal(("job.service",), tuple(messages))
 
 
 async def test_each_failed_unit_gives_its_last_message():
     node = journal_host([START, output("b", "first"), output("b", "last"), FAILURE])
-    assert (await read_failed_runs(node, ("a.service", "b.mount"), 3)).lines == ("a: last", "b.mount: last")
+    assert (await read_failed_unit_logs(node, ("a.service", "b.mount"), 3)).lines == ("a: last", "b.mount: last")
 
 
 @pytest.mark.parametrize(

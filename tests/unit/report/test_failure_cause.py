@@ -9,7 +9,7 @@ from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node import PowerState
 from plasmatui.model.words import Power
 from plasmatui.report.alert_message import AlertSubject, problem_lines
-from plasmatui.report.failure_cause import aftermaths_of_finding
+from plasmatui.report.failure_cause import describe_failures_from_finding
 from plasmatui.report.next_steps import NextStepAdvisor
 from plasmatui.report.problems import ProblemSource, list_problems
 from tests.support.states import failure, finding, node
@@ -46,7 +46,7 @@ def test_operation_keeps_its_entry_unless_the_nodes_fault_has_caused_its_failure
         ProblemSource.NODE,
         *([] if is_explained else [ProblemSource.FAILED_OPERATION]),
     ]
-    assert bool(aftermaths_of_finding(state, (failed,), found[0].finding.id)) is is_explained
+    assert bool(describe_failures_from_finding(state, (failed,), found[0].finding.id)) is is_explained
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_operation_keeps_its_entry_unless_the_nodes_fault_has_caused_its_failure
     ],
 )
 def test_fault_says_what_became_of_the_operation(failed, text):
-    assert aftermaths_of_finding(off_since(END - 5), (failed,), "power-lost") == [text]
+    assert describe_failures_from_finding(off_since(END - 5), (failed,), "power-lost") == [text]
 
 
 def test_entry_of_an_operation_names_only_the_nodes_without_a_fault_of_their_own():

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from plasmatui.cluster.result import ServiceHealth
 from plasmatui.engine.health.disk_faults import SMART_SOURCE, build_smart_reading
-from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, findings_by_id, with_reading
+from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, findings_by_id, merge_reading_into_parts
 from plasmatui.engine.health.service_states import service_findings
 from plasmatui.model.consequences import Consequences, Reboot
 from plasmatui.model.diagnosis import Cause
@@ -118,7 +118,7 @@ def test_fault_stored_by_an_earlier_version_keeps_its_whole_line():
 
 
 def test_disk_that_has_vanished_does_not_show_its_last_reading():
-    known = with_reading(NodeParts(), Reading(SMART_SOURCE, worn_disks("S1")), 0.0)
+    known = merge_reading_into_parts(NodeParts(), Reading(SMART_SOURCE, worn_disks("S1")), 0.0)
     gone = build_smart_reading((), known, DiskContents, (), has_sleeping_disks=False).faults
     assert "no longer answers" in text_of(state_with(gone)).evidence[0]
 

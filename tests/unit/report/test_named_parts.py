@@ -12,6 +12,6 @@ def fault(id_, part):
 
 
 def test_parts_of_another_fault_are_not_named(monkeypatch):
-    monkeypatch.setattr(repair_next_steps, "recipe_of", lambda *_: None)
+    monkeypatch.setattr(repair_next_steps, "manual_section_for_fault", lambda *_: None)
     faults = [fault("storage-missing", "/srv"), fault("disk-failing", "sdb"), fault("storage-missing", "/data")]
     assert repair_next_steps.manual_step_for_finding(NodeState("n1"), faults).parts == ("/srv", "/data")

@@ -8,18 +8,18 @@ import pytest
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskHealth
-from plasmatui.nix.raid_status import md_array_without
+from plasmatui.nix.raid_status import md_member_removal_effect
 from plasmatui.storage import disk_contents
 from plasmatui.storage.smart import (
-    SmartAnswer,
     SmartDevice,
+    SmartQueryOutcome,
     parse_report,
     parse_scan,
     read_disk_reports,
     why_smartctl_unusable,
     why_unreadable,
 )
-from plasmatui.storage.zfs import pool_survives
+from plasmatui.storage.zfs import pool_survives_loss_of
 from plasmatui.text import is_clean
 
 
@@ -73,13 +73,13 @@ def test_verdict(body, condition):
 
 def test_a_disk_that_sleeps_is_not_woken():
     report = read({"smartctl": {"messages": [{"string": "Device is in STANDBY mode, exit(2)"}]}}, status=2)
-    assert report.answer is SmartAnswer.ASLEEP
+    assert report.answer is SmartQueryOutcome.ASLEEP
     assert "-n standby" in " ".join(SmartDevice("/dev/sda").smartctl_argv)
 
 
 @pytest.mark.parametrize("output", [b"", b"[]", b'{"smart_status": 7, "smartctl": {"messages": [1]}}', b"[" * 10**5])
 def test_output_that_is_not_understood_is_no_verdict(output):
-    assert parse_report(SmartDevice("/dev/sda"), Completed(0, output)).answer is SmartAnswer.NO_STATUS
+    assert parse_report(SmartDevice("/dev/sda"), Completed(0, output)).answer is SmartQueryOutcome.NO_STATUS
 
 
 def test_a_firmware_s_text_stays_text():
@@ -114,7 +114,7 @@ def test_smartctl_needs_root():
     ],
 )
 def test_whether_an_array_outlives_a_member(array, count, survives):
-    assert md_array_without(f"md0 : active {array}\n      100 blocks {count}\n", "sda1").survives is survives
+    assert md_member_removal_effect(f"md0 : active {array}\n      100 blocks {count}\n", "sda1").survives is survives
 
 
 POOL = """\
@@ -132,7 +132,7 @@ POOL = """\
 
 
 def test_whether_a_pool_outlives_a_disk():
-    found = {letter: pool_survives(POOL, f"sd{letter}1") for letter in "acdfz"}
+    found = {letter: pool_survives_loss_of(POOL, f"sd{letter}1") for letter in "acdfz"}
     assert found == {"a": True, "c": False, "d": True, "f": False, "z": None}
 
 
@@ -180,7 +180,7 @@ def test_failed_status_names_only_the_attributes_that_fail_now():
 async def test_disk_that_hangs_costs_only_its_answer_and_a_lost_login_is_an_error():
     host = AsyncMock(**{"run.side_effect": [CommandError("ssh-timeout", ""), CommandError("ssh-lost", "")]})
     (hung,) = await read_disk_reports(host, [SmartDevice("/dev/sda")])
-    assert (hung.answer, why_unreadable([hung])) == (SmartAnswer.TIMED_OUT, None)
+    assert (hung.answer, why_unreadable([hung])) == (SmartQueryOutcome.TIMED_OUT, None)
     with pytest.raises(CommandError):
         await read_disk_reports(host, [SmartDevice("/dev/sda")])
 

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from plasmatui.base import masking
-from plasmatui.engine.bundle.diagnostics import _without_unknown_arguments
-from plasmatui.engine.bundle.public_fields import public_json, unlisted_fields
+from plasmatui.engine.bundle.diagnostics import _without_possibly_private_args
+from plasmatui.engine.bundle.public_fields import public_json, unclassified_text_fields
 from plasmatui.engine.bundle.user_command_redaction import (
     OUTPUT_WITHHELD_TEXT,
     without_command_arguments,
@@ -93,9 +93,9 @@ async def test_quotations_outlive_the_engine(tmp_path, monkeypatch):
     masking.add("known-one")
     line = private.command(("plug", "known-one", *PLUG))
     await keeper.close()
-    assert "known-one" not in (paths.state / private_texts.QUOTATIONS_FILE).read_text()
+    assert "known-one" not in (paths.state / private_texts.PRIVATE_TEXTS_FILE).read_text()
     monkeypatch.setattr(private, "_known", private._Known())
-    assert private_texts.load_quotations(paths.state) == keeper.user_commands_known_since
+    assert private_texts.load_private_texts(paths.state) == keeper.user_commands_known_since
     assert "hunter2" not in private.withhold(line)
 
 
@@ -131,7 +131,9 @@ NIX = "/bin/nix --extra-experimental-features 'nix-command flakes'"
     ],
 )
 def test_trace_of_an_older_version_keeps_only_the_errors_of_our_own_builds(command, errors):
-    shown = _without_unknown_arguments(Exchange(1.0, 2.0, "n1", "local", command, errors="error: why"), known_since=3.0)
+    shown = _without_possibly_private_args(
+        Exchange(1.0, 2.0, "n1", "local", command, errors="error: why"), known_since=3.0
+    )
     assert (shown.request, shown.errors) == (f"{command.split()[0]} (withheld)", errors)
 
 
@@ -158,7 +160,7 @@ def test_every_present_field_of_a_record_is_listed():
         pending += [getattr(info, name) for name in ("item_type", "value_type", "type") if hasattr(info, name)]
         pending += getattr(info, "types", ())
     assert len(kinds) == sum(each.get("type") == "object" for each in structs.values())
-    assert {kind.__name__: unlisted_fields(kind) for kind in kinds if unlisted_fields(kind)} == {}
+    assert {kind.__name__: unclassified_text_fields(kind) for kind in kinds if unclassified_text_fields(kind)} == {}
 
 
 def test_released_keys_stay_where_their_values_are_withheld():

@@ -33,7 +33,7 @@ class Boot:
         nodes = {"node01": Node("node01", macs=macs), "node02": Node("node02", macs=(OTHER,))}
         site = SimpleNamespace(
             inventory=lambda: SimpleNamespace(nodes=nodes, pxe=Pxe(SERVER, "virbr0", 8081, dhcp)),
-            boots=SimpleNamespace(unfollowed_offers=self.offers.unfollowed),
+            boots=SimpleNamespace(dhcp_offers_without_download=self.offers.unfollowed),
             state=lambda _: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: None)),
         )
         work = SimpleNamespace(node="node01", site=site, record_event=self.told.append, log=id, show_progress=id)
@@ -68,11 +68,11 @@ def test_an_unknown_card_raises_the_finding_until_a_request_arrives(monkeypatch)
     )
     assert (
         boot.watch.refine_error(NodeFailedError("no-dhcp-answer", "")).id
-        == firewall_detection.NOTHING_AFTER_OFFER_FINDING
+        == firewall_detection.NO_REQUEST_AFTER_OFFER_FINDING
     )
     assert boot.watch.refine_error(NodeFailedError("secure-boot-refused", "")).id == "secure-boot-refused"
     boot.log(LOADER)
-    assert boot.told[1:] == [FindingCleared(firewall_detection.NOTHING_AFTER_OFFER_FINDING)]
+    assert boot.told[1:] == [FindingCleared(firewall_detection.NO_REQUEST_AFTER_OFFER_FINDING)]
 
 
 def test_the_order_fails_if_its_own_ipxe_does_not_reach_http(monkeypatch):

@@ -86,7 +86,7 @@ def watch(server, certificate):
 async def test_cycle_waits_for_a_bmc_that_is_not_ready_after_off(server, watch, refusal):
     server.quirk = lambda asked: refusal if asked.path == RESET and time.time() - server.changed < 20 else None
     async with watch() as node:
-        await node.bmc.order_power(PowerAction.CYCLE)
+        await node.bmc.request_power_action(PowerAction.CYCLE)
     assert server.orders == ["ForceOff", "On"]
 
 
@@ -95,7 +95,7 @@ async def test_cycle_waits_for_a_bmc_that_is_away_after_off(server, watch):
         Reply(drop=True) if time.time() - server.changed < 30 * (len(server.orders) == 1) else None
     )
     async with watch() as node:
-        await node.bmc.order_power(PowerAction.CYCLE)
+        await node.bmc.request_power_action(PowerAction.CYCLE)
     assert server.orders == ["ForceOff", "On"]
 
 
@@ -104,7 +104,7 @@ async def test_cycle_that_cannot_switch_on_says_that_the_machine_is_off(server, 
     async with watch() as node:
         began = time.time()
         with pytest.raises(BmcError, match=r"tried \d+ times .* was left off") as caught:
-            await node.bmc.order_power(PowerAction.CYCLE)
+            await node.bmc.request_power_action(PowerAction.CYCLE)
         assert retries.RETRY_TIMEOUT - 5 < time.time() - began < retries.RETRY_TIMEOUT + 5
     assert caught.value.id == "left-off"
 
@@ -114,10 +114,10 @@ async def test_order_whose_answer_was_lost_is_not_sent_twice(server, watch, acti
     server.quirk = lambda asked: replace(server.usual(asked), drop=True) if asked.path == RESET else None
     async with watch() as node:
         if action is PowerAction.OFF:
-            await node.bmc.order_power(action)  # the power shows that it took effect
+            await node.bmc.request_power_action(action)  # the power shows that it took effect
         else:
             with pytest.raises(BmcError, match="whether it took effect is unknown"):
-                await node.bmc.order_power(action)
+                await node.bmc.request_power_action(action)
     assert len(server.orders) == 1
 
 
@@ -125,7 +125,7 @@ async def test_final_refusal_is_not_repeated(server, watch):
     server.quirk = lambda asked: error(403, "Base.1.8.InsufficientPrivilege") if asked.path == RESET else None
     async with watch() as node:
         with pytest.raises(BmcError, match="403"):
-            await node.bmc.order_power(PowerAction.OFF)
+            await node.bmc.request_power_action(PowerAction.OFF)
     assert len(server.seen("POST", RESET)) == 1
 
 
@@ -155,7 +155,7 @@ async def test_override_in_post_is_refused_at_once_and_taken_after_off(server, w
     async with watch() as node:
         with pytest.raises(InPostError, match="switch the machine off"):
             await node.bmc.set_boot_device(PXE)
-        await node.bmc.order_power(PowerAction.OFF)
+        await node.bmc.request_power_action(PowerAction.OFF)
         await node.bmc.set_boot_device(PXE)
     assert server.boot["BootSourceOverrideTarget"] == "Pxe"
 
@@ -268,7 +268,7 @@ async def test_reset_task_is_followed_to_its_failure(server, watch, end):
     server.quirk = lambda asked: accepted if asked.path == RESET else replies.pop(0) if asked.path == TASK else None
     async with watch() as node:
         with pytest.raises(BmcError, match="task failed"):
-            await node.bmc.order_power(PowerAction.RESET)
+            await node.bmc.request_power_action(PowerAction.RESET)
     assert len(server.seen("POST", RESET)) == 1
 
 
@@ -277,7 +277,7 @@ async def test_accepted_reset_is_not_repeated_when_its_task_says_not_now(server,
     server.quirk = lambda asked: replies.get(asked.path)
     async with watch() as node:
         with pytest.raises(BmcError, match="the task of reset"):
-            await node.bmc.order_power(PowerAction.RESET)
+            await node.bmc.request_power_action(PowerAction.RESET)
     assert len(server.seen("POST", RESET)) == 1
 
 
@@ -286,5 +286,5 @@ async def test_refused_reset_is_given_up_once_the_machine_is_off(server, watch):
     server.quirk = lambda asked: server.system.update(PowerState="Off") or NOT_NOW if asked.path == RESET else None
     async with watch() as node:
         with pytest.raises(BmcError, match="; the machine is off"):
-            await node.bmc.order_power(PowerAction.RESET)
+            await node.bmc.request_power_action(PowerAction.RESET)
     assert len(server.seen("POST", RESET)) == 1

@@ -64,33 +64,33 @@ async def test_power_is_right_also_where_the_etag_does_not_follow_it(stub: Stub,
     ],
 )
 async def test_orders(stub: Stub, make: Make, action: PowerAction, kind: str) -> None:
-    await make().order_power(action)
+    await make().request_power_action(action)
     assert types(stub) == [kind]
 
 
 async def test_an_order_goes_where_the_resource_says(stub: Stub, make: Make) -> None:
     stub.system["Actions"]["#ComputerSystem.Reset"]["target"] = "/redfish/v1/elsewhere"
     stub.on("POST", "/redfish/v1/elsewhere", Reply(204))
-    await make().order_power(PowerAction.ON)
+    await make().request_power_action(PowerAction.ON)
     assert stub.asked[-1].path == "/redfish/v1/elsewhere"
 
 
 async def test_force_on_where_on_is_not_offered(stub: Stub, make: Make) -> None:
     allow(stub, "ForceOn", "ForceOff")
-    await make().order_power(PowerAction.ON)
+    await make().request_power_action(PowerAction.ON)
     assert types(stub) == ["ForceOn"]
 
 
 async def test_the_power_cycle_of_ibmc(stub: Stub, make: Make) -> None:
     allow(stub, "On", "ForceOff", "GracefulShutdown", "ForceRestart", "Nmi", "ForcePowerCycle")
-    await make().order_power(PowerAction.CYCLE)
+    await make().request_power_action(PowerAction.CYCLE)
     assert types(stub) == ["ForcePowerCycle"]
 
 
 async def test_what_is_not_offered_is_not_sent(stub: Stub, make: Make) -> None:
     allow(stub, "On", "ForceOff")
     with pytest.raises(BmcError, match="does not offer reset type GracefulShutdown, only On, ForceOff") as caught:
-        await make().order_power(PowerAction.SOFT)
+        await make().request_power_action(PowerAction.SOFT)
     assert caught.value.id == "unsupported"
     assert "To force the machine off" in caught.value.message
     assert types(stub) == []
@@ -104,8 +104,8 @@ async def test_reset_types_from_an_action_info_are_read_once(stub: Stub, make: M
         "Parameters": [{"Name": "ResetType", "AllowableValues": ["ForceOn", "ForceOff"]}]
     }
     controller = make()
-    await controller.order_power(PowerAction.ON)
-    await controller.order_power(PowerAction.OFF)
+    await controller.request_power_action(PowerAction.ON)
+    await controller.request_power_action(PowerAction.OFF)
     assert types(stub) == ["ForceOn", "ForceOff"]
     assert len(stub.seen("GET", f"{SYSTEM}/ResetActionInfo")) == 1
 
@@ -128,14 +128,14 @@ async def test_a_cycle_in_steps_where_it_is_not_offered(stub: Stub, make: Make) 
     controller = make()
     await controller.connect()
     assert "wait until PowerState is Off" in controller.describe(PowerAction.CYCLE)
-    await controller.order_power(PowerAction.CYCLE)
+    await controller.request_power_action(PowerAction.CYCLE)
     assert types(stub) == ["ForceOff", "On"]
 
 
 async def test_a_cycle_in_steps_where_it_is_offered_but_refused(stub: Stub, make: Make) -> None:
     stub.system["PowerState"] = "On"
     play_power(stub, refuse="PowerCycle")
-    await make().order_power(PowerAction.CYCLE)
+    await make().request_power_action(PowerAction.CYCLE)
     assert types(stub) == ["PowerCycle", "ForceOff", "On"]
 
 
@@ -147,7 +147,7 @@ async def test_a_cycle_that_does_not_get_off_says_so_and_does_not_order_on(
     allow(stub, "On", "ForceOff")
     stub.system["PowerState"] = "On"
     with pytest.raises(BmcError, match="did not switch off within") as caught:
-        await make().order_power(PowerAction.CYCLE)
+        await make().request_power_action(PowerAction.CYCLE)
     assert caught.value.id == "timeout"
     assert types(stub) == ["ForceOff"]
 
@@ -155,12 +155,15 @@ async def test_a_cycle_that_does_not_get_off_says_so_and_does_not_order_on(
 async def test_a_reset_by_what_the_bmc_has(stub: Stub, make: Make) -> None:
     stub.system["PowerState"] = "On"
     play_power(stub)
-    assert await make().order_power(PowerAction.RESET) == ""
+    assert await make().request_power_action(PowerAction.RESET) == ""
     allow(stub, "On", "ForceOff", "PowerCycle")
-    assert await make().order_power(PowerAction.RESET) == "the BMC offers no reset: its power was cycled"
+    assert await make().request_power_action(PowerAction.RESET) == "the BMC offers no reset: its power was cycled"
     allow(stub, "On", "ForceOff", "GracefulRestart")
     controller = make()
-    assert await controller.order_power(PowerAction.RESET) == "the BMC offers no reset: it was switched off and on"
+    assert (
+        await controller.request_power_action(PowerAction.RESET)
+        == "the BMC offers no reset: it was switched off and on"
+    )
     assert "wait until PowerState is Off" in controller.describe(PowerAction.RESET)
     assert types(stub) == ["ForceRestart", "PowerCycle", "ForceOff", "On"]
 
@@ -168,14 +171,14 @@ async def test_a_reset_by_what_the_bmc_has(stub: Stub, make: Make) -> None:
 async def test_a_reset_never_switches_on_what_is_off(stub: Stub, make: Make) -> None:
     allow(stub, "On", "ForceOff")
     with pytest.raises(BmcError, match="does not offer reset type ForceRestart"):
-        await make().order_power(PowerAction.RESET)
+        await make().request_power_action(PowerAction.RESET)
     assert types(stub) == []
 
 
 async def test_a_refusal_says_the_bmcs_words_clean(stub: Stub, make: Make) -> None:
     stub.on("POST", RESET, error(409, "Base.1.8.ResourceInUse", "Busy \x1b]0;evil\x07\x1b[31mnow\r\n[bold]"))
     with pytest.raises(BmcError) as caught:
-        await make().order_power(PowerAction.ON)
+        await make().request_power_action(PowerAction.ON)
     assert caught.value.id == "rejected"
     assert "HTTP 409: Busy now" in caught.value.message
     assert caught.value.message.isprintable()

@@ -26,7 +26,7 @@ def pikvm(stub):
 async def test_it_switches_power_although_its_root_redirects(pikvm, make):
     controller = make()
     assert await controller.power() is Power.OFF
-    await controller.order_power(PowerAction.ON)
+    await controller.request_power_action(PowerAction.ON)
     assert [asked.body for asked in pikvm.seen("POST", RESET)] == [{"ResetType": "On"}]
 
 

@@ -142,9 +142,9 @@ async def test_the_power_button_stops_a_machine_that_is_on(stub: Stub, make: Mak
     kinds = ["On", "ForceOff", "ForceRestart", "Nmi", "PushPowerButton"]
     stub.system["Actions"]["#ComputerSystem.Reset"]["ResetType@Redfish.AllowableValues"] = kinds
     with pytest.raises(BmcError, match="is not on"):
-        await make().order_power(PowerAction.SOFT)
+        await make().request_power_action(PowerAction.SOFT)
     stub.system["PowerState"] = "On"
-    await make().order_power(PowerAction.SOFT)
+    await make().request_power_action(PowerAction.SOFT)
     assert [one.body for one in stub.seen("POST", RESET)] == [{"ResetType": "PushPowerButton"}]
 
 
@@ -181,5 +181,5 @@ async def test_a_bmc_that_cannot_boot_from_the_network_says_from_what(stub: Stub
 async def test_types_that_are_listed_without_a_comma(stub: Stub, make: Make) -> None:
     kinds = ["On", "ForceOff", "GracefulShutdownGracefulRestart", "ForceRestart", "OEMThing"]
     stub.system["Actions"]["#ComputerSystem.Reset"]["ResetType@Redfish.AllowableValues"] = kinds
-    await make().order_power(PowerAction.SOFT)
+    await make().request_power_action(PowerAction.SOFT)
     assert [one.body for one in stub.seen("POST", RESET)] == [{"ResetType": "GracefulShutdown"}]

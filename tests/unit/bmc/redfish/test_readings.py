@@ -575,11 +575,11 @@ async def test_a_redirect_on_the_same_host_is_followed_for_reads(stub: Stub, mak
 async def test_a_change_follows_a_redirect_to_the_same_path_with_a_slash(stub: Stub, make: Make) -> None:
     stub.on("POST", RESET, Reply(308, headers={"Location": f"{RESET}/"}))
     stub.on("POST", f"{RESET}/", Reply(204))
-    await make().order_power(PowerAction.ON)
+    await make().request_power_action(PowerAction.ON)
     assert stub.seen("POST", f"{RESET}/")[0].body == {"ResetType": "On"}
     stub.on("POST", RESET, Reply(308, headers={"Location": "/other"}))
     with pytest.raises(BmcError, match="redirects to /other"):
-        await make().order_power(PowerAction.ON)
+        await make().request_power_action(PowerAction.ON)
 
 
 @pytest.mark.parametrize(
@@ -693,7 +693,7 @@ async def test_whatever_json_comes_nothing_but_bmc_errors_go(
         controller.boot_device,
         lambda: controller.set_boot_device(BootDevice(Device.PXE, uefi=True)),
         lambda: controller.set_boot_device(BootDevice(Device.NONE)),
-        *(lambda action=action: controller.order_power(action) for action in PowerAction),
+        *(lambda action=action: controller.request_power_action(action) for action in PowerAction),
         lambda: controller.identify(-1),
         controller.sensors,
         controller.sel,

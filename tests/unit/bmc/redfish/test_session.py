@@ -53,7 +53,7 @@ async def test_an_expired_token_is_renewed_once_and_unseen(stub: Stub, make: Mak
     controller = make()
     await controller.power()
     stub.tokens.clear()
-    await controller.order_power(PowerAction.ON)
+    await controller.request_power_action(PowerAction.ON)
     assert stub.logins == 2
     assert [one.body for one in stub.seen("POST", RESET)] == [{"ResetType": "On"}]
 
@@ -191,7 +191,7 @@ async def test_a_connection_that_drops_during_an_order_is_a_reset_and_the_order_
     controller = make()
     stub.on("POST", RESET, Reply(drop=True))
     with pytest.raises(BmcError, match="whether it took effect is unknown") as caught:
-        await controller.order_power(PowerAction.ON)
+        await controller.request_power_action(PowerAction.ON)
     assert caught.value.id == "bmc-reset"
     assert len(stub.seen("POST", RESET)) == 1
     await controller.connect()

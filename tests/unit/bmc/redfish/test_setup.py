@@ -134,7 +134,7 @@ def test_needs_by_the_names_of_vendors(settings, problem):
     ],
 )
 def test_boot_progress_in_words(body, words):
-    assert parse.computer_system(SYSTEM, "", body).boot_progress == words
+    assert parse.parse_computer_system(SYSTEM, "", body).boot_progress == words
 
 
 async def test_bmc_that_demands_a_new_password_gets_it_and_never_quotes_it(stub, make):

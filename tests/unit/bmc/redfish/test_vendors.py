@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.bmc import retries
-from plasmatui.bmc.controller import BmcError, PasswordChangeError
+from plasmatui.bmc.controller import BmcError, PasswordChangeRequiredError
 from plasmatui.bmc.redfish import parse
 from plasmatui.model.words import PowerAction
 from tests.unit.bmc.redfish.stub import RESET, SYSTEM, Reply, error
@@ -164,7 +164,7 @@ async def test_a_new_idrac_takes_its_first_password_by_its_own_attribute(stub, m
     stub.on("GET", "/redfish/v1/AccountService", first)
     if not session:
         stub.on("POST", "/redfish/v1/SessionService/Sessions", first)
-        with pytest.raises(PasswordChangeError, match="set-bmc-password node01"):
+        with pytest.raises(PasswordChangeRequiredError, match="set-bmc-password node01"):
             await make().connect()
     await make().set_password("New-word-1")
     assert stub.resources[attributes] == {"Attributes": {"Users.2.Password": "New-word-1"}}

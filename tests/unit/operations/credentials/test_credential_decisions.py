@@ -21,7 +21,7 @@ class NextStepError(Exception):
 def test_unnoted_password_file_counts_only_for_an_operation_that_runs_again(tmp_path, monkeypatch, is_again, is_found):
     (tmp_path / "n1-op-3").touch()
     monkeypatch.setattr(set_bmc_password, "_password_directory", lambda *_: tmp_path)
-    work = Mock(node="n1", operation_mark="op-4", is_retry=is_again)
+    work = Mock(node="n1", unique_operation_mark="op-4", is_retry=is_again)
     assert set_bmc_password._unverified_password_file(work, None, Mock()) == (
         str(tmp_path / "n1-op-3") if is_found else ""
     )
@@ -43,7 +43,7 @@ async def test_certificate_that_all_services_have_loaded_is_not_put_back_after_a
     monkeypatch.setattr(certificate_rotation, "_roll_back_and_fail", put_back := AsyncMock())
     work = Mock(
         node="n1",
-        operation_mark="op-4",
+        unique_operation_mark="op-4",
         run_read_step=AsyncMock(return_value=Mock()),
         run_change_step=AsyncMock(side_effect=NextStepError),
     )

@@ -85,7 +85,7 @@ APP, DISK, SILENCE = (
     ],
 )
 def test_the_old_system_must_be_seen_to_have_each_fault_of_the_new_one(of_new, of_old, is_same):
-    assert GateFaults.from_problems(of_new).are_all_in(GateFaults.from_problems(of_old)) is is_same
+    assert GateFaults.from_problems(of_new).is_nonempty_subset_of(GateFaults.from_problems(of_old)) is is_same
 
 
 def test_the_baseline_excuses_a_unit_that_monitoring_knows_unless_it_was_repaired():

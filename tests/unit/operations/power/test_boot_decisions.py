@@ -97,7 +97,9 @@ def test_slow_shutdown_is_logged_once_with_its_remedy():
 
 def test_request_from_before_the_power_command_is_not_of_this_boot():
     before, after = SimpleNamespace(at=99.0), SimpleNamespace(at=101.0)
-    assert address_learning.AddressLearner._of_this_boot(SimpleNamespace(_since=100.0), [before, after]) == [after]
+    assert address_learning.AddressLearner._filter_arrivals_of_this_boot(
+        SimpleNamespace(_since=100.0), [before, after]
+    ) == [after]
 
 
 @pytest.mark.parametrize(("mac", "is_open"), [("52:54:00:00:00:01", False), ("52:54:00:00:00:02", True)])

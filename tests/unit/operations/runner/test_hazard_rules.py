@@ -17,7 +17,7 @@ from plasmatui.operations.update.known_generations import (
     GENERATIONS_KEY_PREFIX,
     load_known_generations,
     note_booted_system,
-    note_marks,
+    note_generation_marks,
 )
 from tests.support.states import node
 
@@ -49,7 +49,7 @@ def test_record_without_a_default_protects_the_last_booted_system_until_it_is_re
     memory = VolatileStore()
     memory.put(GENERATIONS_KEY_PREFIX + "n1", b'{"booted": {"a": {"id": "first", "seen": 1.0}}}')
     assert load_known_generations("n1", memory).default_has_worked
-    note_marks("n1", memory, {"a": Mark.REJECTED})
+    note_generation_marks("n1", memory, {"a": Mark.REJECTED})
     assert not load_known_generations("n1", memory).default_has_worked
 
 

@@ -9,7 +9,7 @@ from typing import Any, cast
 from plasmatui.model.operation import NodePlan, Pace
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.operations.runner.node_claims import Claim, waiting_claim
-from plasmatui.operations.runner.plans import _blame_running_operation, make_plan
+from plasmatui.operations.runner.plans import _explain_skip_by_other_operation, make_plan
 from tests.engine.fakes import FakeBackend, make_site, rack
 
 
@@ -27,8 +27,8 @@ async def test_a_node_that_another_engine_works_on_stays_left_out() -> None:
 
 def test_a_node_that_is_being_installed_is_left_out_because_of_that() -> None:
     strange = NodePlan("node08", skipped="node08: its host key is unknown")
-    assert _blame_running_operation(strange, waiting_claim("node08", 8)).skipped.startswith(
+    assert _explain_skip_by_other_operation(strange, waiting_claim("node08", 8)).skipped.startswith(
         "node08: operation 8 is running on it. "
     )
     free = NodePlan("node07", skipped="node07: connection refused")
-    assert _blame_running_operation(free, Claim()) is free
+    assert _explain_skip_by_other_operation(free, Claim()) is free

@@ -77,7 +77,7 @@ def work(tmp_path):
     facts = {
         "node": "n1",
         "operation_number": 7,
-        "operation_mark": "own",
+        "unique_operation_mark": "own",
         "netboot_image": "",
         "defer_cancel": contextlib.nullcontext,
     }
@@ -98,11 +98,11 @@ def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
 
 async def test_an_installed_node_is_left_to_its_disk_and_a_host_without_a_boot_service_gets_no_file(work):
     for _ in range(2):
-        await boot_service_control.send_to_disk(work)
+        await boot_service_control.tell_boot_service_installed(work)
     assert (work.states.installed(MAC), work.states.get(MAC).changes, len(work.lines)) == (True, 1, 1)
     work.states.path.unlink()
     await boot_service_control.offer_installer(work, 60)
-    assert (boot_service_control.boot_offers_of(work.site.inventory()), work.offers.waiting()) == (None, {})
+    assert (boot_service_control.open_installer_offers(work.site.inventory()), work.offers.waiting()) == (None, {})
 
 
 @pytest.mark.parametrize("phase", Phase)
