@@ -316,18 +316,18 @@ _ELSEWHERE = {
 _RENAMED = {
     ("bmc", "bmc"): """
         alarm=single_waiter_event member=fleet_member passwords=password_change_verification
-        powering=emulated_power_cycle programs=power_programs protocols=protocol_detection readings=sensor_lists
-        two_drivers=fallback_controller
+        powering=emulated_power_cycle programs=command_power_driver protocols=protocol_detection readings=sensor_lists
+        short_session=idle_logout two_drivers=fallback_controller
     """,
     ("bmc.ipmi", "bmc.ipmi"): "leftover=stale_session logon=handshake requests=controller_base rmcp=status_codes",
-    ("bmc.lines", "bmc.lines"): "network=tcp_console program=program_console shell=ssh_console",
+    ("bmc.lines", "bmc.lines"): "network=tcp_console program=program_console shell=ssh_console stream=console_stream",
     ("bmc.redfish", "bmc.redfish"): """
         changes=conditional_patch dell=dell_virtual_cd ipmi_events=ipmi_event_decoding readings=system_queries
         sessions=shared_sessions storage=storage_health walk=resources
     """,
     ("checks", "checks"): """
-        coming_back=automatic_restart found=result host=management_host http=http_boot_files https=pxe_certificate
-        names=dns reach=node_to_node_ports run=checklist services=boot_servers systems=nodes_over_ssh
+        coming_back=automatic_restart found=result host=management_host http=http_boot_files https=pxe_server_https
+        names=dns reach=node_to_node_ports run=checklist services=boot_servers systems=nodes_over_ssh usage=node_load
         watching=monitoring web=http_client
     """,
     ("engine", "engine"): """
@@ -336,9 +336,9 @@ _RENAMED = {
     """,
     ("engine.boots", "engine.boots"): """
         boots=boot_tracker event_logs=bmc_event_logs feeds=log_sources followers=log_followers
-        line_reader=console_line_reader log_lines=client_log_conversion old_logs=old_log_search ordering=signal_ordering
-        owners=line_owners power_orders=power_on_tracking probes=own_request_filter unwritten=journal_write_buffer
-        usual=stage_durations watch=boot_watch
+        line_reader=console_line_reader log_lines=log_wire_format old_logs=old_log_search ordering=signal_ordering
+        owners=log_line_attribution power_orders=power_on_tracking probes=own_request_filter
+        unwritten=journal_write_buffer usual=stage_durations watch=boot_watch
     """,
     ("engine.bundle", "engine.bundle"): "own_output=user_command_redaction",
     ("engine.consoles", "engine.consoles"): "recording=recording_segments",
@@ -346,18 +346,18 @@ _RENAMED = {
         attempts=repair_attempts check_guard=check_crash_guard checks=checklist_requests declared=declared_system
         disks=disk_monitor effects=pending_disruptions examiner=system_faults expected=expected_state
         facts=service_states for_operations=monitoring_for_operations guard=quorum_guard hardware=hardware_monitor
-        health=service_monitor journals=systemd_journal_requests links=voter_reachability machines=machine_monitor
-        missing=missing_storage outages=power_off_evidence probes=change_probes raised=raised_findings
+        health=service_monitor journals=systemd_journal_requests links=voter_reachability machines=machine_findings
+        missing=missing_storage outages=power_off_evidence probes=change_probes raised=finding_publisher
         restarts=restart_monitor rounds=periodic_checks sensors=sensor_faults silences=unreachable_nodes
-        silencing=ignored_sensors storage=storage_readings system_looks=system_monitor systems=connections
-        trends=service_trends undeclared=possible_raft_members workloads=workload_monitor
+        silencing=ignored_sensors storage=storage_readings switch_ports=stored_switch_ports system_looks=system_monitor
+        systems=connections trends=service_trends undeclared=possible_raft_members workloads=workload_monitor
     """,
     ("engine.identity", "engine.identity"): """
         belongings=rename_tracker folders=folder_moves known=known_machines node_files=node_folder_mover
         survey=identity_reader whereabouts=folder_move_decisions
     """,
     ("engine.operations", "engine.operations"): """
-        amendments=inventory_changes failed=failed_operations ledger=recorder ordered=frozen_inventory_entries
+        amendments=inventory_edit_writer failed=failed_operations ledger=recorder ordered=frozen_inventory_entries
         pending=pending_plans plan_checks=next_step_checks withheld=incompatible_operations
     """,
     ("engine.process", "engine.alerts"): """
@@ -371,25 +371,26 @@ _RENAMED = {
         shared_answers=answer_cache sharing=shared_socket watch_requests=boot_watch_requests
     """,
     ("engine.state", "engine.state"): """
-        as_of=records_as_of batch=change_batch installed=installed_systems lines=event_text marks=notes_and_locks
+        as_of=records_as_of batch=change_batch installed=installed_system_flag lines=event_text marks=notes_and_locks
         past=past_state_requests
     """,
     ("engine.team", "engine.team"): "consoles=console_takeover facts=shared_facts operations=operation_summaries",
     ("engine.trace", "engine.trace"): "keeper=recent_exchanges masked=masking quotations=private_texts",
     ("nix", "nix"): """
         anywhere=nixos_anywhere bootentries=boot_entries bootparts=kernel_changes checkouts=dirty_git_checkouts
-        configuration=install_configuration copying=copy_progress ending=output_tail extrafiles=extra_files
-        failrules=failure_rules fallback=fallback_entries fleet=multi_node_output hidden_networks=shadowed_networks
+        configuration=install_configuration copying=copy_progress ending=failure_output_analysis extrafiles=extra_files
+        failrules=failure_rules fallback=fallback_boot_entries fleet=multi_node_output hidden_networks=shadowed_networks
         history=system_history images=netboot_images jsonlog=json_log keyplaces=key_paths lines=output_lines
         loader=boot_loader mask=secret_masking mirrors=raid_status networks=configured_nics packages=closure_diff
         placing=key_placement printed=plain_output programs=local_programs progress=nixos_anywhere_progress
-        recipients=age_recipients reproduced_network=network_to_inventory sitefiles=install_files
-        switching=switch_outcome trials=trial_commands turns=evaluation_queue
+        reachability=ssh_lockout_prediction recipients=age_recipients reproduced_network=network_to_inventory
+        sitefiles=install_files switching=switch_outcome trials=trial_commands turns=evaluation_queue
     """,
     ("nix.disks", "nix.disks"): """
         clearing=stale_signatures diskscript=disk_script groups=storage_group_clashes kept=kept_disks
         labels=partition_label_clashes pools=zfs_import_check room=layout_fit
     """,
+    ("nix.rules", "nix.rules"): "rule=failure_rule_types",
     ("operations", "operations"): "cards=mac_learning_state kinds=kind_registry",
     ("operations.backup", "operations.backup"): """
         consul=consul_snapshots gauges=transfer_rate marker=marker_key recovercluster=recover_cluster
@@ -403,23 +404,24 @@ _RENAMED = {
         anywhere=nixos_anywhere broken_copy=copy_retry dialogs=installer_dialogs disks=disk_checks
         first_boot=bootstrap_or_join flake=system_build following=installer_progress intact=failure_before_wipe
         joining=cluster_join_wait needs=prerequisites on_node=build_on_node programs=installer_programs
-        reachable=reachable_nic same_address=lockout_check same_disks=disk_changes source=locked_flake_additions
+        reachable=reachable_nic same_address=lockout_check same_disks=disk_change_detection source=generated_node_files
         system=new_system_check system_copy=system_copy_progress unattended=answer_file_install
     """,
     ("operations.members", "operations"): "own=custom_commands",
     ("operations.members", "operations.disk_unlock"): "passphrase=encrypted_boot_wait unlock=unattended_unlock",
     ("operations.members", "operations.drain"): """
-        drain rolling=rolling_steps service_pause start_again=restart_services workloads=cordon_workloads
+        drain rolling=rolling_steps service_pause=temporary_service_stop start_again=restart_services
+        workloads=cordon_workloads
     """,
     ("operations.members", "operations.health_gate"): """
-        gate health=wait_for_services monitored=known_faults subject=same_boot_check verdict
+        gate health=wait_for_services monitored=baseline_from_monitoring subject=same_boot_check verdict
     """,
     ("operations.members", "operations.members"): "members=raft_removal membership=membership_checks",
     ("operations.members", "operations.power"): "panic_loop",
     ("operations.members", "operations.recover"): """
         boot_menus condition=node_condition downgrade=downgrade_question hosters_rescue=provider_rescue
         last_good=last_good_generation other_voters=wait_for_voters recover service_units silence=unresponsive_node
-        worked_on=migration_risk
+        worked_on=once_healthy_services
     """,
     ("operations.power", "operations.power"): """
         architecture=architecture_check boot_after=boot_after_command boot_check=netboot_check
@@ -428,12 +430,13 @@ _RENAMED = {
         standstill=stalled_boot switch_on=undrain_power_on
     """,
     ("operations.runner", "operations.runner"): """
-        canary=bmc_canary claims=node_claims contract=plan_assumptions down=confirmed_down
-        due_moves=pending_renames_record endings=errors generating=flake_regeneration guard=guard_check
-        history=step_history lights=identify_lights limits=timeouts locking=flake_locking logout=logout_warning
-        node_keys=journal_keys outlook=plan_consequences own_typing=own_console_typing ports=interfaces
-        premise=precondition records=writable_records roles=node_services run=operation_run sharing=node_lending
-        site=site_access turn_check=plan_recheck usage=node_in_use work=node_work
+        boot_offers=installer_offer_cleanup canary=bmc_canary checked_bmc=bmc_identity_check claims=node_claims
+        contract=plan_assumptions down=confirmed_down due_moves=pending_renames_record endings=errors
+        facts=system_fact_queries generating=flake_regeneration guard=guard_check history=step_history
+        lights=identify_lights limits=timeouts locking=flake_locking logout=logout_warning node_keys=journal_keys
+        outlook=plan_consequences own_typing=own_console_typing ports=interfaces premise=precondition
+        records=writability_check roles=node_services run=operation_run running_command=earlier_command_check
+        sharing=node_lending site=site_access turn_check=plan_recheck usage=node_in_use work=node_work
     """,
     ("operations.update", "operations.disk_unlock"): "initrd_key",
     ("operations.update", "operations.reboot"): "kernels=pending_kernel reboot_need restart=rolling_reboot run_command",
@@ -447,17 +450,20 @@ _RENAMED = {
     """,
     ("remote", "remote"): """
         answers=inconclusive_results apart=isolated_queries asking=retrying busy=reboot_blockers command=ssh_command
-        command_scripts=detached_command_scripts connections=other_host_connections failures=connection_errors
-        files=file_copy_commands forwards=port_forwards hostkeys=console_fingerprints installed_keys=installed_host_keys
-        judge=host_key_check jumps=jump_hosts keyrules=host_key_settings knownhosts=known_hosts link=shared_connection
-        logins=login_keys node_command=detached_command opener=connection_opener self_restart=panic_watchdog_settings
-        shells=device_shells shutdowns=shutdown_evidence sshconfig=ssh_config taker=output_stream trust=host_key_policy
-        tunnels=jump_host_tunnels unit_endings=unit_crash_detection unit_pace=unit_restart_rate wrapper=ssh_wrapper
+        command_scripts=detached_command_scripts connections=other_host_connections facts=system_facts
+        failures=connection_errors files=file_copy_commands forwards=port_forwards hostkeys=console_fingerprints
+        installed_keys=installed_host_keys judge=host_key_check jumps=jump_hosts keyrules=host_key_settings
+        knownhosts=known_hosts link=shared_connection logins=login_keys node_command=detached_command
+        opener=connection_opener resolver=ssh_target_completion self_restart=panic_watchdog_settings
+        shells=console_device_shells shutdowns=shutdown_evidence sshconfig=ssh_config taker=output_stream
+        trust=host_key_policy tunnels=jump_host_tunnels unit_endings=unit_crash_detection unit_pace=unit_restart_rate
+        wrapper=ssh_wrapper
     """,
     ("report", "report"): """
         advice=next_step_text brief=plan_summary decision=plan_details disks=disk_health majority=lost_majority
-        message=alert_message operation_steps=operation_next_steps pending=pending_plan plan=plan_steps
-        standing=node_summary systems=system_labels treatments=repair_next_steps usual=overdue
+        message=alert_message operation_steps=operation_next_steps outages=outage_common_factors pending=pending_plan
+        pipeline=phase_table plan=plan_steps standing=node_summary systems=system_labels treatments=repair_next_steps
+        usual=overdue
     """,
     ("storage", "storage"): "expected=expected_storage unlocking=unlock_method",
 }

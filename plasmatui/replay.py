@@ -18,6 +18,7 @@ from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
+from plasmatui.nix.failure_output_analysis import is_finished
 from plasmatui.nix.failures import (
     MAX_ANALYSED_LINES,
     explain_unfinished_output,
@@ -27,7 +28,6 @@ from plasmatui.nix.failures import (
 from plasmatui.nix.multi_node_output import LineAttributor
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from plasmatui.nix.output_lines import display_line, is_noise
-from plasmatui.nix.output_tail import is_finished
 from plasmatui.nix.plain_output import plain_text_lines
 from plasmatui.watch.bundle.bundle import INSTALLATIONS, Bundle, BundleError, BundleFile, read_bundle
 from plasmatui.watch.bundle.replay import replay_bundle

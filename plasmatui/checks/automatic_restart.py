@@ -17,8 +17,8 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.messages import group_messages
 from plasmatui.model.power_report import RestorePolicy
-from plasmatui.remote.facts import read_facts
 from plasmatui.remote.panic_watchdog_settings import AutoRebootSettings, Watchdog, read_auto_reboot_settings
+from plasmatui.remote.system_facts import read_facts
 from plasmatui.storage.unlock_method import UnlockMethod, read_unlock_method
 
 SUGGESTED_WATCHDOG_TIMEOUT: Final = 300

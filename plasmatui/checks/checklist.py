@@ -18,12 +18,12 @@ from plasmatui.checks import (
     identity,
     management_host,
     monitoring,
+    node_load,
     node_to_node_ports,
     nodes_over_ssh,
     secrets,
     speed,
     tftp,
-    usage,
 )
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import UNKNOWN, WARNING, CheckResult
@@ -71,7 +71,7 @@ CHECK_FUNCTIONS: Final[dict[str, Callable[[CheckContext], Awaitable[CheckResult]
     "ssh-login": nodes_over_ssh.check_login,
     "clock-nodes": nodes_over_ssh.check_clock,
     "node-space": nodes_over_ssh.check_store_space,
-    "node-load": usage.check_load,
+    "node-load": node_load.check_load,
     "node-health": monitoring.check_machine_findings,
     "node-watched": monitoring.check_monitored,
     "after-panic": automatic_restart.check_after_panic,

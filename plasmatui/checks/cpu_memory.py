@@ -1,4 +1,4 @@
-"""Parse a node's CPU times and memory, from the output of the change probe or of `usage.USAGE_ARGV`.
+"""Parse a node's CPU times and memory, from the output of the change probe or of `node_load.USAGE_ARGV`.
 
 Formats: proc_stat(5), proc_meminfo(5), free(1), and the kstat `arcstats` of OpenZFS.
 """

@@ -105,7 +105,7 @@ async def check_port(context: CheckContext) -> CheckResult:
     found = await check_tcp_connect(str(site.server), site.http_port, _server_status_hint(context))
     if found.state is not OK or site.https is None:
         return found
-    from plasmatui.checks.pxe_certificate import check_https_port
+    from plasmatui.checks.pxe_server_https import check_https_port
 
     return await check_https_port(str(site.server), site.https.port, _server_status_hint(context))
 

@@ -38,7 +38,7 @@ from plasmatui.engine.identity.rename_tracker import RenameTracker
 from plasmatui.engine.operations.failed_operations import FailedOperations
 from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
-from plasmatui.engine.operations.inventory_changes import InventoryChanges
+from plasmatui.engine.operations.inventory_edit_writer import InventoryChanges
 from plasmatui.engine.operations.lifecycles import LifecycleTracker
 from plasmatui.engine.operations.next_step_checks import PlanChecks
 from plasmatui.engine.operations.pending_plans import PendingPlans
@@ -65,7 +65,7 @@ from plasmatui.engine.server.server import Server
 from plasmatui.engine.server.shared_socket import SharedSocket
 from plasmatui.engine.ssh_shell_requests import ShellRequests
 from plasmatui.engine.state.change_batch import MAX_KEPT_EVENTS
-from plasmatui.engine.state.installed_systems import InstalledSystems
+from plasmatui.engine.state.installed_system_flag import InstalledSystems
 from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.engine.state.past_state_requests import PastRequests

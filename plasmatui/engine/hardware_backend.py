@@ -39,7 +39,7 @@ def make_console_source(node: str, console: BmcConsole, ssh: Ssh) -> ConsoleSour
         return ProgramConsoleSource(node, console.command)
     if console.kind == "ssh":
         from plasmatui.bmc.lines.ssh_console import SshConsoleSource
-        from plasmatui.remote.device_shells import DeviceLogin, open_shell
+        from plasmatui.remote.console_device_shells import DeviceLogin, open_shell
 
         login = DeviceLogin(console.address, console.port or 22, console.username, console.host_key, console.legacy)
         return SshConsoleSource(node, console, partial(open_shell, login, ssh))
@@ -64,12 +64,12 @@ class ControllerFactory:
 
     def __call__(self, target: BmcTarget) -> Controller:
         if target.power is not None:
-            from plasmatui.bmc.power_programs import ProgramPowerController
+            from plasmatui.bmc.command_power_driver import ProgramPowerController
 
             bmc = self(replace(target, power=None)) if target.address else None
             return ProgramPowerController(target, target.power, bmc)
         if not target.keep_session:
-            from plasmatui.bmc.short_session import ShortSessionController
+            from plasmatui.bmc.idle_logout import ShortSessionController
 
             return ShortSessionController(self(replace(target, keep_session=True)))
         if target.fallback:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from plasmatui.engine.health.raised_findings import RaisedFindings
+from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.findings import FINDINGS

@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui import knowledge
 from plasmatui.decoding import prepare_decoding
-from plasmatui.nix.rules.rule import Rule
+from plasmatui.nix.rules.failure_rule_types import Rule
 
 _PATTERN_FIELDS = ("match", "near", "follow", "roots")
 

@@ -17,12 +17,12 @@ from plasmatui.knowledge.suspicion import message as without_stamp
 from plasmatui.knowledge.words import compiled
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Stage
-from plasmatui.nix import output_tail
+from plasmatui.nix import failure_output_analysis
+from plasmatui.nix.failure_output_analysis import ERROR_LIKE_WORD_RE, ERROR_RE, NEXT_STEP_RE, OutputTail
 from plasmatui.nix.failure_rules import all_rules, rules_by_file
 from plasmatui.nix.local_programs import KILLED_EXIT_CODES
-from plasmatui.nix.output_tail import ERROR_LIKE_WORD_RE, ERROR_RE, NEXT_STEP_RE, OutputTail
 from plasmatui.nix.plain_output import JOURNAL_STAMP_PATTERN, plain_text_lines
-from plasmatui.nix.rules.rule import FailurePlace, LineSource, Rule
+from plasmatui.nix.rules.failure_rule_types import FailurePlace, LineSource, Rule
 
 MAX_ANALYSED_LINES: Final = 400
 MAX_EVIDENCE_LINES: Final = 8
@@ -93,7 +93,7 @@ def explain_failure(code: int | None, output: bytes | str, stage: Stage | Failur
         output: the end of stdout and stderr, merged; nix's internal-json is converted to text.
         stage: current stage of an installation; None for work on this host, or if only the output shows it.
     """
-    end = output_tail.analyse_tail(last_clean_lines(output), stage)
+    end = failure_output_analysis.analyse_tail(last_clean_lines(output), stage)
     return _with_rollback_note(end, _explain_tail(end, code, stage))
 
 
@@ -103,7 +103,7 @@ def _explain_tail(end: OutputTail, code: int | None, stage: Stage | FailurePlace
         return found
     finding, what = _default_finding_and_step(end)
     if code in KILLED_EXIT_CODES:
-        return _explain_by_rules(output_tail.analyse_tail(("Killed",), stage)) or Failure(
+        return _explain_by_rules(failure_output_analysis.analyse_tail(("Killed",), stage)) or Failure(
             finding, f"{what} was ended by force"
         )
     ended = "did not end in time" if code is None else f"ended with code {code}"
@@ -116,7 +116,7 @@ def _explain_tail(end: OutputTail, code: int | None, stage: Stage | FailurePlace
 def find_failure(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     """Explain the failure in an output whose exit code is unknown. Return None if the program may still be running, or
     succeeded."""
-    end = output_tail.analyse_unknown_program_tail(lines, stage)
+    end = failure_output_analysis.analyse_unknown_program_tail(lines, stage)
     found = _explain_by_rules(end)
     if found is not None:
         return _with_rollback_note(end, found)
@@ -146,7 +146,7 @@ def _with_rollback_note(end: OutputTail, failure: Failure) -> Failure:
 def explain_unfinished_output(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     """Return a failure with the most suspicious lines of an output that stops without a result. Return None if its last
     step has no suspicious lines."""
-    end = output_tail.analyse_tail(lines, stage)
+    end = failure_output_analysis.analyse_tail(lines, stage)
     # Programs warn while they retry, which explains a hang, though no failure.
     retries = [(at, lines[at]) for at in range(end.phase_start, len(lines)) if "retrying" in lines[at].lower()]
     suspects = (*end.suspect_lines(), *(at for at, _ in suspicious(retries)))
@@ -166,7 +166,7 @@ def explain_unfinished_output(lines: Sequence[str], stage: Stage | None) -> Fail
 
 def is_explained_by_rule(lines: Sequence[str]) -> bool:
     """Whether a rule explains these lines, which may be a piece of an output without its beginning."""
-    end = output_tail.analyse_tail(lines, None)
+    end = failure_output_analysis.analyse_tail(lines, None)
     found = _explain_by_rules(end, (rule for rule in all_rules() if not rule.retried and not rule.places))
     # A line of some other program's log.
     return found is not None and not re.match(JOURNAL_STAMP_PATTERN, found.evidence[0])
@@ -175,7 +175,7 @@ def is_explained_by_rule(lines: Sequence[str]) -> bool:
 def find_ignored_boot_loader_failure(lines: Sequence[str]) -> Failure | None:
     """Explain why installing the boot loader failed although the program reported success. Return None if the output
     shows no such failure."""
-    end = output_tail.boot_loader_section(lines)
+    end = failure_output_analysis.boot_loader_section(lines)
     gave_up = any(_BOOT_LOADER_FAILED_RE.search(line) for line in end.lines[end.phase_start :])
     return _explain_by_rules(end, rules_by_file()["bootloader"]) if gave_up else None
 

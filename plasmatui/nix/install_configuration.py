@@ -12,7 +12,7 @@ import msgspec
 
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.nix import configured_nics as nix_networks
-from plasmatui.nix import derivations, key_paths, reachability, shadowed_networks
+from plasmatui.nix import derivations, key_paths, shadowed_networks, ssh_lockout_prediction
 from plasmatui.nix.configured_nics import ConfiguredNetworks
 from plasmatui.nix.disks import layout, zfs_import_check
 from plasmatui.nix.disks.disk_script import asks_for_input, key_files_in
@@ -104,7 +104,7 @@ class Configuration(msgspec.Struct, frozen=True):
     to_build: tuple[derivations.DerivationPath, ...] = ()
     toplevel: Annotated[str, msgspec.Meta(pattern=r"^/\S+$")] = ""
     kernel: str = ""
-    access: reachability.AccessSettings | None = None
+    access: ssh_lockout_prediction.AccessSettings | None = None
     pool_folders: dict[str, str] = {}
     has_efibootmgr: bool = False
 
@@ -158,7 +158,7 @@ def configuration_argv(
     )
     apply = apply.replace("OPTIONS", options_nix_function((*key_paths.KEY_OPTIONS, *shadowed_networks.NETWORK_OPTIONS)))
     apply = apply.replace("NETWORKS", nix_networks.NETWORKS_NIX_FUNCTION).replace(
-        "ACCESS", reachability.ACCESS_NIX_FUNCTION
+        "ACCESS", ssh_lockout_prediction.ACCESS_NIX_FUNCTION
     )
     return (
         (*eval_apply_argv(nix, at, apply + _SYSTEM_ATTRIBUTES_NIX), *JSON_LOG_ARGUMENTS)

@@ -11,8 +11,8 @@ from typing import Final
 import msgspec
 
 from plasmatui.nix.network_units import parse_networkd_unit
-from plasmatui.nix.reachability import AccessSettings
 from plasmatui.nix.running_network import KernelRoute, Link
+from plasmatui.nix.ssh_lockout_prediction import AccessSettings
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 

@@ -36,8 +36,8 @@ from plasmatui.remote.host_key_policy import HostKeyPolicy, KnownKeysOnly
 from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.remote.jump_hosts import JumpHost, JumpHostControlMasters, SshCommandLine
 from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
-from plasmatui.remote.resolver import TargetResolver
 from plasmatui.remote.ssh_config import SshConfig
+from plasmatui.remote.ssh_target_completion import TargetResolver
 from plasmatui.remote.target import NoAddressError, Role, SshTarget
 from plasmatui.remote.transport import ProxyError, Transport, connect_tcp, connect_via_program
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.remote.batch import run_batch
-from plasmatui.remote.facts import sudo_option_for_query
+from plasmatui.remote.system_facts import sudo_option_for_query
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace import surprises
 

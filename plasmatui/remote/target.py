@@ -23,7 +23,7 @@ class Role(enum.StrEnum):
 @dataclass(frozen=True)
 class SshTarget:
     """The SSH address and login of a node's installer or installed system. It is built from the inventory, then
-    completed from ssh_config by `resolver.TargetResolver`.
+    completed from ssh_config by `ssh_target_completion.TargetResolver`.
 
     Attributes:
         key: the inventory's private key file. sudo: used unless the user is root; a string names the program.

@@ -64,7 +64,7 @@ from plasmatui.report.operation_next_steps import (
     step_for_failure_in_running_op,
     step_while_running,
 )
-from plasmatui.report.outages import describe_common_factors
+from plasmatui.report.outage_common_factors import describe_common_factors
 from plasmatui.report.repair_next_steps import (
     command_unless_already_failed,
     manual_step_for_finding,

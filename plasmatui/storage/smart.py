@@ -19,8 +19,8 @@ import msgspec
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
 from plasmatui.nix.raid_status import NOT_INSTALLED_EXIT_CODE
-from plasmatui.remote.facts import sudo_option_for_query
 from plasmatui.remote.isolated_queries import QUERY_TIMEOUT, output_of, why_failed
+from plasmatui.remote.system_facts import sudo_option_for_query
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from plasmatui.checks.usage import USAGE_ARGV
+from plasmatui.checks.node_load import USAGE_ARGV
 from plasmatui.engine.health.resource_usage import MAX_CPU_SAMPLES, ResourceUsageCache
 from plasmatui.engine.health.temperature_and_watts import machine_temperature, machine_watts
 from plasmatui.model import wire

@@ -9,7 +9,7 @@ import pytest_asyncio
 from msgspec.structs import replace
 
 from plasmatui.engine.alerts.scheduler import AlertScheduler
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import NodeServices, ServiceState

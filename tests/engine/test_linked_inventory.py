@@ -11,7 +11,7 @@ from plasmatui.client import connect
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.orders.boot import BootOrder
-from plasmatui.operations.runner import boot_offers
+from plasmatui.operations.runner import installer_offer_cleanup
 from plasmatui.paths import boot_states, engine_paths, symlinks
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.once import BootStates
@@ -127,7 +127,7 @@ async def test_other_users_find_the_shared_engine_after_the_link_moved(deploy, s
 
 async def test_plan_warns_of_a_boot_service_that_cannot_be_told(deploy, start, tmp_path, monkeypatch):
     path = find_inventory(deploy("1", text(more="pxe: {boot_service: '127.0.0.1:8081'}\n")))
-    monkeypatch.setattr(boot_offers, "LEGACY_UNIT_STATE_DIR", tmp_path)
+    monkeypatch.setattr(installer_offer_cleanup, "LEGACY_UNIT_STATE_DIR", tmp_path)
     async with await (await start(inventory=load(path))).client() as client:
 
         async def warns():

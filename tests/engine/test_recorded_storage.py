@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from plasmatui.checks.usage import USAGE_ARGV
+from plasmatui.checks.node_load import USAGE_ARGV
 from plasmatui.model.array_repairs import lacks_boot_partition, redundancy_notes
 from plasmatui.model.command import Completed
 from plasmatui.model.hazards import HazardKind, hazards_of

@@ -14,7 +14,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from plasmatui.engine.health import declared_system
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.system_monitor import SystemMonitor, short_system_version
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state.store import Store

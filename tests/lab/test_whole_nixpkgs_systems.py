@@ -16,8 +16,8 @@ from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.zfs_import_check import pool_import_problems
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
-from plasmatui.nix.reachability import ACCESS_NIX_FUNCTION as ACCESS
-from plasmatui.nix.reachability import AccessSettings, login_obstacles, why_trial_unrepresentative
+from plasmatui.nix.ssh_lockout_prediction import ACCESS_NIX_FUNCTION as ACCESS
+from plasmatui.nix.ssh_lockout_prediction import AccessSettings, login_obstacles, why_trial_unrepresentative
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.node import luks

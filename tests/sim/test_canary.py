@@ -5,7 +5,7 @@ import pytest
 
 from plasmatui.model.operation import UpdateOrder
 from plasmatui.model.words import OperationState
-from plasmatui.report.pipeline import canary_of
+from plasmatui.report.phase_table import canary_of
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import release

@@ -6,7 +6,7 @@ import re
 import asyncssh
 import pytest
 
-from plasmatui.engine.state.installed_systems import HOLDS_SYSTEM_KEY_PREFIX
+from plasmatui.engine.state.installed_system_flag import HOLDS_SYSTEM_KEY_PREFIX
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import (
     BootOrder,

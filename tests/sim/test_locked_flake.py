@@ -23,7 +23,7 @@ from plasmatui.model.words import OperationState
 from plasmatui.nix import local_programs
 from plasmatui.nix.flake import parse_locked_flake
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.install import install, locked_flake_additions, nix_calls
+from plasmatui.operations.install import generated_node_files, install, nix_calls
 from plasmatui.operations.runner import flake_locking
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.sim import toyflake
@@ -180,10 +180,10 @@ def test_unattended_update_builds_with_an_edit_until_the_inventory_needs_that_fi
 def test_installation_keeps_an_edit_and_stops_if_it_learns_something_for_that_file(rack, generated):
     edit(generated, "node04")
     confirmed = Path(Operator(rack).plan(ProvisionOrder(), "node04").order.flake.path)
-    assert locked_flake_additions._changed_node_files("node04", load(rack.inventory), generated, confirmed) == {}
+    assert generated_node_files._changed_node_files("node04", load(rack.inventory), generated, confirmed) == {}
     change_serial_ports(rack)
     with pytest.raises(NodeFailedError, match="somebody has edited"):
-        locked_flake_additions._changed_node_files("node04", load(rack.inventory), generated, confirmed)
+        generated_node_files._changed_node_files("node04", load(rack.inventory), generated, confirmed)
 
 
 def test_plan_and_result_name_the_copy_of_a_file_without_a_digest(rack, generated):

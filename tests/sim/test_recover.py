@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.model.operation import OperationRecord, RecoverOrder
 from plasmatui.model.words import OperationState, Power, PowerAction, StepResult
-from plasmatui.operations.recover.migration_risk import ONCE_HEALTHY_SERVICES_KEY_PREFIX
+from plasmatui.operations.recover.once_healthy_services import ONCE_HEALTHY_SERVICES_KEY_PREFIX
 from plasmatui.sim.host.system import InstalledSystem
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site

@@ -13,7 +13,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import PowerOrder, ReprovisionOrder
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.operations.install.disk_checks import read_disks
-from plasmatui.operations.runner import facts
+from plasmatui.operations.runner import system_fact_queries
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.paths import engine_paths
 from plasmatui.remote.target import Role
@@ -143,14 +143,14 @@ def test_identity_check_that_cannot_run_is_logged_and_a_working_one_is_not(monke
         operator.healthy(2)
         operator.run(ReprovisionOrder(), "node02")
         assert "Could not check" not in site.cli("ops", "log", "1", "node02").out
-        read_facts = facts.read_facts
+        read_facts = system_fact_queries.read_facts
 
         async def fails_on_installer(host, **options):
             if host.target.role is Role.INSTALLER:
                 raise CommandError("command-failed", "grep is missing")
             return await read_facts(host, **options)
 
-        monkeypatch.setattr(facts, "read_facts", fails_on_installer)
+        monkeypatch.setattr(system_fact_queries, "read_facts", fails_on_installer)
         operator.run(ReprovisionOrder(), "node02")
         logged = site.cli("ops", "log", "2", "node02").out
         assert logged.count("Could not check which machine the installer runs on: grep is missing") == 1

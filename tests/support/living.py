@@ -11,7 +11,7 @@ from itertools import chain, repeat
 
 from plasmatui.checks.filesystems import EXT4_ERRORS_ARGV
 from plasmatui.model.command import Completed
-from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.system_facts import FACTS_ARGV
 from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, UNIT_SUCCESS_MESSAGE_ID
 from plasmatui.remote.units import units_argv
 from plasmatui.storage import mount_origin

@@ -11,7 +11,7 @@ from plasmatui.checks import filesystems
 from plasmatui.engine.alerts.failed_start import FailedStartHook
 from plasmatui.engine.alerts.notifier import Notifier
 from plasmatui.engine.health.hardware_monitor import HardwareMonitor
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.loader import load
@@ -25,7 +25,7 @@ from plasmatui.model.words import BmcStatus, Lifecycle, Power
 from plasmatui.nix import raid_status
 from plasmatui.remote import isolated_queries
 from plasmatui.remote.connection_opener import CONNECT_LIMIT
-from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.system_facts import FACTS_ARGV
 from plasmatui.remote.units import units_argv
 from plasmatui.storage import presence, zfs
 from tests.unit.remote.test_facts import nixos_output

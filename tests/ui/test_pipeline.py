@@ -10,7 +10,7 @@ from plasmatui.model.event import AuditLine
 from plasmatui.model.operation import ProvisionOrder, RebootOrder, UpdateOrder
 from plasmatui.model.step import Phase, PhaseRecord
 from plasmatui.model.words import OperationState
-from plasmatui.report import pipeline
+from plasmatui.report import phase_table
 from plasmatui.report.node import NODE_TABLE_HEADER
 from plasmatui.ui.nodes.columns import COLUMNS
 from tests.ui.fake import NOW, FakeWorld
@@ -133,12 +133,12 @@ def test_columns_fit_nodes_with_different_phases() -> None:
         return replace(row("n1", REBOOT, NOW), phases=tuple(map(PhaseRecord, phases)))
 
     nodes = [node(Phase.BOOT, Phase.JOIN), node(Phase.LEAVE, Phase.BOOT, Phase.WIPE, Phase.JOIN, Phase.GO_BACK)]
-    assert pipeline.phase_columns(nodes) == [Phase.LEAVE, Phase.BOOT, Phase.WIPE, Phase.JOIN, Phase.GO_BACK]
+    assert phase_table.phase_columns(nodes) == [Phase.LEAVE, Phase.BOOT, Phase.WIPE, Phase.JOIN, Phase.GO_BACK]
 
 
 def test_a_held_operation_promises_no_end() -> None:
     assert (
-        pipeline.progress_and_time_left(
+        phase_table.progress_and_time_left(
             replace(update_of_forty(), state=OperationState.HELD, held="held by anna"), NOW
         )[1]
         == ""

@@ -19,7 +19,7 @@ from typing import Final
 from plasmatui.base.masking import mask
 from plasmatui.base.proxies import direct_environment
 from plasmatui.bmc.controller import BmcError, Console
-from plasmatui.bmc.lines.stream import ConsoleStream
+from plasmatui.bmc.lines.console_stream import ConsoleStream
 from plasmatui.trace import private
 
 TERMINATE_TIMEOUT: Final = 2.0

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError, Console
-from plasmatui.bmc.lines.stream import ConsoleStream
+from plasmatui.bmc.lines.console_stream import ConsoleStream
 from plasmatui.bmc.lines.telnet import BREAK, TelnetDecoder, escape_iac
 
 CONNECT_TIMEOUT: Final = 10.0

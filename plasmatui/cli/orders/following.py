@@ -16,7 +16,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import OperationState
 from plasmatui.report.operation import displayed_state, representative_node, step_progress_text
-from plasmatui.report.pipeline import progress_and_time_left
+from plasmatui.report.phase_table import progress_and_time_left
 
 REDRAW_INTERVAL = 0.02
 """Seconds between two live lines for each 100 nodes, because the time left is calculated from all nodes."""

@@ -21,7 +21,7 @@ from plasmatui.model.retries import failed_nodes
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import operation as report
-from plasmatui.report import pipeline
+from plasmatui.report import phase_table
 from plasmatui.report.failure_cause import diagnosis_replaces_remedy
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import TextLine, text_line
@@ -235,7 +235,7 @@ def operation_lines(record: OperationRecord) -> list[TextLine]:
     now = time.time()
     failed = code_of_results(sum(n.state is not OperationState.DONE for n in record.nodes), len(record.nodes))
     took = units.duration((record.end or now) - record.begin)
-    left = "" if record.end else pipeline.progress_and_time_left(record, now)[1]
+    left = "" if record.end else phase_table.progress_and_time_left(record, now)[1]
     shown = [
         f"operation {record.number}: {record.state}{', not all nodes done' if failed and record.end else ''}",
         f"command: {record.cli}",
@@ -272,8 +272,8 @@ def phase_lines(record: OperationRecord) -> list[TextLine]:
     """Return the pipeline of the screen's Operations view, empty if the operation's phases are not known."""
     if not any(node.phases for node in record.nodes):
         return []
-    rows = pipeline.group_into_rows(record.nodes, PIPELINE_ROWS)
-    return pipeline.phase_table_lines(PLAIN_GLYPHS, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
+    rows = phase_table.group_into_rows(record.nodes, PIPELINE_ROWS)
+    return phase_table.phase_table_lines(PLAIN_GLYPHS, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
 
 
 def holds(record: OperationRecord) -> dict[str, str]:

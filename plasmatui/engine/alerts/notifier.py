@@ -17,7 +17,7 @@ from plasmatui.engine.alerts.scheduler import OUTAGE_GRACE_PERIOD as PATIENCE  #
 from plasmatui.engine.alerts.scheduler import RELAPSE_WINDOW as REMEMBERED  # noqa: F401 - released here
 from plasmatui.engine.alerts.scheduler import RESOLVE_DELAYS_BY_RELAPSES as STEADY  # noqa: F401 - released here
 from plasmatui.engine.alerts.scheduler import AlertScheduler
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.operations.next_step_checks import make_next_step_advisor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.alerts.duplicate_disk_alerts import find_duplicate_faults
 from plasmatui.engine.health.expected_state import Expected
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.evidence import NETWORK_ATTEMPT

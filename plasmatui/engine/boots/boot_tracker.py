@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from plasmatui.engine.boots.bmc_event_logs import BootSelReader
 from plasmatui.engine.boots.findings import BootFindings
 from plasmatui.engine.boots.journal_write_buffer import MAX_PENDING_SIGNALS, PendingWrites
-from plasmatui.engine.boots.line_owners import NodeByAddressIndex
+from plasmatui.engine.boots.log_line_attribution import NodeByAddressIndex
 from plasmatui.engine.boots.power_events import PowerEvents
 from plasmatui.engine.boots.power_on_tracking import PowerCommands
 from plasmatui.engine.boots.signal_ordering import SignalOrdering

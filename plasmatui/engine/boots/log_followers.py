@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 
-from plasmatui.engine.boots.client_log_conversion import to_client_line
+from plasmatui.engine.boots.log_wire_format import to_client_line
 from plasmatui.engine.server.outbound import OutboundQueue
 from plasmatui.model import wire
 from plasmatui.watch.lines.filter import LineFilter

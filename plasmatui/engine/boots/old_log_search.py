@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui import units
 from plasmatui.base.textfile import open_lines
-from plasmatui.engine.boots.client_log_conversion import MAX_LINE_CHARS, severity_of, to_store_filter
+from plasmatui.engine.boots.log_wire_format import MAX_LINE_CHARS, severity_of, to_store_filter
 from plasmatui.model.boot import LogFilter, LogLine
 from plasmatui.text import clean_line
 from plasmatui.watch.lines.filter import LineFilter, finder

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.engine.health.raised_findings import RaisedFindings
+from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.health.service_states import CLOCK_SKEW_FINDING, MAX_CLOCK_SKEW, skew_findings
 from plasmatui.engine.state.store import Store
 

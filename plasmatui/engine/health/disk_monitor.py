@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.health import disk_faults
 from plasmatui.engine.health.disk_faults import SMART_SOURCE
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError, Completed

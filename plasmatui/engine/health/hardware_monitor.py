@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.engine.health.expected_state import Expected
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.part_faults import SENSORS_SOURCE
 from plasmatui.engine.health.periodic_checks import PeriodicChecks
 from plasmatui.engine.health.sensor_faults import SensorSample

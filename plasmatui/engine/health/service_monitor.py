@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.finding_publisher import RaisedFindings
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX
-from plasmatui.engine.health.raised_findings import RaisedFindings
 from plasmatui.engine.health.workload_monitor import WORKLOAD_CHECK_NAME as WORKLOAD_CHECK
 from plasmatui.engine.health.workload_monitor import WorkloadMonitor
 from plasmatui.engine.interfaces import ProblemError

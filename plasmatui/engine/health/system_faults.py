@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from plasmatui.engine.health.failed_units import RECHECK_DELAY, UNITS_SOURCE, UnitHistory, failing_units
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.part_faults import NodeParts, without_legacy_faults
 from plasmatui.engine.health.storage_readings import INITIAL_COMMANDS, StorageContext, StorageReport, read_storage
 from plasmatui.engine.state.store import Store

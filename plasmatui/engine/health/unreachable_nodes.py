@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.model.health import LOGIN_LOST, LOGIN_REFUSED, LOGIN_SILENT, NODE_DOWN
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Defect, Part, PartKind

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.engine.health import power_off_evidence
-from plasmatui.engine.health.machine_monitor import MachineMonitor
+from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.power_off_evidence import PowerHistory
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory

@@ -29,7 +29,7 @@ from plasmatui.model.identity import Contradiction
 from plasmatui.model.words import Health, Power
 from plasmatui.operations.runner.interfaces import BmcAccess, IdentityCheckDepth
 from plasmatui.operations.runner.node_in_use import read_answering_services
-from plasmatui.remote.facts import read_facts
+from plasmatui.remote.system_facts import read_facts
 from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.cards import hardware_macs
-from plasmatui.engine.health.raised_findings import RaisedFindings
+from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.journal.memory import Memory

@@ -23,12 +23,12 @@ from plasmatui.engine.health.expected_state import (
     SWITCHED_OFF_KEY_PREFIX,
 )
 from plasmatui.engine.health.life_signs import LAST_SCREEN_KEY_PREFIX
-from plasmatui.engine.health.machine_monitor import FINDINGS_KEY_PREFIX
+from plasmatui.engine.health.machine_findings import FINDINGS_KEY_PREFIX
 from plasmatui.engine.health.missed_updates import SKIPPED_KEY_PREFIX
 from plasmatui.engine.health.pending_disruptions import PENDING_DISRUPTION_KEY_PREFIX
 from plasmatui.engine.health.repair_attempts import ATTEMPTS_KEY_PREFIX
 from plasmatui.engine.health.restart_monitor import RESTARTS_KEY_PREFIX
-from plasmatui.engine.health.switch_ports import SWITCH_PORTS_KEY_PREFIX
+from plasmatui.engine.health.stored_switch_ports import SWITCH_PORTS_KEY_PREFIX
 from plasmatui.engine.health.why_off import POWER_HISTORY_KEY_PREFIX
 from plasmatui.engine.identity.folder_moves import (
     MachineLookup,
@@ -39,7 +39,7 @@ from plasmatui.engine.identity.folder_moves import (
 from plasmatui.engine.identity.known_machines import ACCEPTED_KEY_PREFIX
 from plasmatui.engine.operations.lifecycles import ADOPTED_KEY_PREFIX
 from plasmatui.engine.process.previous_engine import LIFECYCLE_KEY_PREFIX
-from plasmatui.engine.state.installed_systems import HOLDS_SYSTEM_KEY_PREFIX
+from plasmatui.engine.state.installed_system_flag import HOLDS_SYSTEM_KEY_PREFIX
 from plasmatui.engine.state.notes_and_locks import LOCK_KEY_PREFIX, NOTES_KEY_PREFIX, UNSHARED_LOCK_KEY_PREFIX
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
@@ -49,8 +49,8 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged, LockChanged, NotesChanged
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.words import Lifecycle
-from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX
-from plasmatui.operations.recover.migration_risk import ONCE_HEALTHY_SERVICES_KEY_PREFIX
+from plasmatui.operations.health_gate.baseline_from_monitoring import PARTS_KEY_PREFIX
+from plasmatui.operations.recover.once_healthy_services import ONCE_HEALTHY_SERVICES_KEY_PREFIX
 from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN_KEY_PREFIX, VIRTUAL_CD_KEY_PREFIX
 from plasmatui.operations.runner.node_in_use import SERVICE_COUNT_KEY_PREFIX
 from plasmatui.operations.runner.pending_renames_record import (

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from plasmatui.engine.boots.boot_watch import BootWatchHub
-from plasmatui.engine.boots.client_log_conversion import to_client_line, to_store_filter
+from plasmatui.engine.boots.log_wire_format import to_client_line, to_store_filter
 from plasmatui.engine.boots.old_log_search import search_old_lines
 from plasmatui.engine.bundle.bundles import pack_bundle, write_bundle
 from plasmatui.engine.bundle.evidence import LEAD_TIME_SECONDS, EvidenceCollector

@@ -44,7 +44,7 @@ from plasmatui.operations.backup.backup_plan import (
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, ServiceData, tar_create_argv
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy, StallWatchdog
 from plasmatui.operations.backup.transfer_rate import TransferMeter
-from plasmatui.operations.drain import service_pause
+from plasmatui.operations.drain import temporary_service_stop
 from plasmatui.operations.etcd import snapshots
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
@@ -166,11 +166,11 @@ async def _back_up_service(
     failure: NodeFailedError | NodeCancelledError | None = None
     try:
         if quiesce:
-            await service_pause.stop_service(work, service, lambda: _check_free_space(work, order, data.bytes))
+            await temporary_service_stop.stop_service(work, service, lambda: _check_free_space(work, order, data.bytes))
         elif not order.live:
             work.skip_step(f"stop-{name}", "it was not running")
         copy = (
-            partial(service_pause.copy_while_majority_holds, work, service, stream.transfer)
+            partial(temporary_service_stop.copy_while_majority_holds, work, service, stream.transfer)
             if quiesce
             else stream.transfer.run
         )
@@ -210,7 +210,7 @@ async def _restart_service(
     """Start the service again after its data was copied. Then raise the copy's `failure` or a pending cancellation, if
     there is one."""
     try:
-        await service_pause.start_service(work, service)
+        await temporary_service_stop.start_service(work, service)
     except NodeFailedError as error:
         before = f"{failure}; and " if failure is not None else ""
         raise NodeFailedError(error.id, f"{before}{error.message}", error.evidence) from None

@@ -21,7 +21,7 @@ from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, default_backup_directory, read_node_data
-from plasmatui.operations.drain.service_pause import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
+from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
 from plasmatui.operations.etcd.snapshots import backup_steps, read_database_size
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.rollout import Waves

@@ -29,7 +29,7 @@ from plasmatui.operations.backup.restore import (
     unpack_and_verify,
 )
 from plasmatui.operations.backup.restore_plan import is_consul_snapshot, service_of
-from plasmatui.operations.drain import service_pause
+from plasmatui.operations.drain import temporary_service_stop
 from plasmatui.operations.etcd import snapshots
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
@@ -56,7 +56,7 @@ async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
     try:
         with work.defer_cancel():
             for item in items:
-                await service_pause.start_service(
+                await temporary_service_stop.start_service(
                     work, service_of(item.part, work.site), partial(_load_consul_snapshot, work, item)
                 )
             await work.run_read_step("read-back", lambda: _verify_restored_data(work, items))
@@ -85,7 +85,7 @@ async def _prepare_for_joint_start(work: NodeWork, order: RecoverClusterOrder, i
                 else unpack_and_verify(work, order.backup, item)
             )
         for item in reversed(items):
-            await service_pause.stop_service(work, service_of(item.part, work.site), _no_op)
+            await temporary_service_stop.stop_service(work, service_of(item.part, work.site), _no_op)
         for item in items:
             await swap_in_restored_data(work, item)
         await _wait_for_other_nodes(work)

@@ -28,7 +28,7 @@ from plasmatui.operations.backup.restore_plan import (
 )
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy, StallWatchdog
 from plasmatui.operations.backup.transfer_rate import TransferMeter
-from plasmatui.operations.drain import service_pause
+from plasmatui.operations.drain import temporary_service_stop
 from plasmatui.operations.etcd import snapshots
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
@@ -214,12 +214,12 @@ async def _restore_service(work: NodeWork, backup: str, item: RestoreItem) -> No
     await unpack_and_verify(work, backup, item)
     try:
         if item.target.active or work.history.was_started_earlier(f"stop-{name}"):
-            await service_pause.stop_service(work, service, _no_op)
+            await temporary_service_stop.stop_service(work, service, _no_op)
         else:
             work.skip_step(f"stop-{name}", "it was not running")
         with work.defer_cancel():
             await swap_in_restored_data(work, item)
-            await service_pause.start_service(work, service)
+            await temporary_service_stop.start_service(work, service)
     except NodeFailedError as error:
         if not work.history.started_at(f"stop-{name}") and not work.history.started_at(
             f"place-{name}"
@@ -400,7 +400,9 @@ async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: 
 
     async def do() -> None:
         host = system_host(work)
-        await host.run(("systemctl", "stop", "--", service.unit_name), timeout=service_pause.STOP_TIMEOUT, check=True)
+        await host.run(
+            ("systemctl", "stop", "--", service.unit_name), timeout=temporary_service_stop.STOP_TIMEOUT, check=True
+        )
         old = await _exists(host, item.old_data_path)
         if (old or await placed(host)) and not await _exists(host, item.failed_data_path):
             await _rename_if_exists(host, item.target.path, item.failed_data_path)
@@ -409,10 +411,12 @@ async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: 
         if item.target.active:
             await host.run(("systemctl", "reset-failed", "--", service.unit_name), timeout=COMMAND_TIMEOUT)
             await host.run(
-                ("systemctl", "start", "--", service.unit_name), timeout=service_pause.START_TIMEOUT, check=True
+                ("systemctl", "start", "--", service.unit_name),
+                timeout=temporary_service_stop.START_TIMEOUT,
+                check=True,
             )
             if wait_for_health:
-                await service_pause.wait_for_healthy_service(work, service)
+                await temporary_service_stop.wait_for_healthy_service(work, service)
 
     async def placed(host: Host) -> bool:
         """Whether the restored data is in a place where there was no data before."""

@@ -25,7 +25,7 @@ from plasmatui.model.operation import NodePlan, Order, RestoreOrder, Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import default_backup_directory
-from plasmatui.operations.drain.service_pause import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
+from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
 

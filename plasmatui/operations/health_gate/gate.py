@@ -17,7 +17,7 @@ from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
 from plasmatui.operations.custom_commands import health_hooks, run_health_hooks
-from plasmatui.operations.health_gate.known_faults import faulty_units, storage_expected_by_monitoring
+from plasmatui.operations.health_gate.baseline_from_monitoring import faulty_units, storage_expected_by_monitoring
 from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import (
     GateFaults,
@@ -30,9 +30,9 @@ from plasmatui.operations.health_gate.verdict import (
     restarted_invocation_ids,
     why_not_working,
 )
+from plasmatui.operations.runner.earlier_command_check import require_earlier_command_ended
 from plasmatui.operations.runner.errors import MAX_EVIDENCE_LINES, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.running_command import require_earlier_command_ended
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.unit_crash_detection import (

@@ -11,9 +11,9 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.operations.runner.errors import MAX_EVIDENCE_LINES, NodeFailedError
-from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.remote.crash_traces import read_watchdog_reset
 from plasmatui.text import last_lines
 

@@ -41,10 +41,10 @@ from plasmatui.operations.install.data_disks import (
     read_devices_to_format,
 )
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
-from plasmatui.operations.runner.facts import record_installer_identity
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import installer_host, running_installer_host
+from plasmatui.operations.runner.system_fact_queries import record_installer_identity
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.storage import smart
 from plasmatui.text import last_lines

@@ -24,13 +24,18 @@ from plasmatui.nix.hardware import Hardware, boot_obstacles
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.operations.install import network_trial
 from plasmatui.operations.install.boot_order import bios_boot_order_notes, make_disks_boot_first
-from plasmatui.operations.install.disk_changes import LayoutDisksSnapshot, read_layout_disks, why_disks_differ
+from plasmatui.operations.install.disk_change_detection import LayoutDisksSnapshot, read_layout_disks, why_disks_differ
 from plasmatui.operations.install.disk_checks import (
     check_disks_to_wipe,
     check_installer,
     check_other_disks,
     disks_from_installer,
     read_disks,
+)
+from plasmatui.operations.install.generated_node_files import (
+    add_node_files_to_locked_flake,
+    record_installed_layout,
+    record_installed_system,
 )
 from plasmatui.operations.install.hardware import (
     DetectedHardware,
@@ -43,11 +48,6 @@ from plasmatui.operations.install.hardware import (
 )
 from plasmatui.operations.install.installer_programs import check_programs, kexec_warnings, missing_programs
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, start_installer, with_running_system
-from plasmatui.operations.install.locked_flake_additions import (
-    add_node_files_to_locked_flake,
-    record_installed_layout,
-    record_installed_system,
-)
 from plasmatui.operations.install.lockout_check import check_reachable, lockout_notes
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
 from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress

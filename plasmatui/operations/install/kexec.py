@@ -28,11 +28,11 @@ from plasmatui.operations.install.lockout_check import CurrentConnection, check_
 from plasmatui.operations.install.nixos_anywhere import STALL_TIMEOUT
 from plasmatui.operations.install.system_build import InstallTools
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_failure
-from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import running_installer_host, system_host
+from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.remote.retrying import run_with_retries
 
 if TYPE_CHECKING:

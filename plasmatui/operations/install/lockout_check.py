@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING
 
 from plasmatui import units
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.nix import reachability
+from plasmatui.nix import ssh_lockout_prediction
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.network_to_inventory import network_as_interfaces
-from plasmatui.nix.reachability import LoginObstacle
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, Link, RunningNetwork, parse_network
+from plasmatui.nix.ssh_lockout_prediction import LoginObstacle
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -93,7 +93,7 @@ def lockout_notes(node: str, configuration: Configuration, connection: CurrentCo
     if connection.network is not None and configuration.access is not None:
         notes += [
             f"the new system is exposed: {text}"
-            for text in reachability.public_exposure_warnings(configuration.access, connection.network)
+            for text in ssh_lockout_prediction.public_exposure_warnings(configuration.access, connection.network)
         ]
         if connection.refuses_uncertain_obstacles:
             notes += _describe_lost_settings(configuration.access, connection.network)
@@ -178,7 +178,7 @@ def why_trial_impossible(configuration: Configuration, connection: CurrentConnec
         return "its configuration does not show that network"
     if connection.network is None:
         return "its current network cannot be read"
-    return reachability.why_trial_unrepresentative(configuration.access, connection.network)
+    return ssh_lockout_prediction.why_trial_unrepresentative(configuration.access, connection.network)
 
 
 def _login_obstacles_or_refuse(
@@ -205,7 +205,9 @@ def _find_obstacles(configuration: Configuration, connection: CurrentConnection)
     if connection.network is None:
         yield LoginObstacle(f"its current network cannot be read ({connection.network_problem})", is_certain=False)
     else:
-        for obstacle in reachability.login_obstacles(configuration.access, connection.network, connection.user):
+        for obstacle in ssh_lockout_prediction.login_obstacles(
+            configuration.access, connection.network, connection.user
+        ):
             yield replace(obstacle, is_certain=False) if connection.uses_host_name else obstacle
     accepted = configuration.authorized_keys_for(connection.user)
     if accepted is None:
@@ -216,10 +218,10 @@ def _find_obstacles(configuration: Configuration, connection: CurrentConnection)
         yield LoginObstacle(text, is_certain=False)
 
 
-def _describe_lost_settings(access: reachability.AccessSettings, network: RunningNetwork) -> Iterator[str]:
+def _describe_lost_settings(access: ssh_lockout_prediction.AccessSettings, network: RunningNetwork) -> Iterator[str]:
     """Yield a note for each part of the running network, such as an address or a route, that the new system will
     lack."""
-    reproduced, kept = network_as_interfaces(network), reachability.static_addresses(access)
+    reproduced, kept = network_as_interfaces(network), ssh_lockout_prediction.static_addresses(access)
     yield from (text.removesuffix(".") for text in reproduced.omissions)
     lost = [str(own.ip) for each in reproduced.interfaces for own in each.addresses if own.ip not in kept]
     if lost:

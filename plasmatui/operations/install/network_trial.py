@@ -19,7 +19,7 @@ from plasmatui.model.step import Effect
 from plasmatui.nix import network_trial
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.network_trial import TRIAL_SECONDS, TrialState, trial_argv
-from plasmatui.nix.reachability import AccessSettings
+from plasmatui.nix.ssh_lockout_prediction import AccessSettings
 from plasmatui.operations.install.lockout_check import (
     UNREACHABLE_FINDING,
     check_network_without_trial,

@@ -16,7 +16,7 @@ from plasmatui.operations.runner.site_access import SiteAccess
 
 ACCEPT_TIMEOUT = 120.0
 """Timeout in seconds for reading the machine's identity from its BMC and over SSH. It is twice the SSH timeout in
-`remote/facts.py`, which is the longer of the two."""
+`remote/system_facts.py`, which is the longer of the two."""
 
 
 def plan_steps(order: AcceptOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:

@@ -14,8 +14,8 @@ from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.hazards import HazardKind, hazards_of
 from plasmatui.model.step import Effect
 from plasmatui.operations.reboot import pending_kernel
-from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.text import clean_line, decode, last_lines

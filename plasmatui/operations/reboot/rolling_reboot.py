@@ -53,9 +53,9 @@ from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.reboot.reboot_need import REBOOT_REQUIRED_FILE, RebootNeed, read_reboot_need
 from plasmatui.operations.reboot.run_command import START_COMMAND_STEP, command_steps, run_command
 from plasmatui.operations.runner.errors import NodeFailedError, NotNeededError
-from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.operations.update.boot_state import read_boot_changes
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, mark_systems
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT, has_rebooted_since, read_boot_id, request_reboot

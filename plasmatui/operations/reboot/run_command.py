@@ -13,10 +13,10 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.failed import OF_LOGIN, RUN_FAILED, RUN_LEFT_PROCESSES, RUN_UNFINISHED
 from plasmatui.model.operation import RebootOrder, Step
 from plasmatui.model.step import Effect, Phase
+from plasmatui.operations.runner.earlier_command_check import require_no_running_command
 from plasmatui.operations.runner.errors import ANSWER_DONE, ANSWER_STOP, MAX_EVIDENCE_LINES, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
-from plasmatui.operations.runner.running_command import require_no_running_command
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.operations.update.trial_reboot import read_boot_id

@@ -14,7 +14,7 @@ from plasmatui.model.command import Completed
 from plasmatui.nix import boot_entries, boot_loader, grub
 from plasmatui.nix.boot_loader import BootLoader, LoaderKind
 from plasmatui.nix.disks.disks import Disk, FileSystem, find_disk, is_stable_name
-from plasmatui.nix.fallback_entries import system_of_entry
+from plasmatui.nix.fallback_boot_entries import system_of_entry
 from plasmatui.operations.install.disk_checks import read_disks
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote.batch import StopIfFails, run_batch_with_retries

@@ -25,7 +25,7 @@ from plasmatui.model.system import Mark
 from plasmatui.model.words import PowerAction, Stage, StepResult, without_node
 from plasmatui.nix import system_history, trial_commands
 from plasmatui.nix.boot_loader import BootLoader
-from plasmatui.nix.fallback_entries import fallback_entries, system_of_entry
+from plasmatui.nix.fallback_boot_entries import fallback_entries, system_of_entry
 from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.health_gate.gate import health_gate_step, wait_for_healthy_node
 from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot

@@ -24,10 +24,10 @@ from plasmatui.model.repairs import Repair as Repair  # released under this modu
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.words import Health, Power
 from plasmatui.nix import boot_loader
-from plasmatui.nix.fallback_entries import system_of_entry
+from plasmatui.nix.fallback_boot_entries import system_of_entry
 from plasmatui.operations.install.cluster_join_wait import voting_groups_of
 from plasmatui.operations.recover import provider_rescue
-from plasmatui.operations.recover.migration_risk import has_worked_on_system
+from plasmatui.operations.recover.once_healthy_services import has_worked_on_system
 from plasmatui.operations.recover.service_units import find_down_units, service_unit_names
 from plasmatui.operations.recover.unresponsive_node import Liveness, read_liveness
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
@@ -36,7 +36,7 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.generation_queries import parse_nixos_facts
 from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.remote.batch import run_batch_with_retries
-from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.system_facts import FACTS_ARGV
 from plasmatui.remote.unit_crash_detection import without_portless_gettys
 from plasmatui.remote.units import read_units
 from plasmatui.text import clean_line

@@ -9,7 +9,7 @@ from plasmatui.model.words import Stage
 
 if TYPE_CHECKING:
     from plasmatui.nix.failures import Failure
-    from plasmatui.nix.rules.rule import FailurePlace
+    from plasmatui.nix.rules.failure_rule_types import FailurePlace
 
 MAX_EVIDENCE_LINES = 8
 """Maximum number of evidence lines in a record."""

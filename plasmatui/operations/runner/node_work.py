@@ -27,7 +27,7 @@ from plasmatui.model.phases import Phases
 from plasmatui.model.step import Effect, Phase, record_of
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.runner.checked_bmc import IdentityCheckingBmc
+from plasmatui.operations.runner.bmc_identity_check import IdentityCheckingBmc
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import (
@@ -53,7 +53,7 @@ from plasmatui.operations.runner.plan_recheck import PlanRecheck
 from plasmatui.operations.runner.precondition import Precondition
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.step_history import StepHistory, last_record_by_step
-from plasmatui.operations.runner.writable_records import why_records_unwritable
+from plasmatui.operations.runner.writability_check import why_records_unwritable
 from plasmatui.remote.fence import with_fencing_token
 from plasmatui.text import clean_line, clean_text, clean_value
 from plasmatui.trace.recording import Cause, caused_by

@@ -623,7 +623,7 @@ class OperationRun:
         self._site.guard.release_node(node.node, self.header.number)
         may_have_offer = self._kind.downloads_image or any(step.phase is Phase.BOOT for step in node.steps)
         if may_have_offer and node.steps:  # here, since a node may end without running again
-            from plasmatui.operations.runner.boot_offers import withdraw_boot_offer
+            from plasmatui.operations.runner.installer_offer_cleanup import withdraw_boot_offer
 
             node = _with_appended_problem(
                 node, withdraw_boot_offer(self._site.inventory(), node.node, self.header.mark)

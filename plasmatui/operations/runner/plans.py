@@ -34,7 +34,7 @@ from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
 from plasmatui.operations.runner.plan_assumptions import PlanAssumptions, entry_is_outdated
 from plasmatui.operations.runner.plan_consequences import ConsequenceEstimator, with_batch_suggestion
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.runner.writable_records import why_records_unwritable
+from plasmatui.operations.runner.writability_check import why_records_unwritable
 from plasmatui.paths import agents
 from plasmatui.workloads.workload import snapshot
 

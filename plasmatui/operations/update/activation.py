@@ -12,7 +12,7 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.nix import generations, switch_outcome, trial_commands
 from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.generations import parse_unit_state, remove_unit_argv, unit_state_argv
-from plasmatui.nix.rules.rule import FailurePlace
+from plasmatui.nix.rules.failure_rule_types import FailurePlace
 from plasmatui.nix.switch_outcome import SwitchOutcome, SwitchResult
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.health_gate.verdict import HealthBaseline, ignore_unit_advice

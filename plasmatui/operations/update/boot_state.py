@@ -23,7 +23,7 @@ from plasmatui.operations.update.generation_queries import (
 from plasmatui.operations.update.known_generations import note_generations
 from plasmatui.operations.update.system_change_types import OldSystem
 from plasmatui.remote.batch import run_batch_with_retries
-from plasmatui.remote.facts import FACTS_ARGV, parse_links
+from plasmatui.remote.system_facts import FACTS_ARGV, parse_links
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

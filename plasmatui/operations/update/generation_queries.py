@@ -17,14 +17,14 @@ from plasmatui.nix import generations, system_history
 from plasmatui.nix.system_history import HistoryEntry
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.facts import read_system_facts
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.operations.update.known_generations import note_generation_marks
 from plasmatui.remote.batch import run_batch_with_retries
-from plasmatui.remote.facts import facts_from_result, parse_links, read_facts, toplevel_of_init
 from plasmatui.remote.retrying import run_with_retries
+from plasmatui.remote.system_facts import facts_from_result, parse_links, read_facts, toplevel_of_init
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

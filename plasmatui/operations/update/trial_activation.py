@@ -33,8 +33,8 @@ from plasmatui.operations.update.foreign_change_check import (
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, parse_nixos_facts
 from plasmatui.operations.update.system_change_types import ChangeMethod, SystemChange
 from plasmatui.remote.batch import MustProduceOutput, MustSucceed, StopIfFails, run_batch_with_retries
-from plasmatui.remote.facts import FACTS_ARGV
 from plasmatui.remote.inconclusive_results import failed_without_reason
+from plasmatui.remote.system_facts import FACTS_ARGV
 
 RETURN_AFTER_ROLLBACK_TIMEOUT = 180.0
 """Extra seconds, after the rollback timer fires, for an unreachable node to come back."""

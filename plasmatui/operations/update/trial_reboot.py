@@ -23,9 +23,9 @@ from plasmatui.operations.health_gate.same_boot_check import (
     was_reset_by_watchdog,
 )
 from plasmatui.operations.power.boot_after_command import remember_current_boot
+from plasmatui.operations.runner.earlier_command_check import require_earlier_command_ended
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.running_command import require_earlier_command_ended
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.activation import activate, require_success_before_gate

@@ -14,7 +14,7 @@ from plasmatui.model.node import Finding
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, StepRecord
 from plasmatui.model.words import OperationState, Severity, Stage, StepResult
 from plasmatui.report import boot as boot_report
-from plasmatui.report import glyphs, pipeline
+from plasmatui.report import glyphs, phase_table
 from plasmatui.report import operation as report
 from plasmatui.report.conditions import URGENT_CONDITIONS, condition_of
 from plasmatui.report.failure_cause import finding_behind_failed_operation
@@ -261,7 +261,7 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
     once = tuple(replace(step, message="") if _repeats_failure(step, node) else step for step in node.steps)
     if node.phases[1:]:
         lines.append(
-            text_line(("   ", ""), *pipeline.node_phases_line_parts(context.glyphs, node, context.clock()), hang=3)
+            text_line(("   ", ""), *phase_table.node_phases_line_parts(context.glyphs, node, context.clock()), hang=3)
         )
     if short:
         return lines + [line for step in once[-1:] for line in _step_lines(context, step)]

@@ -25,7 +25,7 @@ from plasmatui.report.operation import (
     timeout_warning,
 )
 from plasmatui.report.overdue import describe_if_slow
-from plasmatui.report.pipeline import describe_time_left
+from plasmatui.report.phase_table import describe_time_left
 from plasmatui.ui.context import Context
 
 JOBS_SHOWN = 2

@@ -12,13 +12,13 @@ from plasmatui.model.node import Finding
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, Severity
-from plasmatui.report import glyphs, pipeline
+from plasmatui.report import glyphs, phase_table
 from plasmatui.report import operation as report
 from plasmatui.report.fault_text import without_shown_facts
 from plasmatui.report.faults import standalone_finding_lines
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.operation import count_nodes_by_state, is_held, operation_title
-from plasmatui.report.pipeline import PhaseTableRow
+from plasmatui.report.phase_table import PhaseTableRow
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import RETRY, step_for, step_lines
 from plasmatui.ui.operations.jobs import bar_parts
@@ -61,7 +61,7 @@ class Opened:
         shown = [record for record in operations.values() if self.shows(record)]
         each = max(FEWEST_ROWS, room // max(1, len(shown)) - 2)
         return {
-            record.number: pipeline.group_into_rows(record.nodes, each, self.groups.get(record.number, ()))
+            record.number: phase_table.group_into_rows(record.nodes, each, self.groups.get(record.number, ()))
             for record in shown
         }
 
@@ -115,7 +115,7 @@ def _pipeline(
     chosen: tuple[PhaseTableRow, Phase | None] | None,
     width: int,
 ) -> list[TextLine]:
-    return pipeline.phase_table_lines(
+    return phase_table.phase_table_lines(
         context.glyphs,
         record,
         rows,
@@ -161,7 +161,7 @@ def _head(context: Context, record: OperationRecord, what: Sequence[TextPart], i
         if count:
             parts.append((f" {count} {word}", f"role-{name}"))
     if not record.state.ended:
-        part, left = pipeline.progress_and_time_left(record, now)
+        part, left = phase_table.progress_and_time_left(record, now)
         parts += [(" ", ""), *(bar_parts(context, part) if wide else ()), (left, "")]
     elif NARROW <= width < NARROW * 3 // 2:
         parts.append((f"  by {record.by} at {units.moment(record.begin, now)}", "role-muted"))

@@ -13,7 +13,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord, UpdateOrder
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState
-from plasmatui.report import pipeline
+from plasmatui.report import phase_table
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.operation import (
     awaits_answer,
@@ -24,7 +24,7 @@ from plasmatui.report.operation import (
     sort_by_urgency,
     step_record_lines,
 )
-from plasmatui.report.pipeline import PhaseTableRow
+from plasmatui.report.phase_table import PhaseTableRow
 from plasmatui.ui.console.tile import Tile
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.nodes.room import BARS
@@ -168,7 +168,7 @@ class OperationsView(View):
         self._rows = self.opened.rows(operations, most - min(2, len(operations) - 1))
         cursor = self._keep(cursor or self.pane.cursor)
         row = self._row(cursor)
-        chosen = (row, self._phase or pipeline.current_phase(row.nodes[0])) if row is not None else None
+        chosen = (row, self._phase or phase_table.current_phase(row.nodes[0])) if row is not None else None
         self.pane.set_lines(operation_lines(self.context, self._rows, chosen, self.inner_width))
         if cursor != self.pane.cursor:
             self.pane.choose(cursor)
@@ -219,7 +219,7 @@ class OperationsView(View):
             self.about.display = False
             self._close_cell()
             return
-        phase, rows = self._phase or pipeline.current_phase(node), self._lines
+        phase, rows = self._phase or phase_table.current_phase(node), self._lines
         below = rows - min(self._height, int(rows * LIST_SHARE))
         self.title.say(self._title(node, phase))
         self.about.set_lines(self._commands(record, node, phase) if self.in_commands else self._about(record, node))
@@ -279,7 +279,7 @@ class OperationsView(View):
 
     def _times(self, nodes: tuple[NodeRecord, ...]) -> list[TextLine]:
         done = [node for node in nodes if node.state is OperationState.DONE]
-        chart = pipeline.time_chart_lines(self.context.glyphs, done, self.inner_width)
+        chart = phase_table.time_chart_lines(self.context.glyphs, done, self.inner_width)
         whose = f"  median of {len(done)} nodes" if done[1:] else ""
         return (
             [text_line((" Where the time went", "bold"), (whose, "role-muted")), *chart, text_line()]
@@ -405,7 +405,7 @@ class OperationsView(View):
         """Select the next phase. Past the last one, the selection follows the node again."""
         if (node := self.node()) is not None and not self.in_log:
             phases = [None, *(each.phase for each in node.phases)]
-            here = self._phase or pipeline.current_phase(node)
+            here = self._phase or phase_table.current_phase(node)
             self._phase = phases[((phases.index(here) if here in phases else 0) + step) % len(phases)]
             self._picked = True
             self._redraw()

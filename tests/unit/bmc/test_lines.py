@@ -16,7 +16,7 @@ import pytest
 from plasmatui.bmc.consoles import ConsoleSource, ConsoleSupervisor, PowerDependentConsoleSource
 from plasmatui.bmc.controller import Backoff, BmcError, Console
 from plasmatui.bmc.fleet import Fleet
-from plasmatui.bmc.lines import stream
+from plasmatui.bmc.lines import console_stream
 from plasmatui.bmc.lines.program_console import ProgramConsoleSource
 from plasmatui.bmc.lines.tcp_console import NetworkConsoleSource
 from plasmatui.bmc.lines.telnet import BREAK, TelnetDecoder
@@ -31,7 +31,7 @@ SER2NET = bytes.fromhex("fffb03 fffd03 fffb01 fffe01 fffd00 fffb00")
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 0.2)
+    monkeypatch.setattr(console_stream, "MIN_OPEN_SECONDS", 0.2)
 
 
 class Heard:
@@ -84,7 +84,7 @@ async def test_a_port_of_a_terminal_server(telnet: bool) -> None:
 
 
 async def test_a_port_that_somebody_else_has(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 10.0)  # it ends with the refusal
+    monkeypatch.setattr(console_stream, "MIN_OPEN_SECONDS", 10.0)  # it ends with the refusal
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(SER2NET + b"Port already in use\r\n")
@@ -152,7 +152,7 @@ async def test_a_program_has_a_terminal_and_is_ended() -> None:
 async def test_a_program_that_gives_no_console(
     monkeypatch: pytest.MonkeyPatch, line: ProgramConsoleSource, why: str
 ) -> None:
-    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 10.0)
+    monkeypatch.setattr(console_stream, "MIN_OPEN_SECONDS", 10.0)
     with pytest.raises(BmcError, match=why) as caught:
         await Heard().open(line)
     assert caught.value.id == "console-silent"
@@ -188,7 +188,7 @@ class Powers:
 async def test_a_console_that_is_there_only_while_the_machine_is_on(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 10.0)
+    monkeypatch.setattr(console_stream, "MIN_OPEN_SECONDS", 10.0)
     file, powers, tries = tmp_path / "on", Powers(), tmp_path / "tries"
     script = f"echo >> {tries}; test -e {file} || {{ echo not running; exit 1; }}; echo BIOS; exec sleep 60"
     line = PowerDependentConsoleSource(ProgramConsoleSource("n1", ("sh", "-c", script)), cast(Fleet, powers), "n1")
@@ -198,7 +198,7 @@ async def test_a_console_that_is_there_only_while_the_machine_is_on(
     )
     keeper.set_consoles_to_keep_open(frozenset({"n1"}))
     await until(lambda: "the machine is off" in keeper.state("n1").message)
-    monkeypatch.setattr(stream, "MIN_OPEN_SECONDS", 0.2)
+    monkeypatch.setattr(console_stream, "MIN_OPEN_SECONDS", 0.2)
     assert keeper.state("n1").finding == ""
     await asyncio.sleep(0.1)
     assert tries.read_text() == "\n"  # it waits for the power, and does not try again and again

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from plasmatui.bmc.controller import BmcError, Console
-from plasmatui.bmc.lines import ssh_console, stream
+from plasmatui.bmc.lines import console_stream, ssh_console
 from plasmatui.bmc.lines.ssh_console import OpenShell, SshConsoleSource
 from plasmatui.inventory.inventory import BmcConsole
 from plasmatui.inventory.secrets import Secret
@@ -19,7 +19,7 @@ from tests.unit.bmc.conftest import until
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     for module, name, seconds in (
-        (stream, "MIN_OPEN_SECONDS", 0.02),
+        (console_stream, "MIN_OPEN_SECONDS", 0.02),
         (ssh_console, "PROMPT_TIMEOUT", 0.3),
         (ssh_console, "FAILURE_PROMPT_TIMEOUT", 0.1),
         (ssh_console, "CONSOLE_EXIT_DELAY", 0.05),

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from plasmatui.bmc import short_session
-from plasmatui.bmc.short_session import ShortSessionController
+from plasmatui.bmc import idle_logout
+from plasmatui.bmc.idle_logout import ShortSessionController
 from plasmatui.model.words import Power
 from plasmatui.sim.rack import RackOptions
 from tests.unit.bmc.conftest import LabRack, until
@@ -15,7 +15,7 @@ from tests.unit.bmc.conftest import LabRack, until
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(short_session, "IDLE_TIMEOUT", 0.1)
+    monkeypatch.setattr(idle_logout, "IDLE_TIMEOUT", 0.1)
 
 
 async def test_the_session_ends_after_its_use_and_not_while_one_lasts() -> None:

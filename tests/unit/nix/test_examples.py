@@ -2,10 +2,10 @@
 
 import pytest
 
-from plasmatui.nix import output_tail
+from plasmatui.nix import failure_output_analysis
 from plasmatui.nix.failure_rules import rules_by_file
 from plasmatui.nix.failures import _explain_by_rules, explain_failure, last_clean_lines
-from plasmatui.nix.rules.rule import FailurePlace
+from plasmatui.nix.rules.failure_rule_types import FailurePlace
 
 RULES = {f"{name}-{index}": rule for name, rules in rules_by_file().items() for index, rule in enumerate(rules, 1)}
 
@@ -14,7 +14,7 @@ RULES = {f"{name}-{index}": rule for name, rules in rules_by_file().items() for 
 def test_example_is_explained_by_its_rule_and_by_no_earlier_one(rule):
     assert any(
         explain_failure(1, rule.example, place)
-        == _explain_by_rules(output_tail.analyse_tail(last_clean_lines(rule.example), place), [rule])
+        == _explain_by_rules(failure_output_analysis.analyse_tail(last_clean_lines(rule.example), place), [rule])
         for place in rule.places or FailurePlace
     )
     assert rule.remedy == "" or rule.remedy.endswith(".")

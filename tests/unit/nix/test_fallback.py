@@ -8,7 +8,7 @@ import pytest
 from plasmatui.model.system import Mark
 from plasmatui.nix import grub
 from plasmatui.nix.boot_loader import LoaderKind, parse_loader, would_drop_boot_entry
-from plasmatui.nix.fallback_entries import fallback_entries, system_of_entry
+from plasmatui.nix.fallback_boot_entries import fallback_entries, system_of_entry
 from plasmatui.nix.system_history import HistoryEntry
 from tests.unit.nix.test_loader import entry
 

@@ -4,7 +4,7 @@ import pytest
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import SystemKind
-from plasmatui.remote.facts import parse_facts, read_facts
+from plasmatui.remote.system_facts import parse_facts, read_facts
 
 ONE, TWO, GPU = (f"/nix/store/{letter * 8}-nixos-system-n1-25.11" for letter in "abc")
 PROFILES = "/nix/var/nix/profiles"

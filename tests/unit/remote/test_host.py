@@ -13,8 +13,8 @@ import pytest
 
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.remote import file_copy_commands
-from plasmatui.remote.facts import read_facts
 from plasmatui.remote.host import MAX_CHANNELS, Host
+from plasmatui.remote.system_facts import read_facts
 from tests.unit.remote.opensshd import SSHD
 from tests.unit.remote.rig import Rig
 

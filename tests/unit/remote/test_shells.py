@@ -14,7 +14,7 @@ import pytest
 
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
-from plasmatui.remote.device_shells import DeviceLogin, open_shell
+from plasmatui.remote.console_device_shells import DeviceLogin, open_shell
 
 
 class _Server(asyncssh.SSHServer):

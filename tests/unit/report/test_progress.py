@@ -15,7 +15,7 @@ from plasmatui.report.conditions import activity_by_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.node import system_label
 from plasmatui.report.node_summary import node_status
-from plasmatui.report.pipeline import progress_and_time_left
+from plasmatui.report.phase_table import progress_and_time_left
 from tests.ui.fake import NOW
 from tests.ui.pipelines import INSTALL, UPDATE, in_waves, operation, row, with_phases
 

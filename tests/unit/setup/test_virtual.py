@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.bmc.power_programs import parse_power_state
+from plasmatui.bmc.command_power_driver import parse_power_state
 from plasmatui.inventory.inventory import Pxe
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import Power

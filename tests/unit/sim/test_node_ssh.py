@@ -22,8 +22,8 @@ from plasmatui.model.words import PowerAction
 from plasmatui.nix import boot_entries, generations, switch_outcome, trial_commands
 from plasmatui.nix.disks import disks
 from plasmatui.nix.nixos_anywhere import is_nixos_installer
-from plasmatui.remote.facts import FACTS_ARGV, parse_facts
 from plasmatui.remote.hosts import Hosts
+from plasmatui.remote.system_facts import FACTS_ARGV, parse_facts
 from plasmatui.setup import servers
 from plasmatui.sim.host.shell_parse import ShellSyntaxError, parse
 from plasmatui.sim.host.system import make_toplevel

@@ -6,7 +6,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.exchange import Exchange
 from plasmatui.remote.batch import run_batch
-from plasmatui.remote.facts import read_facts
+from plasmatui.remote.system_facts import read_facts
 from plasmatui.trace import files
 from tests.support.reports import REPORTS, ReportedHost, reported_bmc
 

@@ -19,7 +19,7 @@ from plasmatui.nix.hardware import READ_HARDWARE_ARGV
 from plasmatui.nix.raid_status import MDSTAT_ARGV
 from plasmatui.nix.running_network import READ_NETWORK_ARGV
 from plasmatui.paths import engine_paths
-from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.system_facts import FACTS_ARGV
 from plasmatui.trace import files, recording, surprises, traced
 from plasmatui.trace.lines import Transcript
 from plasmatui.trace.recording import MAX_OUTPUT, Cause, caused_by, withheld

@@ -4,7 +4,7 @@ import pytest
 
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Health
-from plasmatui.operations.health_gate.known_faults import faulty_units
+from plasmatui.operations.health_gate.baseline_from_monitoring import faulty_units
 from plasmatui.operations.health_gate.verdict import (
     GateFaults,
     HealthProblem,

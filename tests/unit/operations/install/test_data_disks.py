@@ -15,7 +15,7 @@ from plasmatui.nix.disks.blank import Occupancy, occupancy_of
 from plasmatui.nix.disks.disks import LSBLK_ARGV, BlockDevice, Disk
 from plasmatui.nix.disks.kept_disks import devices_to_format
 from plasmatui.nix.disks.layout import Layout, LayoutPart
-from plasmatui.operations.install import disk_changes, disk_checks, prerequisites
+from plasmatui.operations.install import disk_change_detection, disk_checks, prerequisites
 from plasmatui.operations.runner.errors import NodeCancelledError
 
 SIZE = 10**10
@@ -91,26 +91,28 @@ async def test_data_without_a_signature_stops_the_installation(machine, offset):
 
 
 async def test_data_that_arrives_on_a_disk_after_its_check_stops_the_wipe(machine, monkeypatch):
-    monkeypatch.setattr(disk_changes, "running_installer_host", lambda _: machine)
+    monkeypatch.setattr(disk_change_detection, "running_installer_host", lambda _: machine)
     work = SimpleNamespace(node="n1", history=SimpleNamespace(was_started_earlier=lambda _: False))
-    blank = await disk_changes.read_layout_disks(work, machine.layout)
+    blank = await disk_change_detection.read_layout_disks(work, machine.layout)
     machine.write("sdb", 4096)
-    assert (await disk_changes.why_disks_differ(work, machine.layout, blank)).endswith("/sdb")
-    confirmed = await disk_changes.read_layout_disks(work, machine.layout)
-    assert await disk_changes.why_disks_differ(work, machine.layout, confirmed) == ""
+    assert (await disk_change_detection.why_disks_differ(work, machine.layout, blank)).endswith("/sdb")
+    confirmed = await disk_change_detection.read_layout_disks(work, machine.layout)
+    assert await disk_change_detection.why_disks_differ(work, machine.layout, confirmed) == ""
     machine.sda |= {"uuid": "restored", "fstype": "xfs"}
-    assert (await disk_changes.why_disks_differ(work, machine.layout, confirmed)).endswith("/sda")
+    assert (await disk_change_detection.why_disks_differ(work, machine.layout, confirmed)).endswith("/sda")
 
 
 async def test_wipe_is_repeated_only_on_the_same_disks_whatever_it_has_written(machine, monkeypatch):
-    monkeypatch.setattr(disk_changes, "running_installer_host", lambda _: machine)
+    monkeypatch.setattr(disk_change_detection, "running_installer_host", lambda _: machine)
     work = SimpleNamespace(node="n1", history=SimpleNamespace(was_started_earlier=lambda step: step == "disko"))
-    checked = await disk_changes.read_layout_disks(work, machine.layout)
+    checked = await disk_change_detection.read_layout_disks(work, machine.layout)
     machine.write("sdb", 4096)
     machine.sda |= {"uuid": "new", "fstype": "xfs"}
-    assert await disk_changes.why_disks_differ(work, machine.layout, checked) == ""
+    assert await disk_change_detection.why_disks_differ(work, machine.layout, checked) == ""
     machine.sda |= {"serial": "swapped"}
-    assert (await disk_changes.why_disks_differ(work, machine.layout, checked)).startswith("the wipe was not repeated")
+    assert (await disk_change_detection.why_disks_differ(work, machine.layout, checked)).startswith(
+        "the wipe was not repeated"
+    )
 
 
 async def test_data_disk_is_not_wiped_although_the_inventory_lists_it_among_the_disks(machine):

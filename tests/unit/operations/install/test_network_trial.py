@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.nix.reachability import AccessSettings
+from plasmatui.nix.ssh_lockout_prediction import AccessSettings
 from plasmatui.operations.install.network_trial import NetworkTrial, TrialOutcome
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 

@@ -13,7 +13,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.step import Effect, Step
 from plasmatui.operations.power import boot_service_control
-from plasmatui.operations.runner import writable_records
+from plasmatui.operations.runner import writability_check
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offer, Offers, Phase
 from plasmatui.pxe.service.machines import InventorySource
@@ -56,13 +56,13 @@ async def test_a_step_needs_only_the_files_that_it_writes(tmp_path, monkeypatch,
         "geteuid": lambda: host.uid,
         "access": lambda *_: host.allowed,
     }
-    monkeypatch.setattr(writable_records, "os", SimpleNamespace(**vars(os) | answers))
+    monkeypatch.setattr(writability_check, "os", SimpleNamespace(**vars(os) | answers))
     site = SimpleNamespace(
         recorder=SimpleNamespace(why_unwritable=lambda: asyncio.sleep(0, host.trouble)),
         jobs_dir=tmp_path / "not/yet",
         inventory=lambda: SimpleNamespace(path=tmp_path / host.inventory),
     )
-    found = await writable_records.why_records_unwritable([Step("", "", "", 1.0, effect=effect)], site)
+    found = await writability_check.why_records_unwritable([Step("", "", "", 1.0, effect=effect)], site)
     assert problem in found.message if problem else found is None
 
 

@@ -11,7 +11,7 @@ import httpx
 import pytest
 from cryptography.hazmat.primitives import serialization
 
-from plasmatui.checks.pxe_certificate import check_https_port
+from plasmatui.checks.pxe_server_https import check_https_port
 from plasmatui.cli.main import run
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load

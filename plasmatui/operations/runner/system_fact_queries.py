@@ -10,7 +10,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.remote.facts import read_facts
+from plasmatui.remote.system_facts import read_facts
 from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from typing import Final
 from plasmatui.knowledge.suspicion import suspicious
 from plasmatui.model.words import Stage
 from plasmatui.nix.output_lines import is_noise
-from plasmatui.nix.rules.rule import FailurePlace, LineSource
+from plasmatui.nix.rules.failure_rule_types import FailurePlace, LineSource
 
 _STEP_SUCCEEDED_LINE_RE: Final = re.compile(
     r"^### (.+) ###$|^Done\. The new configuration is|^(?:Activation successful|All done!|Deployment confirmed)"

@@ -29,7 +29,7 @@ from plasmatui.engine.health.part_faults import (
 from plasmatui.engine.health.repair_attempts import RepairAttempts
 from plasmatui.engine.health.resource_usage import ResourceUsageCache
 from plasmatui.engine.health.restart_monitor import RestartMonitor
-from plasmatui.engine.health.switch_ports import SwitchPorts
+from plasmatui.engine.health.stored_switch_ports import SwitchPorts
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
@@ -52,9 +52,9 @@ from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import INSTALLED, Health, OperationState, Power, Severity
-from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX
-from plasmatui.operations.health_gate.known_faults import PARTS_KEY_PREFIX as PARTS  # noqa: F401 - released here
-from plasmatui.operations.recover.migration_risk import note_working_services
+from plasmatui.operations.health_gate.baseline_from_monitoring import PARTS_KEY_PREFIX
+from plasmatui.operations.health_gate.baseline_from_monitoring import PARTS_KEY_PREFIX as PARTS  # noqa: F401 - released here
+from plasmatui.operations.recover.once_healthy_services import note_working_services
 from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX
 from plasmatui.text import clean_line
 
