@@ -214,6 +214,7 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.AskCertificates(),
         wire.LookHealth(),
         wire.AskTrend("n1"),
+        wire.AskActivity(),
         wire.AskShell("n1"),
         wire.ShellEnded("n1", "true", 0),
         wire.CommandInput(b""),
