@@ -19,7 +19,7 @@ from plasmatui.storage.full_threshold import MIN_FREE_FRACTION as MIN_FREE_FRACT
 from plasmatui.storage.full_threshold import is_full as is_full
 from plasmatui.storage.mount_table import MOUNT_LINE_RE, unescape
 from plasmatui.storage.mount_table import MOUNTS_ARGV as MOUNTS_ARGV
-from plasmatui.storage.zfs import PoolSpace, PoolSpaces
+from plasmatui.storage.zfs import PoolSpace, PoolSpaceReport
 from plasmatui.text import clean_line
 
 FILE_SYSTEMS_SOURCE: Final = "file systems"
@@ -195,7 +195,7 @@ def evaluate_file_systems(
     mounts: MountTable,
     spaces: Sequence[Completed | None],
     damaged: set[str],
-    pools: PoolSpaces,
+    pools: PoolSpaceReport,
     ignored: Collection[str] = (),
     full_before: Collection[str] = (),
 ) -> tuple[Reading, tuple[DiskUsage, ...]]:

@@ -70,7 +70,7 @@ from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.engine.state.past_state_requests import PastRequests
 from plasmatui.engine.state.store import Store
-from plasmatui.engine.team.console_takeover import ConsoleTakeover
+from plasmatui.engine.team.console_takeover import ConsoleTakeoverBetweenEngines
 from plasmatui.engine.team.shared_facts import SharedFacts
 from plasmatui.engine.team.shared_store import open_shared_store
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges
@@ -257,7 +257,7 @@ class Engine:
             ),
         )
         self._runner = Runner(site, locks, pace=self._rollout_pace_from_policy, first_number=numbers.operation + 1)
-        self._team_consoles = ConsoleTakeover(
+        self._team_consoles = ConsoleTakeoverBetweenEngines(
             self._store,
             self._consoles,
             self._coordinator,

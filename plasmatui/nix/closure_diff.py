@@ -66,7 +66,7 @@ class ClosureDiff(msgspec.Struct, frozen=True):
 
 
 def closure_argv(nix: str, path: str) -> tuple[str, ...]:
-    """List a system with its dependencies; see `parse_closure`."""
+    """Return the command that lists a system's closure with sizes; see `parse_closure`."""
     return (nix, *FEATURE_ARGUMENTS, "path-info", "--recursive", "--size", path)
 
 

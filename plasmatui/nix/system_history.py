@@ -34,7 +34,7 @@ READ_HISTORY_ARGVS: Final = (
 _GC_ROOT_PREFIX: Final = "/nix/var/nix/gcroots/plasmatui"
 _GENERATION_LINK_RE: Final = re.compile(rf"{PROFILES_DIR}/(?:system|system-profiles/([\w.-]+))-(\d{{1,9}})-link")
 
-LinksByPath = Mapping[str, tuple[float, str]]
+SymlinkInfoByPath = Mapping[str, tuple[float, str]]
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ def real_init_paths_argv(paths: Sequence[str]) -> tuple[str, ...]:
     return ("realpath", "--canonicalize-missing", "--", *(f"{path}/init" for path in paths))
 
 
-def build_history(links: LinksByPath, systems: Mapping[str, str]) -> tuple[HistoryEntry, ...]:
+def build_history(links: SymlinkInfoByPath, systems: Mapping[str, str]) -> tuple[HistoryEntry, ...]:
     """Return the generations, sorted by profile and number. `systems` maps each generation's link to its system's store
     path, or to "" if that is unknown."""
     matches = ((path, _GENERATION_LINK_RE.fullmatch(path)) for path, system in systems.items() if system)
@@ -76,7 +76,7 @@ def build_history(links: LinksByPath, systems: Mapping[str, str]) -> tuple[Histo
     return tuple(found)
 
 
-def system_mark_of(links: LinksByPath, system: str) -> tuple[float, Mark]:
+def system_mark_of(links: SymlinkInfoByPath, system: str) -> tuple[float, Mark]:
     """Return the time at which a system was marked, and its mark (such as good or rejected). An unmarked system gives 0
     and `Mark.NONE`."""
     marked, word = links.get(_mark_path(system), (0.0, ""))

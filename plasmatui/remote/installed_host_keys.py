@@ -62,7 +62,7 @@ class HostKeyFile:
     may move to another node. OpenSSH can use `path` with UserKnownHostsFile and HostKeyAlias, after `sync_files`.
 
     Args:
-        path: the engine's own file. inventory: the site whose folder gets the keys, too.
+        path: the engine's own file. inventory: if given, the keys are also written to the folder of that site.
     """
 
     def __init__(self, path: Path, inventory: Inventory | None = None) -> None:

@@ -43,7 +43,7 @@ MAX_USAGE_LINES = 10
 GLYPH_BY_ROLE = {"ok": "ok", "warning": "warning", "error": "error", "unknown": "unknown", "muted": "none"}
 
 _SHORT_WORD_BY_FINDING = {"certificate-ends-soon": "cert", "clock-skew": "clock"}
-_JOINED_STATES = ("joined", "voter")
+_SUCCESSFUL_JOIN_STATES = ("joined", "voter")
 
 
 def short_finding_word(finding: str) -> str:
@@ -245,7 +245,7 @@ def system_status_parts(glyph: Glyphs, seen: NodeSystem) -> list[TextPart]:
         parts.append((f" as the flake declared at {units.clock(seen.evaluated)} ", "role-muted"))
     if seen.undeclared:
         parts.append((f" {glyph['unknown']} {glyph.to_displayable(seen.undeclared)} ", "role-unknown"))
-    if seen.joins and all(each.state in _JOINED_STATES for each in seen.joins):
+    if seen.joins and all(each.state in _SUCCESSFUL_JOIN_STATES for each in seen.joins):
         parts.append((" first boot joined ", "role-muted"))
     else:
         parts += [_cluster_join_text_part(glyph, each) for each in seen.joins]
@@ -268,7 +268,10 @@ def _disks_summary_parts(seen: NodeSystem) -> list[TextPart]:
 def _cluster_join_text_part(glyph: Glyphs, join: JoinSeen) -> TextPart:
     if join.state == "refused":
         return (f" {glyph['error']} {join.group} join refused: {glyph.to_displayable(join.message)} ", "role-error")
-    return (f" {join.group} first boot {join.state} ", "role-muted" if join.state in _JOINED_STATES else "role-unknown")
+    return (
+        f" {join.group} first boot {join.state} ",
+        "role-muted" if join.state in _SUCCESSFUL_JOIN_STATES else "role-unknown",
+    )
 
 
 def system_status_lines(glyph: Glyphs, systems: Iterable[NodeSystem]) -> list[TextLine]:

@@ -269,7 +269,7 @@ class PoolSpace:
 
 
 @dataclass(frozen=True)
-class PoolSpaces:
+class PoolSpaceReport:
     """The space of a node's pools.
 
     Attributes:
@@ -284,16 +284,16 @@ class PoolSpaces:
 
 def parse_pool_spaces(
     space: Completed | None, pools: Completed | None, in_use: Collection[str], stopped: Collection[str] = ()
-) -> PoolSpaces:
+) -> PoolSpaceReport:
     """Read the results of `POOL_SPACE_ARGV` and `LIST_POOLS_ARGV`.
 
     Args:
         in_use: the pools in the mount table. stopped: pools that accept no commands; they are reported separately.
     """
     if is_zfs_absent(space) or (space is not None and b"Permission denied" in space.err):
-        return PoolSpaces()  # its datasets are then judged like any other file system
+        return PoolSpaceReport()  # its datasets are then judged like any other file system
     if pools is None or pools.status != 0:  # any of them may be read-only
-        return PoolSpaces(unknown=frozenset(in_use), problem=why_failed("zpool list", pools) if in_use else "")
+        return PoolSpaceReport(unknown=frozenset(in_use), problem=why_failed("zpool list", pools) if in_use else "")
     wanted = frozenset(name for name, read_only in _READ_ONLY_ROW_RE.findall(output_of(pools)) if read_only != "on")
     listed = {
         name: PoolSpace(int(used) + int(free), int(free))
@@ -301,4 +301,4 @@ def parse_pool_spaces(
     }
     unknown = wanted.difference(listed)
     problem = why_failed("zfs list", space) if unknown.difference(stopped) else ""
-    return PoolSpaces({name: listed[name] for name in sorted(wanted - unknown)}, unknown, problem)
+    return PoolSpaceReport({name: listed[name] for name in sorted(wanted - unknown)}, unknown, problem)

@@ -105,8 +105,8 @@ async def _require_url_support(http: RedfishHttp, path: str, drive: Json, url: s
 
 
 async def eject(http: RedfishHttp, system: parse.ComputerSystem, url: str = "", foreign: Collection[str] = ()) -> None:
-    """Eject the images from all virtual CD drives. With `url`, keep images that have another file name, are in a
-    `foreign` drive, or were attached in the BMC's web console."""
+    """Eject the images from all virtual CD drives. If `url` is given, eject only the image with its file name, and skip
+    the `foreign` drives and those attached in the BMC's web console."""
     for path, drive in await _read_cd_drives(http, system):
         ours = (
             path not in foreign

@@ -59,8 +59,8 @@ class PendingWrites:
         return {number: boot for (name, number), boot in self._boots.items() if name == node}
 
     def write(self, positions: dict[str, bytes] | None, boot_number_of: Callable[[str], int]) -> None:
-        """Write the buffered records to the journal and clear the buffer. `positions` are the log positions up to which
-        they were read.
+        """Write the buffered records to the journal and clear the buffer. `positions` says how far each log has been
+        read, and is saved with the records.
 
         Args:
             boot_number_of: returns the number of a node's current boot.

@@ -52,7 +52,7 @@ class HardwareMonitor:
         self._machine_monitor = machines
         self._query_bmc = query
         self.on_temperatures: Callable[[str, bool], None] = lambda _, __: None  # a node, and whether it is too hot
-        self._reading_problems: dict[str, str] = {}
+        self._sensor_read_error_by_node: dict[str, str] = {}
         first = FIRST_READING_DELAY + FIRST_READING_DELAY_PER_NODE * len(store.nodes)
         self._crash_guard = machines.make_crash_guard("sensor check")
         self.periodic_checks = PeriodicChecks(
@@ -68,7 +68,7 @@ class HardwareMonitor:
         """Forget the sensors of nodes that no longer have a BMC."""
         for node in self._store.nodes:
             if node not in self._inventory().bmcs:
-                self._reading_problems.pop(node, None)
+                self._sensor_read_error_by_node.pop(node, None)
                 self._record_reading(node, Reading(SENSORS_SOURCE), {})
                 self._crash_guard.record_success((node,))
             self._machine_monitor.update_findings(node)
@@ -77,7 +77,7 @@ class HardwareMonitor:
         """Return why the last reading of a node's sensors has failed, or ""."""
         if SENSORS_SOURCE in self._inventory().ignore_sensors.get(node, ()):
             return ""
-        return self._store.states[node].bmc.finding or self._reading_problems.get(node, "")
+        return self._store.states[node].bmc.finding or self._sensor_read_error_by_node.get(node, "")
 
     async def check_node(self, node: str) -> None:
         """Read a node's sensors now and update its findings. Do nothing if the machine is not on or an operation
@@ -106,7 +106,7 @@ class HardwareMonitor:
         except asyncio.CancelledError:  # any other call to the BMC goes first
             self.periodic_checks.check_within(node, SECOND_SAMPLE_DELAY)
             raise
-        return not self._reading_problems.get(node)
+        return not self._sensor_read_error_by_node.get(node)
 
     async def _read_and_report(self, node: str, what: str) -> None:
         sensors, reading = await self._sample_sensors(node, what)
@@ -120,7 +120,7 @@ class HardwareMonitor:
         # The machine may have gone off since the last poll of its power.
         is_valid = not (reading.faults or reading.problem) or await self._is_powered_on(node)
         if is_valid and node in self._store.nodes and not self._is_disrupted(node):
-            self._reading_problems[node] = reading.problem
+            self._sensor_read_error_by_node[node] = reading.problem
             if sensors.has_temperatures() and self._store.states[node].power.value is Power.ON:
                 self.on_temperatures(node, sensors.is_too_hot())
             self._record_reading(node, reading, sensors.expected_parts)

@@ -106,8 +106,8 @@ class UnreachableNodes:
         failure.last_failed_at = time.time()
 
     def update_findings(self, state: NodeState) -> None:
-        """Raise the findings for a lost login and a machine that is down, once the node's logins have failed for long
-        enough. Clear the latter if the machine is alive."""
+        """Report a lost login and a machine that is down, once the node's logins have failed for long enough. A machine
+        that shows signs of life is no longer reported as down."""
         failure = self._login_failures.get(state.name)
         if failure is None:
             return

@@ -18,7 +18,7 @@ RETRY_DELAY = 15.0
 """Seconds until the next try to take a console that another engine still holds."""
 
 
-class ConsoleTakeover:
+class ConsoleTakeoverBetweenEngines:
     """Takes consoles that other engines hold but do not need.
 
     Args:

@@ -51,7 +51,7 @@ class StepJob:
         self._base_directory = work.site.jobs_dir / str(work.operation_number) / work.node / name
         self._on_output = on_output
         self._stall_timeout = stall_timeout
-        self._left_behind_text = left_behind
+        self._state_after_cancel_text = left_behind
         self._job: Job | None = None
         self._last_output_at = 0.0
 
@@ -124,7 +124,7 @@ class StepJob:
             reading.cancel()
             await asyncio.gather(reading, return_exceptions=True)
         if ending.terminated and self._work.cancel_reason_in_effect:
-            raise NodeCancelledError(f"{self._work.cancel_reason_in_effect}; {self._left_behind_text}")
+            raise NodeCancelledError(f"{self._work.cancel_reason_in_effect}; {self._state_after_cancel_text}")
         return ending
 
     async def _wait_for_end(self, job: Job) -> JobResult:
@@ -142,7 +142,9 @@ class StepJob:
                 ):
                     job.terminate()
                     await waiting
-                    text = f"{self._work.node}: no progress for {self._stall_timeout:g} s; {self._left_behind_text}"
+                    text = (
+                        f"{self._work.node}: no progress for {self._stall_timeout:g} s; {self._state_after_cancel_text}"
+                    )
                     raise NodeFailedError("stalled", *await asyncio.to_thread(explain_hanging_step, text, job.tail()))
             return waiting.result()
         finally:

@@ -66,8 +66,9 @@ class PlanAssumptions:
     them.
 
     Args:
-        count: number of its nodes.
-        retry: this is a retry. Which finished steps it keeps depends on whether the nodes are in service.
+        count: the number of nodes in the operation.
+        retry: whether the operation is a retry. The steps that a retry keeps depend on whether the nodes are in
+            service.
     """
 
     def __init__(self, order: Order, site: SiteAccess, count: int = 1, *, retry: bool = False) -> None:

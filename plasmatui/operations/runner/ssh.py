@@ -21,7 +21,7 @@ def running_installer_host(work: NodeWork) -> Host:
     """
     kexec = work.history.last_record("check-running")  # its result is that key
     if kexec is not None and kexec.result is StepResult.DONE:
-        return work.site.hosts().kexec_installer(work.node, kexec.message)
+        return work.site.hosts().kexec_installer_host(work.node, kexec.message)
     return installer_host(work.site, work.node, f"operation {work.operation_number}")
 
 
