@@ -348,7 +348,7 @@ _RENAMED = {
         facts=service_states for_operations=monitoring_for_operations guard=quorum_guard hardware=hardware_monitor
         health=service_monitor journals=systemd_journal_requests links=voter_reachability machines=machine_findings
         missing=missing_storage outages=power_off_evidence probes=change_probes raised=finding_publisher
-        restarts=restart_monitor rounds=periodic_checks sensors=sensor_faults silences=unreachable_nodes
+        restarts=unplanned_restarts rounds=periodic_checks sensors=sensor_faults silences=unreachable_nodes
         silencing=ignored_sensors storage=storage_readings switch_ports=stored_switch_ports system_looks=system_monitor
         systems=connections trends=service_trends undeclared=possible_raft_members workloads=workload_monitor
     """,
@@ -378,11 +378,12 @@ _RENAMED = {
     ("engine.trace", "engine.trace"): "keeper=recent_exchanges masked=masking quotations=private_texts",
     ("nix", "nix"): """
         anywhere=nixos_anywhere bootentries=boot_entries bootparts=kernel_changes checkouts=dirty_git_checkouts
-        configuration=install_configuration copying=copy_progress ending=failure_output_analysis extrafiles=extra_files
-        failrules=failure_rules fallback=fallback_boot_entries fleet=multi_node_output hidden_networks=shadowed_networks
-        history=system_history images=netboot_images jsonlog=json_log keyplaces=key_paths lines=output_lines
-        loader=boot_loader mask=secret_masking mirrors=raid_status networks=configured_nics packages=closure_diff
-        placing=key_placement printed=plain_output programs=local_programs progress=nixos_anywhere_progress
+        configuration=install_configuration copying=copy_progress derivations=evaluate_and_build
+        ending=failure_output_analysis extrafiles=extra_files failrules=failure_rules fallback=fallback_boot_entries
+        fleet=multi_node_output hidden_networks=shadowed_networks history=system_history images=netboot_images
+        jsonlog=json_log keyplaces=key_paths lines=output_lines loader=boot_loader mask=secret_masking
+        mirrors=raid_status networks=configured_nics packages=closure_diff placing=install_key_files
+        printed=plain_output programs=local_programs progress=nixos_anywhere_progress
         reachability=ssh_lockout_prediction recipients=age_recipients reproduced_network=network_to_inventory
         sitefiles=install_files switching=switch_outcome trials=trial_commands turns=evaluation_queue
     """,
@@ -417,7 +418,7 @@ _RENAMED = {
         gate health=wait_for_services monitored=baseline_from_monitoring subject=same_boot_check verdict
     """,
     ("operations.members", "operations.members"): "members=raft_removal membership=membership_checks",
-    ("operations.members", "operations.power"): "panic_loop",
+    ("operations.members", "operations.power"): "panic_loop=panic_loop_wait",
     ("operations.members", "operations.recover"): """
         boot_menus condition=node_condition downgrade=downgrade_question hosters_rescue=provider_rescue
         last_good=last_good_generation other_voters=wait_for_voters recover service_units silence=unresponsive_node
@@ -432,8 +433,8 @@ _RENAMED = {
     ("operations.runner", "operations.runner"): """
         boot_offers=installer_offer_cleanup canary=bmc_canary checked_bmc=bmc_identity_check claims=node_claims
         contract=plan_assumptions down=confirmed_down due_moves=pending_renames_record endings=errors
-        facts=system_fact_queries generating=flake_regeneration guard=guard_check history=step_history
-        lights=identify_lights limits=timeouts locking=flake_locking logout=logout_warning node_keys=journal_keys
+        facts=system_fact_queries generating=flake_regeneration guard=quorum_guard_check history=step_history
+        lights=identify_light_timers limits=timeouts locking=flake_locking logout=logout_warning node_keys=journal_keys
         outlook=plan_consequences own_typing=own_console_typing ports=interfaces premise=precondition
         records=writability_check roles=node_services run=operation_run running_command=earlier_command_check
         sharing=node_lending site=site_access turn_check=plan_recheck usage=node_in_use work=node_work
@@ -445,7 +446,7 @@ _RENAMED = {
     """,
     ("operations.update", "operations.update"): """
         change=change_system generations=generation_queries judging=trial_health_check known_marks=known_generations
-        method=system_change_types new_packages=lock_renewal on_trial=foreign_change_check packages=package_diff
+        method=system_change_types new_packages=flake_lock_update on_trial=foreign_change_check packages=package_diff
         reboots=trial_reboot trial=trial_activation trial_boot=trial_boot_wait
     """,
     ("remote", "remote"): """
@@ -463,7 +464,7 @@ _RENAMED = {
         advice=next_step_text brief=plan_summary decision=plan_details disks=disk_health majority=lost_majority
         message=alert_message operation_steps=operation_next_steps outages=outage_common_factors pending=pending_plan
         pipeline=phase_table plan=plan_steps standing=node_summary systems=system_labels treatments=repair_next_steps
-        usual=overdue
+        usual=slow_steps
     """,
     ("storage", "storage"): "expected=expected_storage unlocking=unlock_method",
 }

@@ -1,8 +1,8 @@
 """Prepare the files that an installation copies to the node: its secrets, as a tree for nixos-anywhere.
 
-`SECRETS/NODE/...` becomes `/etc/nixos/secrets/...`; keys also go where the configuration reads them (`key_placement`),
-so that the SSH host key is known before the first boot. nixos-anywhere packs the tree with tar, keeps modes and links,
-and sets the owner to root. Contents are copied, never shown.
+`SECRETS/NODE/...` becomes `/etc/nixos/secrets/...`; keys also go where the configuration reads them
+(`install_key_files`), so that the SSH host key is known before the first boot. nixos-anywhere packs the tree with tar,
+keeps modes and links, and sets the owner to root. Contents are copied, never shown.
 
 A key that disko reads in the installer is found in `SECRETS/NODE` by its file name: `/tmp/disk.key` is
 `SECRETS/NODE/disk.key`. It is copied to the installer but not to the new system, whose disks it unlocks. A key that the
@@ -31,11 +31,11 @@ from plasmatui.base.files import staged, sync_directory
 from plasmatui.inventory import initrd, values
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import create_key_store, lacks_its_secrets, node_secrets, private_folder
-from plasmatui.nix import key_placement
+from plasmatui.nix import install_key_files
 from plasmatui.nix.age_recipients import ssh_public_key_of
+from plasmatui.nix.install_key_files import FilesByPath, PlacedFile
 from plasmatui.nix.job import remove_all
 from plasmatui.nix.key_paths import KeyLocations
-from plasmatui.nix.key_placement import FilesByPath, PlacedFile
 from plasmatui.paths import make_directory
 from plasmatui.text import clean_line
 
@@ -143,8 +143,8 @@ def inspect_secrets(
                     (f"{_display_path(empty)} is empty. Restore it, or get a new key with: rm {_shell_quoted(empty)}",)
                 )
     source = msgspec.structs.replace(source, key_directory=str(stores[0] / node) if stores else "")
-    placed = key_placement.place_keys(extra, secrets, known)
-    problems = [*key_placement.unusable_file_problems(placed, known), *_passphrase_problems(source, known)]
+    placed = install_key_files.place_keys(extra, secrets, known)
+    problems = [*install_key_files.unusable_file_problems(placed, known), *_passphrase_problems(source, known)]
     if places is not None and inventory.install.check_keys:
         advice = f"put it into {source.directory} or `install.files`" if source.directory else "see `install.files`"
         keyless = (
@@ -152,13 +152,13 @@ def inspect_secrets(
         )
         if create_key and (tools := {each.tool for each in keyless if _host_key_path(places) in each.key_paths}):
             advice = _create_host_key_with_advice(source, inventory, key_name, tools) or advice
-        found = [*key_placement.key_problems(placed, places, advice)]
+        found = [*install_key_files.key_problems(placed, places, advice)]
         if reads and places.is_volatile(f"/{NODE_SECRETS_SUBDIR}"):
             found.append(
                 f"its services read /{NODE_SECRETS_SUBDIR}, which is in memory and is empty after each boot. Make that "
                 "directory persistent"
             )
-        problems += [*found, key_placement.DISABLE_CHECK_HINT] if found else []
+        problems += [*found, install_key_files.DISABLE_CHECK_HINT] if found else []
     if problems:
         raise SecretsError(tuple(problems))
     secrets_at = known.storage_path_of(f"/{NODE_SECRETS_SUBDIR}")[1:]
@@ -177,7 +177,7 @@ def _create_host_key_with_advice(source: NodeSecrets, inventory: Inventory, name
     except OSError as error:
         raise SecretsError((f"{error.filename} cannot be written: {error.strerror}",)) from error
     ways = ", and ".join(
-        key_placement.add_recipient_advice(tool, _store_key_if_missing(path, _generate_private_key()))
+        install_key_files.add_recipient_advice(tool, _store_key_if_missing(path, _generate_private_key()))
         for tool in sorted(tools)
     )
     return f"a new one is now in {_display_path(path)}. Put the node's own key there if it has one, or {ways}"
@@ -213,7 +213,7 @@ def _with_files(source: NodeSecrets, files: FilesByPath, places: KeyLocations) -
         path[1:]: ManifestEntry(path[1:], f.mode, len(f.content)) for path, f in files.items() if f.content is not None
     }
     placed = source.placed | files
-    host_key = key_placement.public_host_key_of(placed, places)
+    host_key = install_key_files.public_host_key_of(placed, places)
     return msgspec.structs.replace(source, manifest=tuple(entries.values()), placed=placed, host_key=host_key)
 
 
@@ -315,7 +315,7 @@ def with_host_key(source: NodeSecrets, places: KeyLocations) -> NodeSecrets:
     name = path.rpartition("/")[2]
     if source.key_directory:
         private = _store_key_if_missing(Path(source.key_directory) / name, private)
-    return _with_files(source, key_placement.place_keys({}, {name: private}, places), places)
+    return _with_files(source, install_key_files.place_keys({}, {name: private}, places), places)
 
 
 def ensure_initrd_host_key(directory: Path) -> bytes:

@@ -12,7 +12,7 @@ import msgspec
 
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.nix import configured_nics as nix_networks
-from plasmatui.nix import derivations, key_paths, shadowed_networks, ssh_lockout_prediction
+from plasmatui.nix import evaluate_and_build, key_paths, shadowed_networks, ssh_lockout_prediction
 from plasmatui.nix.configured_nics import ConfiguredNetworks
 from plasmatui.nix.disks import layout, zfs_import_check
 from plasmatui.nix.disks.disk_script import asks_for_input, key_files_in
@@ -101,7 +101,7 @@ class Configuration(msgspec.Struct, frozen=True):
     loader: str = ""
     options: dict[str, Any] = {}
     networks: ConfiguredNetworks | None = None
-    to_build: tuple[derivations.DerivationPath, ...] = ()
+    to_build: tuple[evaluate_and_build.DerivationPath, ...] = ()
     toplevel: Annotated[str, msgspec.Meta(pattern=r"^/\S+$")] = ""
     kernel: str = ""
     access: ssh_lockout_prediction.AccessSettings | None = None

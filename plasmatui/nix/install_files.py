@@ -12,8 +12,8 @@ from typing import Final
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix.extra_files import MAX_FILES, MAX_TOTAL_BYTES, SecretsError
+from plasmatui.nix.install_key_files import FilesByPath, PlacedFile
 from plasmatui.nix.job import remove_all
-from plasmatui.nix.key_placement import FilesByPath, PlacedFile
 from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines

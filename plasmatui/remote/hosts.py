@@ -82,7 +82,8 @@ class Hosts:
 
     def rescue_system(self, node: str, fingerprint: str) -> Host:
         """Return the `Host` for the hosting provider's rescue system, pinned to a `fingerprint` that the user has
-        confirmed. It logs in as root at the installed system's address. Raises the same errors as `kexec_installer_host`."""
+        confirmed. It logs in as root at the installed system's address. Raises the same errors as
+        `kexec_installer_host`."""
         return self._get_or_create_host(node, _KEXEC_ROLE, PinnedKeys(frozenset((Fingerprint(fingerprint),))))
 
     async def read_rescue_fingerprint(self, node: str) -> Fingerprint:

@@ -11,7 +11,7 @@ from plasmatui.model.words import Stage
 from plasmatui.report.finding import finding_lines, with_nodes_in_remedy
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
-from plasmatui.report.overdue import describe_if_slow
+from plasmatui.report.slow_steps import describe_if_slow
 
 _GLYPH_AND_ROLE_BY_STATE = {"done": ("ok", "ok"), "running": ("busy", "busy"), "failed": ("error", "error")}
 SUCCESSFUL_OUTCOMES = ("installer-up", "healthy")

@@ -10,7 +10,7 @@ from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.report.conditions import NodeActivity
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.node_summary import node_status
-from plasmatui.report.overdue import describe_if_slow
+from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.report.system_labels import describe_workloads, nixpkgs_date, raft_role_of, revision_of
 
 NODE_TABLE_HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "LOAD", "FINDINGS", "DETAIL")

@@ -33,7 +33,7 @@ from plasmatui.report.operation import (
     running_step,
     step_activity,
 )
-from plasmatui.report.overdue import format_ratio, is_late, ratio_to_usual
+from plasmatui.report.slow_steps import format_ratio, is_late, ratio_to_usual
 from plasmatui.text import clean_line
 
 _NORMAL_LIFECYCLES = frozenset((Lifecycle.ACTIVE, Lifecycle.READY, Lifecycle.ENROLLED, Lifecycle.INSTALLED))

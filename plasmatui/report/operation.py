@@ -21,7 +21,7 @@ from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
-from plasmatui.report.overdue import describe_if_slow, is_late
+from plasmatui.report.slow_steps import describe_if_slow, is_late
 
 _STORE_PATH_RE = re.compile(r"'?/nix/store/[0-9a-z]{32}-([^'\s]+)'?")
 

@@ -19,7 +19,7 @@ from plasmatui.report import glyphs
 from plasmatui.report import operation as report
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
-from plasmatui.report.overdue import SLOW_FACTOR, describe_if_slow, is_late
+from plasmatui.report.slow_steps import SLOW_FACTOR, describe_if_slow, is_late
 
 _SORT_KEY_BY_STATE: Final = {OperationState.HELD: 0, OperationState.FAILED: 1}
 _MAX_NAME_WIDTH: Final = 24

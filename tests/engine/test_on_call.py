@@ -9,7 +9,7 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from plasmatui.engine.health import restart_monitor
+from plasmatui.engine.health import unplanned_restarts
 from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.bmc import SensorReading
@@ -270,8 +270,8 @@ def test_a_message_has_a_date_and_lines_that_fit_a_mail(letter):
 
 async def outage(site, monkeypatch, shutdown):
     """Let n001 be down until that is reported. With a `shutdown`, it returns in a new boot."""
-    monkeypatch.setattr(restart_monitor, "read_shutdown_evidence", AsyncMock(return_value=shutdown))
-    monkeypatch.setattr(restart_monitor, "read_crash_traces", AsyncMock(return_value=CrashTraces()))
+    monkeypatch.setattr(unplanned_restarts, "read_shutdown_evidence", AsyncMock(return_value=shutdown))
+    monkeypatch.setattr(unplanned_restarts, "read_crash_traces", AsyncMock(return_value=CrashTraces()))
     site.set_alive("n001", alive=False)
     assert await site.told(400) == [["PROBLEM n001: node-down"]]
     site.rack["n001"].boots += shutdown is not None

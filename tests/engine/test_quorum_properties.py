@@ -38,8 +38,8 @@ from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
-from plasmatui.operations.runner.guard_check import GUARD_POLL_INTERVAL, LOST_VOTER_TIMEOUT
 from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.quorum_guard_check import GUARD_POLL_INTERVAL, LOST_VOTER_TIMEOUT
 from plasmatui.operations.runner.runner import Runner, UnknownOperationError
 from tests.engine.fakes import FakeBackend, make_site, rack, told
 from tests.engine.test_operations import Ledger

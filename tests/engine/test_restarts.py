@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 from msgspec.structs import replace
 
-from plasmatui.engine.health import restart_monitor
+from plasmatui.engine.health import unplanned_restarts
 from plasmatui.engine.health.restart_causes import UNKNOWN_CAUSE_TEXT
 from plasmatui.model.operation import RebootOrder
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
@@ -27,10 +27,10 @@ WATCHDOG = CrashTraces(was_reset_by_watchdog=True)
 class Site(States):
     def __init__(self, monkeypatch):
         super().__init__()
-        self.restarts = restart_monitor.RestartMonitor(self.store, self.memory)
+        self.restarts = unplanned_restarts.RestartMonitor(self.store, self.memory)
         self._patch = monkeypatch
         self.traces = AsyncMock(return_value=CrashTraces())
-        monkeypatch.setattr(restart_monitor, "read_crash_traces", self.traces)
+        monkeypatch.setattr(unplanned_restarts, "read_crash_traces", self.traces)
         self.restarts.read_power_report = self._power_report
         self.logged = ()
         self.bmc_seconds = 1
@@ -47,7 +47,7 @@ class Site(States):
         self.restarts.note_state(self.set(**fields))
 
     async def findings_after_login(self, boot_id, shutdown=ShutdownEvidence.MISSING, *, should_run=True, stage=BOOTED):
-        self._patch.setattr(restart_monitor, "read_shutdown_evidence", AsyncMock(return_value=shutdown))
+        self._patch.setattr(unplanned_restarts, "read_shutdown_evidence", AsyncMock(return_value=shutdown))
         self.observe(stage=stage, findings=[], operation=0)
         await self.restarts.on_login(SimpleNamespace(node="n1"), boot_id, should_run=should_run)
         await self.restarts.wait_for_cause("n1")
@@ -81,7 +81,7 @@ async def test_second_crash_within_an_hour_is_a_lasting_fault_and_a_later_one_is
     assert await site.findings_after_login("b", should_run=False) == []
     for boot_id, id_ in (("c", "restarted"), ("c", "restarted"), ("d", "keeps-restarting")):
         assert await site.findings_after_login(boot_id) == [id_]
-    await asyncio.sleep(restart_monitor.REPEAT_WINDOW + 1)
+    await asyncio.sleep(unplanned_restarts.REPEAT_WINDOW + 1)
     assert await site.findings_after_login("d") == []
     assert await site.findings_after_login("e") == ["restarted"]
 
@@ -195,7 +195,7 @@ async def test_traces_are_read_once_and_only_since_the_last_login(site):
 
 async def test_bmc_that_hangs_delays_no_login_and_loses_no_restart(site, monkeypatch):
     site.traces.return_value, site.bmc_seconds = PANIC, 9999
-    monkeypatch.setattr(restart_monitor, "read_shutdown_evidence", AsyncMock(return_value=ShutdownEvidence.MISSING))
+    monkeypatch.setattr(unplanned_restarts, "read_shutdown_evidence", AsyncMock(return_value=ShutdownEvidence.MISSING))
     shown = []
     site.restarts.on_findings_changed = lambda _: shown.append(site.evidence())
     began = time.monotonic()
@@ -204,7 +204,7 @@ async def test_bmc_that_hangs_delays_no_login_and_loses_no_restart(site, monkeyp
     assert site.restarts.evidence_by_finding("n1") == {}
     expected = (f"pstore: {PANIC_LINE}",)
     assert (
-        restart_monitor.RestartMonitor(site.store, site.memory).evidence_by_finding("n1")["restarted"] == expected
+        unplanned_restarts.RestartMonitor(site.store, site.memory).evidence_by_finding("n1")["restarted"] == expected
     )  # as the next engine
-    await asyncio.sleep(restart_monitor.BMC_TIMEOUT + 1)
+    await asyncio.sleep(unplanned_restarts.BMC_TIMEOUT + 1)
     assert shown == [expected]

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.operations.runner.guard_check import LONG_STEP_SECONDS, GuardCheck
 from plasmatui.operations.runner.interfaces import Refusal, RefusalEndCondition
+from plasmatui.operations.runner.quorum_guard_check import LONG_STEP_SECONDS, GuardCheck
 
 
 class Guard:

@@ -23,7 +23,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
-from plasmatui.operations.runner import guard_check as passage
+from plasmatui.operations.runner import quorum_guard_check as passage
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.interfaces import RefusalEndCondition
 from plasmatui.operations.runner.node_work import NodeWork

@@ -11,7 +11,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.nix.flake import FEATURE_ARGUMENTS
 from plasmatui.operations.runner.flake_locking import lock_flake_for_order
-from plasmatui.operations.update import lock_renewal
+from plasmatui.operations.update import flake_lock_update
 from plasmatui.pxe.render.quoting import GENERATED
 from tests.support.realnix import private_nix
 
@@ -60,7 +60,7 @@ def site(tmp_path, monkeypatch, request):
 
 async def plan(site, **options):
     order, _ = await lock_flake_for_order(UpdateOrder(**options), ("n1",), site)
-    return order, " ".join(lock_renewal.with_lock_notes(order, (NodePlan("n1"),))[0].notes)
+    return order, " ".join(flake_lock_update.with_lock_notes(order, (NodePlan("n1"),))[0].notes)
 
 
 async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_written(site, tmp_path):
@@ -77,10 +77,10 @@ async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_
     assert "New lock: nixpkgs " in notes
 
     lock.write_bytes(old + b"\n")
-    assert "somebody has changed" in lock_renewal._replace_lock_file(order.flake, order.flake.renewal, lock)
+    assert "somebody has changed" in flake_lock_update._replace_lock_file(order.flake, order.flake.renewal, lock)
     lock.write_bytes(old)
     for _ in range(2):  # each node does it
-        assert lock_renewal._replace_lock_file(order.flake, order.flake.renewal, lock) == ""
+        assert flake_lock_update._replace_lock_file(order.flake, order.flake.renewal, lock) == ""
     assert version_in((await plan(site))[0].flake.reference) == "new"
 
 
@@ -96,7 +96,7 @@ async def test_next_release_is_named_in_flake_nix(site, tmp_path, monkeypatch):
     commit(tmp_path / "next", "version", "next")
     main = tmp_path / "f/flake.nix"
     main.write_text(main.read_text().replace('/nixpkgs"', '/next"'))
-    monkeypatch.setattr(lock_renewal, "time", SimpleNamespace(time=lambda: 1578000000))  # a day after the commit
+    monkeypatch.setattr(flake_lock_update, "time", SimpleNamespace(time=lambda: 1578000000))  # a day after the commit
     order, notes = await plan(site, renew_lock=True)
     assert (version_in(order.flake.reference), "security" in notes) == ("next", False)
 
@@ -106,4 +106,6 @@ async def test_flake_elsewhere_is_not_renewed(site, tmp_path, monkeypatch):
     inventory = site.inventory()
     monkeypatch.setattr("plasmatui.nix.flake.flake_reference", lambda _: str(tmp_path / "f"))
     site.inventory = lambda: dataclasses.replace(inventory, flake="github:example/fleet")
-    assert "Run `nix flake update` where" in lock_renewal.why_lock_not_renewed((await plan(site, renew_lock=True))[0])
+    assert "Run `nix flake update` where" in flake_lock_update.why_lock_not_renewed(
+        (await plan(site, renew_lock=True))[0]
+    )

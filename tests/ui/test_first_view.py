@@ -28,7 +28,7 @@ from plasmatui.operations.runner.runner import Runner
 from plasmatui.paths import state_root
 from plasmatui.report.node_summary import last_event_text
 from plasmatui.report.operation import group_by_failure_reason
-from plasmatui.report.overdue import describe_if_slow
+from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.ui.dialogs.order import ANSWERED
 from plasmatui.ui.dialogs.running import ChangedDialog
 from tests.ui.fake import NOW, FakeWorld

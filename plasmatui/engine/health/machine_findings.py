@@ -28,8 +28,8 @@ from plasmatui.engine.health.part_faults import (
 )
 from plasmatui.engine.health.repair_attempts import RepairAttempts
 from plasmatui.engine.health.resource_usage import ResourceUsageCache
-from plasmatui.engine.health.restart_monitor import RestartMonitor
 from plasmatui.engine.health.stored_switch_ports import SwitchPorts
+from plasmatui.engine.health.unplanned_restarts import RestartMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory

@@ -27,8 +27,8 @@ from plasmatui.engine.health.machine_findings import FINDINGS_KEY_PREFIX
 from plasmatui.engine.health.missed_updates import SKIPPED_KEY_PREFIX
 from plasmatui.engine.health.pending_disruptions import PENDING_DISRUPTION_KEY_PREFIX
 from plasmatui.engine.health.repair_attempts import ATTEMPTS_KEY_PREFIX
-from plasmatui.engine.health.restart_monitor import RESTARTS_KEY_PREFIX
 from plasmatui.engine.health.stored_switch_ports import SWITCH_PORTS_KEY_PREFIX
+from plasmatui.engine.health.unplanned_restarts import RESTARTS_KEY_PREFIX
 from plasmatui.engine.health.why_off import POWER_HISTORY_KEY_PREFIX
 from plasmatui.engine.identity.folder_moves import (
     MachineLookup,

@@ -11,7 +11,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Stage
 from plasmatui.nix import flake
 from plasmatui.nix.copy_progress import CopyRateMeter, copy_progress_of
-from plasmatui.nix.derivations import SYSTEM_BUILD_ATTRIBUTES, were_garbage_collected
+from plasmatui.nix.evaluate_and_build import SYSTEM_BUILD_ATTRIBUTES, were_garbage_collected
 from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.tools import find_tool, tool_path
 from plasmatui.operations.install.copy_retry import copy_with_retry

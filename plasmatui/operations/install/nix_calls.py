@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
 
 from plasmatui.model.system import LockedFlake
-from plasmatui.nix import derivations, flake
+from plasmatui.nix import evaluate_and_build, flake
 from plasmatui.nix.evaluation import run_with_location_fallback
 from plasmatui.nix.evaluation_queue import evaluation_queue
 from plasmatui.nix.flake import BuildResult, ConfigurationLocation
@@ -126,11 +126,15 @@ class NixRunner:
         """
         early = (
             ()
-            if await asyncio.to_thread(derivations.may_have_nix_config, self._location(), self.locked_flake)
+            if await asyncio.to_thread(evaluate_and_build.may_have_nix_config, self._location(), self.locked_flake)
             else parts
         )
         unknown = options or (early and not known)
-        found = await self.evaluate_derivations(early, options) if unknown else derivations.EvaluatedSystem(known, {})
+        found = (
+            await self.evaluate_derivations(early, options)
+            if unknown
+            else evaluate_and_build.EvaluatedSystem(known, {})
+        )
         named = flake.build_attributes_argv(self._nix_path(), self._location(), parts)
         if not early and (built := await asyncio.to_thread(self._cached_build, named)):
             return built, found.options
@@ -138,9 +142,11 @@ class NixRunner:
         self.listener.show_progress("waiting for other builds")
         async with self._acquire_slot(self.site.build_slots):
             if early:
-                argv = derivations.realise_argv(self._nix_path(), self._location(), found.derivations, link)
+                argv = evaluate_and_build.realise_argv(self._nix_path(), self._location(), found.derivations, link)
                 ran, log = await self._run(argv)
-            if not early or (ran.code != 0 and derivations.were_garbage_collected(found.derivations, log.plain_text)):
+            if not early or (
+                ran.code != 0 and evaluate_and_build.were_garbage_collected(found.derivations, log.plain_text)
+            ):
                 ran, log = await self._run_queued_evaluation(
                     lambda program, at: flake.build_attributes_argv(program, at, parts, link)
                 )
@@ -164,14 +170,16 @@ class NixRunner:
         built = self.parse_output(flake.parse_build_result, output)
         return built if all(map(os.path.exists, filter(None, (built.toplevel, built.script)))) else None
 
-    async def evaluate_derivations(self, parts: Sequence[str], options: Sequence[str]) -> derivations.EvaluatedSystem:
+    async def evaluate_derivations(
+        self, parts: Sequence[str], options: Sequence[str]
+    ) -> evaluate_and_build.EvaluatedSystem:
         """Evaluate the derivation paths of `parts`, which are attributes of `system.build`, and the values of
         `options`."""
         output = await self.evaluate(
-            lambda program, at: derivations.evaluate_argv(program, at, parts, options),
-            lambda program, at: derivations.evaluate_argv(program, at, parts, ()),
+            lambda program, at: evaluate_and_build.evaluate_argv(program, at, parts, options),
+            lambda program, at: evaluate_and_build.evaluate_argv(program, at, parts, ()),
         )
-        return self.parse_output(derivations.parse_evaluated, output)
+        return self.parse_output(evaluate_and_build.parse_evaluated, output)
 
     async def evaluate(self, argv: ArgvBuilder, essential: ArgvBuilder) -> bytes:
         """Return the output of an evaluation. For a locked flake, it is cached.
@@ -267,7 +275,7 @@ class NixRunner:
             if (progress := log.progress).text:
                 self.listener.show_progress(progress.text, progress.percent)
 
-        store = derivations.remote_store_arguments(self.build_host) if self.build_host else ()
+        store = evaluate_and_build.remote_store_arguments(self.build_host) if self.build_host else ()
         async with asyncio.timeout(BUILD_TIMEOUT):
             ran = await run_local((*argv, *store), self._environment(), take)
         log.finish()

@@ -36,7 +36,7 @@ from plasmatui.operations.power.boot_goals import SystemSshGoal
 from plasmatui.operations.power.boot_service_control import tell_boot_service_installed
 from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.power.bootdev import with_firmware_mode
-from plasmatui.operations.power.panic_loop import wait_for_boot_after_panic
+from plasmatui.operations.power.panic_loop_wait import wait_for_boot_after_panic
 from plasmatui.operations.power.power import restart_from_device
 from plasmatui.operations.recover import last_good_generation, provider_rescue
 from plasmatui.operations.recover.downgrade_question import (

@@ -41,16 +41,16 @@ from plasmatui.operations.runner.errors import (
     NotNeededError,
     explain_hanging_step,
 )
-from plasmatui.operations.runner.guard_check import (
+from plasmatui.operations.runner.hazard_check import HazardCheck
+from plasmatui.operations.runner.machine_fault_detection import find_machine_fault
+from plasmatui.operations.runner.plan_recheck import PlanRecheck
+from plasmatui.operations.runner.precondition import Precondition
+from plasmatui.operations.runner.quorum_guard_check import (
     LONG_STEP_SECONDS,
     LOST_VOTER_TIMEOUT,
     STOPPED_SERVICE_TIMEOUT,
     GuardCheck,
 )
-from plasmatui.operations.runner.hazard_check import HazardCheck
-from plasmatui.operations.runner.machine_fault_detection import find_machine_fault
-from plasmatui.operations.runner.plan_recheck import PlanRecheck
-from plasmatui.operations.runner.precondition import Precondition
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.step_history import StepHistory, last_record_by_step
 from plasmatui.operations.runner.writability_check import why_records_unwritable

@@ -41,7 +41,7 @@ from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
 from plasmatui.operations.runner.flake_locking import has_foreign_flake_lock, lock_flake_for_order
 from plasmatui.operations.runner.hazard_check import read_node_blockers
-from plasmatui.operations.runner.identify_lights import IdentifyLightTimers
+from plasmatui.operations.runner.identify_light_timers import IdentifyLightTimers
 from plasmatui.operations.runner.interfaces import NodeLocks
 from plasmatui.operations.runner.node_claims import Claim, NodeAccess
 from plasmatui.operations.runner.node_lending import Claimant, NodeLending

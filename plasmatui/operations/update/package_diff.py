@@ -21,7 +21,7 @@ from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import without_node
 from plasmatui.nix import kernel_changes
 from plasmatui.nix.closure_diff import MIN_NOTABLE_BYTES, ClosureDiff, closure_argv, compare_closures, parse_closure
-from plasmatui.nix.derivations import SYSTEM_BUILD_ATTRIBUTES
+from plasmatui.nix.evaluate_and_build import SYSTEM_BUILD_ATTRIBUTES
 from plasmatui.nix.generations import SYSTEM_PROFILE
 from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment

@@ -36,13 +36,13 @@ from plasmatui.operations.update.change_system import (
     plan_pin_step,
 )
 from plasmatui.operations.update.consequences import NIXOS_OPTIONS_TO_READ, boot_entry_limit
-from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, read_nixos_facts
-from plasmatui.operations.update.lock_renewal import (
+from plasmatui.operations.update.flake_lock_update import (
     save_renewed_lock,
     why_lock_not_renewed,
     with_lock_notes,
     write_lock_steps,
 )
+from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, read_nixos_facts
 from plasmatui.operations.update.package_diff import (
     REJECTED_BEFORE_TEXT,
     list_changes_step,

@@ -24,8 +24,8 @@ from plasmatui.report.finding import with_nodes_in_remedy
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.operation import operation_title
-from plasmatui.report.overdue import describe_if_slow
 from plasmatui.report.problems import ListedProblem, ProblemSource, failure_as_finding
+from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import whole_where_room, wrapped
 from plasmatui.ui.nodes import facts

@@ -24,8 +24,8 @@ from plasmatui.report.operation import (
     sort_by_urgency,
     timeout_warning,
 )
-from plasmatui.report.overdue import describe_if_slow
 from plasmatui.report.phase_table import describe_time_left
+from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.ui.context import Context
 
 JOBS_SHOWN = 2

@@ -8,7 +8,7 @@ from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, P
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.report.operation import representative_node
-from plasmatui.report.overdue import describe_if_slow
+from plasmatui.report.slow_steps import describe_if_slow
 
 
 def at(node: str, effect: Effect) -> NodeRecord:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.nix import derivations, switch_outcome
+from plasmatui.nix import evaluate_and_build, switch_outcome
 from plasmatui.nix import flake as questions
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
@@ -151,7 +151,7 @@ async def test_a_node_builds_its_own_system(rack: Rack, monkeypatch: pytest.Monk
     built = await run(
         rack,
         *build_argv(rack, "node01"),
-        *derivations.remote_store_arguments(host(rack, "node01")),
+        *evaluate_and_build.remote_store_arguments(host(rack, "node01")),
     )
     path = questions.parse_build_result(built.out).toplevel
     system = rack.machines["node01"].system
