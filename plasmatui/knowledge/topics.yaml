@@ -52,6 +52,8 @@ rented:
     route, Hetzner network
   when-a-server-does-not-come-back: >-
     locked out of VPS, Hetzner rescue, cannot SSH after install, unreachable after reboot, droplet
+spare-machine:
+  try-plasmatui-on-a-spare-machine: evaluate on real hardware, acceptance test, smoke test, hardware report
 virtual-machines:
   virtual-machines: test configuration in a VM, virsh, guest
 without-bmc:

@@ -84,6 +84,18 @@ def test_first_change_has_its_package_and_starts_its_service(node, files):
     assert wanted_by == ["multi-user.target"]
 
 
+def test_spare_machine_gets_a_package_a_failing_unit_and_a_kernel_without_init(node):
+    package = module_of("Update it", "spare-machine")
+    unit, kernel = manual.files("spare-machine", "Break an update on purpose", "nix")
+
+    _, names = node(package, "[ (system it) (map nixpkgs.lib.getName config.environment.systemPackages) ]")
+    assert "hello" in names
+    _, wanted_by = node(unit, "[ (system it) config.systemd.services.broken.wantedBy ]")
+    assert wanted_by == ["multi-user.target"]
+    _, parameters = node(kernel, "[ (system it) config.boot.kernelParams ]")
+    assert "rdinit=/missing" in parameters
+
+
 def test_plan_knows_the_kernel_and_the_settings_that_our_network_hides(node):
     module = """{ networking = {
       bridges.br0.interfaces = [ "eno1" ]; interfaces.br0.useDHCP = true;

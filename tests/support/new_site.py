@@ -91,13 +91,13 @@ class NewSite(QuickSite):
         assert done.code == code, self.said[-1]
         return done
 
-    def order(self, line: str) -> None:
+    def order(self, line: str, code: int = 0) -> None:
         """Print an order's plan, give the order, and print its result. Time only jumps while no command runs."""
         self.type(f"{line} --plan")
         number = self.type(f"{line} --detach --json").json()["operation"]
         record = Operator(self).wait(number, line, lambda each: each.state.ended or each.nodes[0].question, 600)
         assert record.state.ended, told(record)
-        self.type(f"ops follow {number}")
+        self.type(f"ops follow {number}", code)
 
     def set_up(self, options: str = "") -> None:
         """Run `setup`, and start what its units would, unless that runs."""

@@ -1,0 +1,116 @@
+"""The page for a spare machine, typed from top to bottom on a site that `setup` made."""
+
+import asyncio
+import re
+
+import pytest
+import yaml
+
+from plasmatui.cli.failure import FAILED
+from plasmatui.sim.tools import evaluate
+from tests.sim.test_site_life import LOGIN, install
+from tests.support import manual
+from tests.support.new_site import NewSite, read_flake
+
+pytestmark = [pytest.mark.many, pytest.mark.needs("ssh")]
+
+PAGE = "spare-machine"
+BREAK = "Break an update on purpose"
+LOCAL_MODULE = "nodes/node01/local.nix"
+
+
+@pytest.fixture
+def site(capfd):
+    with NewSite(capfd, nodes=1) as made:
+        made.set_up(f"--machines {made.bmcs(1)} --names node01 {LOGIN}")
+        with pytest.MonkeyPatch.context() as patch:  # it must end before the site's own patch of this name
+            patch.setattr(evaluate, "load", read_flake_with_flaws)
+            patch.chdir(made.directory)
+            yield made
+
+
+def read_flake_with_flaws(directory):
+    """The stand-in of nix cannot read the page's modules. test_whole_nixpkgs_recipes.py evaluates them."""
+    flake = read_flake(directory)
+    module = directory / LOCAL_MODULE
+    text = module.read_text() if module.exists() else ""
+    if "exit 1" in text:
+        flake.nodes["node01"].flaw = "slow-failure"
+    if "rdinit=" in text:
+        flake.nodes["node01"].flaw = "panics"
+        flake.nodes["node01"].parameters = "rdinit=/missing"
+    return flake
+
+
+def commands(heading):
+    return [line.removeprefix("plasmatui ") for line in manual.commands(PAGE, heading)]
+
+
+def confirm(site, command, answer="-y", code=0):
+    """Run an operation, and return its last lines as one."""
+    site.order(f"{command} {answer}", code)
+    return " ".join(site.said[-1].split())
+
+
+def update_roll_back_and_break(site):
+    system = site.machines[0].system
+    first = system.current
+
+    assert f"flake/{LOCAL_MODULE}" in manual.section(PAGE, "Update it")
+    (site.flake / LOCAL_MODULE).write_text(*manual.files(PAGE, "Update it"))
+    assert "generation 1 -> generation 2" in confirm(site, *commands("Update it"))
+    assert system.current != first
+
+    assert "generation 2 -> generation 1" in confirm(site, *commands("Roll it back"))
+    assert system.current == first
+
+    (site.flake / LOCAL_MODULE).write_text(manual.files(PAGE, BREAK)[0])
+    result = confirm(site, *commands(BREAK), code=FAILED)
+    assert "extra.service" in result
+    assert "Rolled back to generation 1; healthy again" in result
+    assert system.current == first
+
+
+def test_machine_with_a_bmc_goes_through_every_step(site):
+    (machine,) = site.machines
+    status, sensors, events = commands("Read the BMC")
+    assert "off" in site.type(status).out
+    assert re.search("(?is)temp.*fan", site.type(sensors).out)
+    site.type(events)
+
+    power_on, console = commands("Watch the console")
+    confirm(site, power_on)
+    site.do(asyncio.sleep(60))
+    assert "PXE" in site.cli(*console.split()).out
+
+    confirm(site, *commands("Boot the installer"))
+    assert "ready to install" in site.type("nodes").out
+    assert machine.disks[0].wipes == 0
+
+    generate, install_nixos = commands("Install NixOS")
+    site.type(f"{generate} --disk {machine.identity.disk}")
+    assert "node01: installed" in confirm(site, install_nixos, "--confirm node01")
+    first = machine.system.current
+
+    update_roll_back_and_break(site)
+
+    (site.flake / LOCAL_MODULE).write_text(manual.files(PAGE, BREAK)[1])
+    assert "panic" in confirm(site, *commands(BREAK), code=FAILED)
+    assert machine.system.current == first
+    assert machine.disks[0].wipes == 1
+
+    site.type(*commands("Report the result"))
+    assert (site.directory / "report/README.txt").exists()
+
+
+def test_existing_nixos_without_a_bmc_takes_the_shorter_path(site):
+    install(site, node01=site.machines[0])
+    inventory = yaml.safe_load(site.inventory.read_text())
+    del inventory["nodes"]["node01"]["bmc"]
+    site.inventory.write_text(yaml.safe_dump(inventory))
+    site.type("engine reload")
+
+    update_roll_back_and_break(site)
+
+    site.type(*commands("Report the result"))
+    assert (site.directory / "report/README.txt").exists()
