@@ -35,7 +35,7 @@ def anchors(text: str) -> set[str]:
     return {re.sub(r"[^\w\- ]", "", heading.strip().lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", [*NAMES, "SECURITY.md"])
 def test_links_lead_somewhere(name: str) -> None:
     page = ROOT / name
     for target in _LINK.findall(prose(page.read_text())):
