@@ -95,7 +95,9 @@ def test_machine_with_a_bmc_goes_through_every_step(site):
     update_roll_back_and_break(site)
 
     (site.flake / LOCAL_MODULE).write_text(manual.files(PAGE, BREAK)[1])
-    assert "Rolled back to generation 1" in confirm(site, *commands(BREAK), code=FAILED)
+    result = confirm(site, *commands(BREAK), code=FAILED)
+    assert "panic" in result
+    assert "Rolled back to generation 1" in result
     assert machine.system.current == first
     assert machine.disks[0].wipes == 1
 
