@@ -5,7 +5,6 @@ networkd gets the evaluated network file. On request: see docs/develop/testing.m
 """
 
 import json
-import os
 import re
 import shlex
 import shutil
@@ -24,11 +23,10 @@ from tests.lab.rented.inside import GATEWAY, IPV4, IPV6, WITH_LEASE, WITH_OLD_SY
 
 pytestmark = [
     pytest.mark.lab,
+    pytest.mark.vm,
     pytest.mark.timeout(3600),
-    pytest.mark.skipif(
-        not {"PLASMATUI_NIXOS_ANYWHERE", "PLASMATUI_NIXOS_IMAGES"} <= os.environ.keys(),
-        reason="on request: PLASMATUI_NIXOS_ANYWHERE and PLASMATUI_NIXOS_IMAGES are not set",
-    ),
+    pytest.mark.on_request("PLASMATUI_NIXOS_ANYWHERE"),
+    pytest.mark.on_request("PLASMATUI_NIXOS_IMAGES"),
 ]
 
 
