@@ -42,8 +42,10 @@ def inventory() -> Iterator[Path]:
 def test_what_can_be_replaced_is_left_alone(inventory: Path) -> None:
     before = inventory.stat()
     check_writable(inventory)
+    after = inventory.stat()
     assert [path.name for path in inventory.parent.iterdir()] == ["inventory.yaml"]
-    assert inventory.stat() == before
+    # The file is read, so its access time may change. Every other change sets its ctime.
+    assert (after.st_ino, after.st_ctime_ns) == (before.st_ino, before.st_ctime_ns)
 
 
 def test_the_directory_counts(inventory: Path) -> None:
