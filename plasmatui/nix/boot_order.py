@@ -35,6 +35,10 @@ _EFI_SHELL_RE: Final = re.compile(r"(?i)\bEFI (Internal )?Shell\b|\bUEFI Shell\b
 """Matches the label of an EFI shell's boot entry. Such an entry waits for input for ever. The label is used because the
 device path differs between vendors."""
 
+_VIRTIO_DISK_RE: Final = re.compile(r"^UEFI Misc Device( [0-9]+)?\s+Pcie?Root\(")
+"""Matches the entry that EDK II firmware, such as OVMF, creates for a virtio disk. Its device path ends at the PCI
+function, so only the label shows that it is no network card."""
+
 
 @dataclass(frozen=True)
 class EfiSystemPartition:
@@ -127,7 +131,7 @@ def _boots_locally(now: BootEntries, number: str) -> bool:
         return False
     if _REMOVABLE_PATH_RE.search(text) and not _PARTITION_PATH_RE.search(text):  # such a drive is usually empty
         return number == now.current
-    return bool(_DISK_PATH_RE.search(text) or _PARTITION_PATH_RE.search(text) or _EFI_SHELL_RE.search(text))
+    return any(local.search(text) for local in (_DISK_PATH_RE, _PARTITION_PATH_RE, _VIRTIO_DISK_RE, _EFI_SHELL_RE))
 
 
 def set_boot_order_argv(order: Sequence[str]) -> tuple[str, ...]:

@@ -61,6 +61,9 @@ FIRMWARE = {
     "switched-off": f"  Windows Boot Manager\t{DISK}",
     "raid": f"* EFI Fixed Disk Boot Device 1\tPcieRoot(0x0)/Pci(0x1,0x0)/Pci(0x0,0x0)/Ctrl(0x0)/SCSI(0,0)/{DISK}",
     "legacy-disk": "* P0: ST1000DM010-2EP102\tBBS(HD,P0: ST1000DM010-2EP102,0x0)..BO",
+    "virtio": "* UEFI Misc Device\tPciRoot(0x0)/Pci(0x2,0x3)/Pci(0x0,0x0)N.....YM....R,Y.",
+    "virtio-2": "* UEFI Misc Device 2\tPciRoot(0x0)/Pci(0x3,0x0){auto_created_boot_option}",
+    "vendor-misc": "* UEFI Misc Device\tVenHw(8c91e049-9bf9-440e-bbad-7dc5fc082c02){auto_created_boot_option}",
     "shell": "* EFI Internal Shell\tFvFile(7c04a583-9e3e-4f1c-ad65-e05268d0b4d1)",
 }
 
@@ -76,6 +79,9 @@ FIRMWARE = {
         ("switched-off pxe OURS ubuntu", "pxe"),
         ("pxe OURS shell", "pxe"),
         ("OURS stick pxe", "stick"),
+        ("pxe OURS virtio virtio-2 shell", "pxe"),
+        ("OURS virtio-2 pxe", "pxe"),
+        ("vendor-misc pxe OURS virtio", "pxe"),
     ],
 )
 def test_only_entries_that_are_known_to_boot_locally_lose_their_place(order, booted):
