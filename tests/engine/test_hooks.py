@@ -45,3 +45,22 @@ async def test_a_failed_drain_shows_that_the_node_stays_cordoned(log, command, t
     assert code != 0
     assert "undrain n1`" in output
     assert " cordoned " in (await command("nodes n1"))[1]
+
+
+@pytest.mark.parametrize("other", ["db-drainer", "cache"])
+async def test_a_hook_is_not_mistaken_for_one_with_a_longer_name(start, command, private_directories, tmp_path, other):
+    path, file = private_directories / "inventory.yaml", tmp_path / "log"
+    path.write_text(
+        f"""version: 1
+cluster: {{name: lab}}
+nodes: {{n1: {{profile: compute}}}}
+profiles: {{compute: {{services: [{other}, db]}}}}
+services:
+  {other}: {{kind: hooks, drain: [sh, -c, 'echo other >>{file}'], undrain: ["true"]}}
+  db: {{kind: hooks, drain: [sh, -c, 'echo db >>{file}'], undrain: ["true"]}}
+"""
+    )
+    await start(inventory=load(path))
+    code, output = await command("drain n1 -y")
+    assert code == 0, output
+    assert file.read_text().splitlines() == ["other", "db"]

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from plasmatui.base import masking
@@ -27,10 +28,17 @@ def last_job_argv(work: NodeWork, name: str) -> tuple[str, ...]:
     return () if job is None else job.info.argv
 
 
+def _attempt_directories(base: Path) -> Iterator[Path]:
+    """Yield the directory of each attempt of a step, in order and without end."""
+    yield base
+    for attempt in itertools.count(2):
+        yield base.with_name(f"{base.name}-{attempt}")
+
+
 def _last_job(base: Path) -> Job | None:
-    tries = sorted(base.parent.glob(f"{base.name}*"), key=lambda path: (len(path.name), path.name))
+    attempts = list(itertools.takewhile(Path.exists, _attempt_directories(base)))
     try:
-        return Job.attach(tries[-1]) if tries else None
+        return Job.attach(attempts[-1]) if attempts else None
     except CommandError:
         return None
 
@@ -72,11 +80,7 @@ class StepJob:
 
         Raises: as `follow`, and `CommandError` if the job cannot be started.
         """
-        directory = self._base_directory
-        attempt = 1
-        while directory.exists():
-            attempt += 1
-            directory = self._base_directory.with_name(f"{self._base_directory.name}-{attempt}")
+        directory = next(itertools.filterfalse(Path.exists, _attempt_directories(self._base_directory)))
         hide, largest = ([], 0) if parsed else (masking.forms(), SHOWN_OUTPUT)
         self._job = await jobs.start_job(
             directory, argv, env, remove=remove, mask=mask, hide=hide, max_log_bytes=largest, may_share_scope=not parsed

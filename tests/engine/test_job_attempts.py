@@ -1,0 +1,23 @@
+"""A step finds the job of its own last attempt."""
+
+import os
+from types import SimpleNamespace
+
+from plasmatui.operations.runner.local_jobs import StepJob, last_job_argv
+
+
+async def test_last_attempt_is_found_beside_a_step_with_a_longer_name(tmp_path):
+    work = SimpleNamespace(
+        site=SimpleNamespace(jobs_dir=tmp_path),
+        operation_number=1,
+        node="n1",
+        cancel_reason_in_effect="",
+        suspended=False,
+    )
+    for name, word in (("copy", "first"), ("copy", "second"), ("copy", "third"), ("copy-keys", "other")):
+        job = StepJob(work, name, lambda _: None, stall_timeout=0.0, left_behind="nothing was changed")
+        await job.start(("true", word), os.environ)
+    assert last_job_argv(work, "copy") == ("true", "third")
+    assert last_job_argv(work, "cop") == ()
+    # An earlier version's engine wrote the same names, and its jobs may still run.
+    assert sorted(os.listdir(tmp_path / "1" / "n1")) == ["copy", "copy-2", "copy-3", "copy-keys"]
