@@ -333,6 +333,15 @@ def test_member_that_is_off_can_be_installed_again_on_purpose(rack):
     assert record.state is DONE, told(record)
 
 
+def test_plan_of_a_reinstallation_says_what_its_drain_moves(rack):
+    operator = started(rack)
+    operator.ask(wire.LookHealth())
+    (drain,), (reinstallation,) = (operator.plan(each, "node04").nodes for each in (DrainOrder(), ReprovisionOrder()))
+    assert drain.consequences.moves
+    assert reinstallation.consequences.moves == drain.consequences.moves
+    assert set(drain.details) <= set(reinstallation.details)
+
+
 def test_plan_says_what_runs_and_what_is_lost(rack):
     operator = started(rack)
     operator.ask(wire.LookHealth())

@@ -177,7 +177,7 @@ def with_disks(plan: NodePlan, disks: tuple[Disk, ...], site: SiteAccess) -> Nod
         "model, size and serial will be read in the installer, and compared with the layout, before anything is wiped"
     )
     notes = () if site.inventory().installer_of(plan.node) else (note,)
-    return NodePlan(plan.node, plan.steps, "", (*plan.notes, *notes), disks)
+    return msgspec.structs.replace(plan, notes=(*plan.notes, *notes), disks=disks)
 
 
 def with_note(plan: NodePlan, note: str) -> NodePlan:
