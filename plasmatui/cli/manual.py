@@ -23,7 +23,7 @@ from plasmatui.cli.troubleshooting import troubleshooting
 NOTES = Path(__file__).with_name("manual.md")
 """The text written by hand: the head of the page, and a note for each command that needs one."""
 
-REVISED = "2027-01-02"
+REVISED = "2027-01-03"
 """Date of the manual page."""
 
 EXIT_CODES = (
