@@ -64,7 +64,7 @@ def write_jump_host(rack: Rack) -> None:
     for name in ("pyproject.toml", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "inventory.yaml"):
         shutil.copy(SOURCES / name, home / "plasmatui")
     if rack.sources:
-        installing.prepare(ROOT)
+        installing.prepare(ROOT, "/dev/vdb" if rack.old_system else "/dev/vda")
     run("chroot", ROOT, "chown", "-R", "admin:", "/home/admin")
 
 

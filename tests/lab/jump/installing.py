@@ -34,8 +34,9 @@ def checkouts() -> dict[str, str]:
     return {name: os.path.abspath(os.environ[variable]) for name, variable in VARIABLES.items()}
 
 
-def prepare(root: Path) -> None:
-    """Give the jump host the node's nix, nixos-anywhere, and `adapt-flake`, which points a generated flake here."""
+def prepare(root: Path, system_disk: str) -> None:
+    """Give the jump host the node's nix, nixos-anywhere, and `adapt-flake`, which points a generated flake here.
+    `system_disk` is the kernel's name for the disk that will be installed."""
     # nix would take the loader for itself, and start it as its hook for remote builds. It ignores that key of nix.conf.
     programs = dict.fromkeys(("nix", "nix-store", "nix-instantiate"), f'exec {NIX} --option build-hook "" "$@"')
     programs["nixos-anywhere"] = f'exec bash {SOURCES}/nixos-anywhere/src/nixos-anywhere.sh "$@"'
@@ -50,4 +51,5 @@ def prepare(root: Path) -> None:
     modules = root / "opt/modules"
     shutil.copytree(NODE / "flake", modules / "lab")
     (modules / "lab/settings.json").write_text('{"loader": "grub"}')
-    shutil.copy(Path(__file__).with_name("system.nix"), modules / "default.nix")
+    module = Path(__file__).with_name("system.nix").read_text()
+    (modules / "default.nix").write_text(module.replace("/dev/vdb", system_disk))

@@ -10,6 +10,7 @@ let
     keys = lib.concatMapStrings builtins.readFile config.users.users.root.openssh.authorizedKeys.keyFiles;
     networkUnit = config.systemd.network.units."10-provisioning.network".text;
     bootDevice = config.fileSystems."/boot".device;
+    biosDisks = toString config.boot.loader.grub.devices;
     # The lab's initrd has no udev, and so knows no labels.
     params = toString ([ "root=/dev/vdb3" ] ++ lib.filter (lib.hasPrefix "console=") config.boot.kernelParams)
       + lib.removePrefix "console=ttyS0,115200n8" lab.commonParams;

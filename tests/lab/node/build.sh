@@ -15,7 +15,7 @@ mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p
 
 packages=systemd,systemd-sysv,udev,dbus,login,kmod,procps,iproute2,nftables,openssh-server,curl,nix-bin
 packages+=,etcd-server,etcd-client,busybox-static,cpio,zstd,fdisk,dosfstools,e2fsprogs
-packages+=,systemd-boot-efi,systemd-boot-tools,grub-efi-amd64-bin,grub2-common,linux-image-cloud-amd64
+packages+=,systemd-boot-efi,systemd-boot-tools,grub-efi-amd64-bin,grub-pc-bin,grub2-common,linux-image-cloud-amd64
 # What disko and the step that sets the boot order use in the installer.
 packages+=,efibootmgr,gdisk,jq,parted
 # The kernel's package needs a maker of initrds. The smallest is installed, and kept from running.

@@ -84,7 +84,7 @@ def start_machine(parameters: str) -> subprocess.Popen[bytes]:
         Path("rescue").unlink()
         argv += ["-kernel", f"{DEBIAN}/bzImage", "-initrd", str(images.RESCUE_INITRD)]
         argv += ["-append", f"init=/nix/start {parameters}"]
-    if has_old_system or not is_rescue:  # the lab's GRUB is only for UEFI
+    if has_old_system or not is_rescue:  # the installed system boots with UEFI
         argv += ["-drive", f"if=pflash,format=raw,readonly=on,file={FIRMWARE}"]
         argv += ["-drive", "if=pflash,format=raw,file=/lab/variables.fd"]
     return subprocess.Popen(argv, stdin=subprocess.DEVNULL)

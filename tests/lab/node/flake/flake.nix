@@ -9,6 +9,7 @@
         version = "1";
         loader = "systemd-boot"; # or "grub"
         entryLimit = "100"; # its configurationLimit
+        biosDisks = ""; # GRUB's `devices`, from which a BIOS can boot
         mirror = ""; # "1": GRUB is on two further disks, as /boot and /boot-1
         zfs = ""; # "1": the layout `zfs` on two disks
         dataPools = ""; # with it: further pools that each boot imports

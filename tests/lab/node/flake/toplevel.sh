@@ -26,7 +26,8 @@ printf x86_64-linux >system
 echo "$params" >kernel-params
 for program in "$programs"/*; do
     case ${program##*/} in nixos-*) to=etc/bin ;; *) to=bin ;; esac
-    sed "s|@out@|$out|; s|@loader@|$loader|; s|@limit@|$entryLimit|" "$program" >"$to/${program##*/}"
+    sed "s|@out@|$out|; s|@loader@|$loader|; s|@limit@|$entryLimit|; s|@biosDisks@|$biosDisks|" \
+        "$program" >"$to/${program##*/}"
 done
 
 # /var/log/activations is for the tests: it shows which systems the node has tried.
