@@ -14,6 +14,7 @@ from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.retry_evidence import has_logged_in_since, was_skipped_for_storage
 from plasmatui.model.words import Power
+from plasmatui.report.operation import operation_name
 
 MAX_DETECTION_DELAY: Final = 45.0
 """Maximum seconds after a failure until monitoring has checked the node's services again."""
@@ -71,15 +72,10 @@ def _outage_finding_at(state: NodeState, row: NodeRecord, end: float) -> Finding
     return (state.finding(NODE_DOWN) or state.finding(LOGIN_LOST)) if was_silent or row.machine_fault else None
 
 
-def operation_name(failure: FailedOperation) -> str:
-    """Return a failed operation's name with its number, such as `reboot 4` or `power on (4)`."""
-    return f"{failure.words} ({failure.number})" if " " in failure.words else f"{failure.words} {failure.number}"
-
-
 def describe_operation_ending(failure: FailedOperation, nodes: Collection[str], *, are_obvious: bool = False) -> str:
-    """Describe how a failed operation ended on `nodes`: `Reboot 4 stopped here; node[09-10] not started.` With
+    """Describe how a failed operation ended on `nodes`: `Reboot #4 stopped here; node[09-10] not started.` With
     `are_obvious`, the nodes are not named."""
-    name = operation_name(failure)
+    name = operation_name(failure.words, failure.number)
     name = name[0].upper() + name[1:]
     if all(was_skipped_for_storage(failure, row) for row in failure.nodes if row.node in nodes):
         return f"{name} skipped {'this node' if are_obvious else fold(nodes)}."

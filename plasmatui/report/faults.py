@@ -33,6 +33,7 @@ from plasmatui.report.conditions import CONDITION_BY_VERDICT, colour_of, sign_of
 from plasmatui.report.finding import REMEDY_LABEL, SHORT_EVIDENCE_LINES, explain_command_line, log_name_and_message
 from plasmatui.report.glyphs import SEVERITY_SIGNS, Glyphs
 from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.operation import operation_name
 from plasmatui.text import clean_line
 
 _WORD_BY_SERVICE_FINDING: Final = {"service-unhealthy": "unhealthy", "service-silent": "not responding"}
@@ -174,7 +175,7 @@ def fault_label(state: NodeState, faults: Sequence[Fault]) -> str:
     if finding.id in (NODE_DOWN, LOGIN_LOST):
         return _why_unreachable(state, faults[0]) or finding_title(finding.id)
     if finding.operation:
-        return f"{finding_title(finding.id)} {finding.operation}"
+        return operation_name(finding_title(finding.id), finding.operation)
     if finding.id == POWER_LOST:
         reasons = state.why_off.reasons if state.why_off is not None else ()
         return next(

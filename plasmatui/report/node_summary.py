@@ -29,6 +29,7 @@ from plasmatui.report.operation import (
     awaits_answer,
     failure_reason,
     is_visible_on_console,
+    operation_name,
     question_text,
     running_step,
     step_activity,
@@ -139,7 +140,7 @@ def node_status(state: NodeState, glyph: Glyphs, now: float, work: NodeActivity 
             condition, word, "role-warning", coloured_cell(question_text(work.node) or work.held, "warning")
         )
     if work is not None and condition is Condition.QUEUED:
-        why = work.node.message or f"{work.order}, operation {work.number}"
+        why = work.node.message or operation_name(work.order, work.number)
         return NodeStatus(condition, "queued", "role-muted", coloured_cell(why, "muted"))
     if state.in_rescue and not state.finding(IN_INSTALLER):
         detail = f"It is running the installer. `plasmatui boot {state.name} --disk` starts its system."

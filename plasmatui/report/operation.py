@@ -63,6 +63,11 @@ def node_set_of(record: OperationRecord) -> str:
     return record.tally.nodes if record.tally else fold([node.node for node in record.nodes])
 
 
+def operation_name(words: str, number: int) -> str:
+    """Return the name of an operation, such as `recover #10`. Without the sign, its number would read as a count."""
+    return f"{words} #{number}"
+
+
 def operation_title(record: OperationRecord) -> str:
     """Describe an operation in a few words."""
     again = f" (retry of {record.retry_of})" if record.retry_of else ""

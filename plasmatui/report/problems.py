@@ -3,7 +3,7 @@ line, the summary, the list of problems and a node's pane all show this list."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import lru_cache
 
@@ -30,7 +30,6 @@ from plasmatui.report.failure_cause import (
     diagnosis_replaces_remedy,
     finding_behind_failed_operation,
     finding_behind_node_failure,
-    operation_name,
 )
 from plasmatui.report.fault_text import short_detail
 from plasmatui.report.faults import (
@@ -47,6 +46,7 @@ from plasmatui.report.operation import (
     awaits_answer,
     failure_reason,
     group_by_failure_reason,
+    operation_name,
     order_words,
     question_text,
     remedy_in_operation,
@@ -81,7 +81,7 @@ class ListedProblem(msgspec.Struct, frozen=True):
         subject, state: what it is about and what is wrong, in a few words: "node07" and "kernel missing".
         finding: its severity, cause, remedy and evidence.
         operation: the number of the operation that it is about, 0 for none.
-        scope: for a failed operation, how far it got: "at node07; 8 not started".
+        scope: for a failed operation, what it has left undone: "8 not started".
         verdict: what it means for its nodes; None if it is no fault of nodes.
         serials: the serial numbers of the faulty parts.
         detail: an observation that adds to `fact`. It is never the general description, which `explain` shows.
@@ -103,7 +103,9 @@ class ListedProblem(msgspec.Struct, frozen=True):
     def fact(self) -> str:
         """A short text that says what is wrong, such as `backup.service failed`. Every list of problems shows this
         text."""
-        return " ".join(filter(None, (self.state, self.scope or self.serials))) or self.finding.cause
+        if self.scope:
+            return f"{self.state}; {self.scope}"
+        return " ".join(filter(None, (self.state, self.serials))) or self.finding.cause
 
     @property
     def condition(self) -> Condition | None:
@@ -326,7 +328,7 @@ def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str,
     if not rows:
         return
     names = tuple(row.node for row in rows)
-    left = f"; {len(failure.not_begun)} not started" if failure.not_begun else ""
+    left = f"{len(failure.not_begun)} not started" if failure.not_begun else ""
     finding = failure_as_finding(rows, failure.number, failure.end, states)
     has_rolled_back = set(names) <= set(failure.went_back)
     if has_rolled_back and not rows[0].remedy:  # the catalogue's remedy is for a node that still has the fault
@@ -334,12 +336,12 @@ def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str,
     yield ListedProblem(
         f"operation {failure.number}",
         ProblemSource.FAILED_OPERATION,
-        operation_name(failure),
-        "stopped" if left else "failed",
+        fold(names),
+        f"{operation_name(failure.words, failure.number)} {'stopped' if left else 'failed'}",
         finding,
         names,
         failure.number,
-        f"{'at' if left else 'on'} {_node_set_or_count(names)}{left}",
+        left,
         detail=finding.cause,
     )
 
@@ -348,11 +350,12 @@ def _problems_of_running_operation(
     record: OperationRecord, states: Mapping[str, NodeState], now: float
 ) -> Iterator[ListedProblem]:
     number, words = record.number, order_words(record.order)
+    name = operation_name(words, number)
 
     def problem(source: ProblemSource, state: str, rows: Sequence[NodeRecord], finding: Finding) -> ListedProblem:
         names = tuple(row.node for row in rows)
         return ListedProblem(
-            f"{state} {number}", source, fold(names) or words, state, finding, names, number, detail=finding.cause
+            f"{state} {number}", source, fold(names) or name, state, finding, names, number, detail=finding.cause
         )
 
     rows = [row for row in record.nodes if row.node in states]
@@ -364,7 +367,7 @@ def _problems_of_running_operation(
     ]:
         yield problem(
             ProblemSource.RUNNING_OPERATION,
-            f"{words} failed",
+            f"{name} failed",
             own,
             failure_as_finding(own, number, record.begin, states),
         )
@@ -392,7 +395,3 @@ def _is_health_check_overdue(row: NodeRecord, state: NodeState, now: float) -> b
     monitoring reports nothing about a node that an operation has disrupted, however long it stays unhealthy."""
     step = running_step(row) if state.health is not Health.OK else None
     return step is not None and step.phase is Phase.CHECK and bool(timeout_warning(step, now))
-
-
-def _node_set_or_count(names: Collection[str]) -> str:
-    return folded if len(folded := fold(names)) <= 24 or len(names) == 1 else f"{len(names)} nodes"

@@ -1,5 +1,7 @@
 """Systems that are older than their owner thinks: downgrades, and nodes that have missed an update."""
 
+import re
+
 import pytest
 
 from plasmatui.cli.orders import plans
@@ -55,8 +57,9 @@ def test_node_that_was_off_shows_the_update_that_it_has_missed_until_it_catches_
         release(scene.site.quick, 1)
         miss_update(scene)
         (step,) = scene.day.owner.steps()
-        assert (step["kind"], step["then"], "update 2" in step["text"]) == ("by-hand", "plasmatui update node02", True)
-        assert "missed update 2" in scene.type("nodes NODE").out
+        assert (step["kind"], step["then"], "update #2" in step["text"]) == ("by-hand", "plasmatui update node02", True)
+        assert "missed update #2" in scene.type("nodes NODE").out
+        assert re.search(r"missed update #2 \(other nodes were updated on \d{4}-[^)]*\)", step["text"])
         assert (scene.type("health --systems").code, scene.site.alerts) == (0, [])
         assert scene.type("update NODE -y --soak 1").code == 0
         assert missed(scene) == []

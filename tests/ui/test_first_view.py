@@ -101,9 +101,9 @@ async def test_an_update_goes_from_its_dialog_to_the_node_and_its_failure_stays_
         await ui.press("escape", "T", "g", "n")
         await ui.settle(lambda: "node03  status" in ui.text())
         top = ui.text().splitlines()[0]
-        assert "✗ update 1 failed" in top, "neither another order nor a restart has ended it"
+        assert "✗ update #1 failed" in top, "neither another order nor a restart has ended it"
         assert "no problems" not in ui.text()
-        assert "✗ update 1 failed on node03" in ui.main.nodes_view.problems.text
+        assert "✗ node03 update #1 failed" in ui.main.nodes_view.problems.text
         assert "to fix" in ui.main.nodes_view.detail.pane.text
 
         await ui.press("g", "F")
@@ -250,7 +250,7 @@ async def test_silent_services_are_counted_and_80x24_shows_all_parts(cockpit):
         assert "✓ services" not in ui.text()
         row = NodeRecord("node07", OperationState.FAILED, error="timeout", message="node07: it is not healthy")
         world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node07",), ("node08", "node09")),))
-        await ui.settle(lambda: "update 1 stopped at node07; 2 not started" in ui.main.view.health.text)
+        await ui.settle(lambda: "node07 update #1 stopped; 2 not started" in ui.main.view.health.text)
         ui.main.tell("word " * 100, "warning")
         await ui.settle(lambda: "ctrl+n: all" in ui.text())
         assert sum("word word" in line for line in ui.text().splitlines()) == 2

@@ -316,10 +316,8 @@ class MachineMonitor:
             self._compare_with_expected(state)
         for id_, evidence in self.restart_monitor.evidence_by_finding(node).items():
             self.set_finding(node, id_, evidence)
-        missed = self.missed_updates.missed_update_number(state)
-        self.set_finding(
-            node, MISSED_UPDATE, (f"it was skipped by update {missed}",) if missed else (), operation=missed
-        )
+        missed = self.missed_updates.missed_update(state)
+        self.set_finding(node, MISSED_UPDATE, missed.evidence, operation=missed.number)
         self.life_signs.publish_life_signs(node)
         self._repair_attempts.update(self._store.states[node])
         if (

@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from plasmatui import units
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.evidence import accepts_login, unless_future
@@ -41,6 +42,13 @@ class _SkipRecord(msgspec.Struct, frozen=True):
 _DECODER: Final = msgspec.msgpack.Decoder(_SkipRecord)
 
 
+class MissedUpdate(msgspec.Struct, frozen=True):
+    """The number of the update that a node has missed, and the evidence for its finding. Both are empty if none."""
+
+    number: int = 0
+    evidence: tuple[str, ...] = ()
+
+
 class MissedUpdates:
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
@@ -54,19 +62,23 @@ class MissedUpdates:
             for node in filter(self._store.states.__contains__, nodes):
                 self._save(node, replace(self._load(node), pending=record.number))
 
-    def missed_update_number(self, state: NodeState) -> int:
-        """Return the number of the update operation that a node has missed, if it is reachable again and still runs its
-        old system, else 0. Forget the missed update once its system has changed."""
+    def missed_update(self, state: NodeState) -> MissedUpdate:
+        """Return the update that a node has missed, if it is reachable again and still runs its old system.
+
+        Forget the missed update once its system has changed.
+        """
         skip, system = self._load(state.name), state.facts.system
         if not skip.missed or system is None or system.kind is not SystemKind.NIXOS:
-            return 0
+            return MissedUpdate()
         if system.at < unless_future(skip.at, time.time()) and not state.finding(MISSED_UPDATE):
-            return 0
+            return MissedUpdate()
         if skip.system not in ("", system.base):
             self._save(state.name, _SkipRecord(pending=skip.pending))
-            return 0
+            return MissedUpdate()
         self._save(state.name, replace(skip, system=system.base))
-        return skip.missed if accepts_login(state) else 0
+        if not accepts_login(state):
+            return MissedUpdate()
+        return MissedUpdate(skip.missed, (f"other nodes were updated on {units.dated(skip.at)}",))
 
     def _on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
         if not isinstance(record.order, UpdateOrder) or row.state is not OperationState.DONE:

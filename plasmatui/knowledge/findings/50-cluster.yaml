@@ -421,7 +421,7 @@ findings:
       The node was selected for an update, but skipped by its plan, for example because it was off. It is back with the
       same system.
     example:
-      - it was skipped by update 7
+      - other nodes were updated on 2026-11-21 14:30:05Z
 
   - id: mirror-degraded
     title: array degraded

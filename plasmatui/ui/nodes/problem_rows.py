@@ -70,9 +70,7 @@ def list_rows(context: Context, key: str, width: int) -> list[TextLine]:
 
 
 def _subject(problem: ListedProblem) -> str:
-    is_long = (
-        problem.nodes[1:] and len(problem.subject) > _NAMES and problem.source is not ProblemSource.FAILED_OPERATION
-    )
+    is_long = problem.nodes[1:] and len(problem.subject) > _NAMES
     return f"{len(problem.nodes)} nodes" if is_long and problem.key != QUORUM_LOST else problem.subject
 
 

@@ -106,7 +106,8 @@ def _operation_lines(context: Context, problem: ListedProblem, name: str) -> lis
     )
     has_rolled_back = name in failure.went_back  # the remedy was written before that
     own = replace(own, remedy="" if has_rolled_back else remedy_unless_replaced(own))
-    head = text_line((f" {problem.subject} {problem.state} ", "bold role-error"), (problem.scope, ""), cut=True)
+    where = f"at {problem.subject}; {problem.scope}" if problem.scope else f"on {problem.subject}"
+    head = text_line((f" {problem.state} ", "bold role-error"), (where, ""), cut=True)
     return [head, *standalone_finding_lines(context.glyphs, own, context.clock())]
 
 

@@ -80,7 +80,7 @@ def problem_parts(context: Context, room: int) -> list[TextPart]:
     failed = next((each for each in context.problems if each.source is ProblemSource.FAILED_OPERATION), None)
     has_outage = not BROKEN_CONDITIONS.isdisjoint(conditions)
     if failed is not None and (room >= ROOM_FOR_ALL or not has_outage):
-        others.append((f"  {glyph['error']} {failed.subject} {failed.state}", "bold role-error"))
+        others.append((f"  {glyph['error']} {failed.state}", "bold role-error"))
     if notices := len(context.store.notices):
         others.append((f"  {glyph['warning']} {notices} notice{'s' * (notices > 1)}", "bold role-warning"))
     counts = count_parts(glyph, conditions, room - _length(*others))

@@ -52,8 +52,8 @@ def test_operation_keeps_its_entry_unless_the_nodes_fault_has_caused_its_failure
 @pytest.mark.parametrize(
     ("failed", "text"),
     [
-        (failure("reboot", not_begun=("n2", "n3")), "Reboot 7 stopped here; n[2-3] not started."),
-        (failure("update", not_back=("n1",)), "Update 7 failed here, and its rollback failed too."),
+        (failure("reboot", not_begun=("n2", "n3")), "Reboot #7 stopped here; n[2-3] not started."),
+        (failure("update", not_back=("n1",)), "Update #7 failed here, and its rollback failed too."),
     ],
 )
 def test_fault_says_what_became_of_the_operation(failed, text):

@@ -46,7 +46,7 @@ def test_every_finding_has_its_own_short_title():
         (finding("part-failed", replace(SUPPLY, defect=Defect.NO_INPUT_POWER)), LifeSigns(), "PSU2 has no input power"),
         (finding("storage-missing", DATA), LifeSigns(), "/srv missing"),
         (finding("storage-missing", replace(DATA, defect=Defect.DISK_GONE)), LifeSigns(), "/srv disk gone"),
-        (replace(finding("missed-update"), operation=7), LifeSigns(), "missed update 7"),
+        (replace(finding("missed-update"), operation=7), LifeSigns(), "missed update #7"),
         (finding("missed-update"), LifeSigns(), "missed update"),
         (Finding("tpm-locked", Severity.ERROR, "A site's own finding.", "", 100.0), LifeSigns(), "tpm locked"),
     ],
