@@ -133,7 +133,7 @@ async def check_boot_service_port(context: CheckContext) -> CheckResult:
     if not place:
         return skipped("the inventory names no boot service (pxe.boot_service)")
     host, _, number = place.rpartition(":")
-    if not number.isdigit():
+    if not number.isdecimal():
         return CheckResult(UNKNOWN, f"{place} is not a HOST:PORT", "correct pxe.boot_service in the inventory")
     return await check_tcp_connect(
         host.strip("[]") or "127.0.0.1", int(number), "plasmatui serve; systemctl status plasmatui-serve"

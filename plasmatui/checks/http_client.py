@@ -102,7 +102,7 @@ async def fetch_first_bytes(
 
 
 def _parse_length(text: str) -> int | None:
-    return int(text) if text.isascii() and text.isdigit() and len(text) < 16 else None
+    return int(text) if text.isascii() and text.isdecimal() and len(text) < 16 else None
 
 
 def _clock_skew(answer: httpx.Response, before: float) -> float | None:

@@ -57,7 +57,7 @@ async def _read_system(context: CheckContext, node: str) -> ClockAndStoreSpace |
     except ValueError:
         return CheckResult(UNKNOWN, "it does not report its time", f"ssh {node} date")
     lines = room.out.split()
-    free = int(lines[-1]) if room.status == 0 and lines and lines[-1].isdigit() else None
+    free = int(lines[-1]) if room.status == 0 and lines and bytes.isdigit(lines[-1]) else None
     return ClockAndStoreSpace(clock - (begin + end) / 2, (end - begin) / 2, free)
 
 

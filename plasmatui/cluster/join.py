@@ -148,7 +148,7 @@ def _from_journal(record: Mapping[str, object]) -> JoinLine | None:
     if named is None or not isinstance(message, str):
         return None
     stamp = text(fields, _STAMP)
-    at = int(stamp) / 1e6 if stamp.isascii() and stamp.isdigit() and len(stamp) < 19 else None
+    at = int(stamp) / 1e6 if stamp.isascii() and stamp.isdecimal() and len(stamp) < 19 else None
     told = _told(_json(message), named.group(1), at)
     shown = clean_line(message)
     return told or (JoinLine(shown, "", named.group(1), at) if shown else None)

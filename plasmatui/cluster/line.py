@@ -134,9 +134,9 @@ class Line:
         fields = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
         length = fields.get("content-length", "")
         plain = (
-            first.startswith("HTTP/1.1 ") and first[9:12].isdigit() and first[9] != "1" and len(fields) == len(lines)
+            first.startswith("HTTP/1.1 ") and first[9:12].isdecimal() and first[9] != "1" and len(fields) == len(lines)
         )
-        known = length.isascii() and length.isdigit() and len(length) < 9 and "transfer-encoding" not in fields
+        known = length.isascii() and length.isdecimal() and len(length) < 9 and "transfer-encoding" not in fields
         if not plain or not known or int(length) > limit or "content-encoding" in fields:
             return None, False
         size = int(length)

@@ -173,7 +173,7 @@ class EtcdSession:
         await self.call("kv/txn", {"compare": [new], "success": [put]})
         kvs = (await self.call("kv/range", {"key": key})).get("kvs", [])
         begun = decoded(kvs[0]["value"]) if kvs else b""
-        return int(begun) * REVISIONS if begun.isdigit() else 0
+        return int(begun) * REVISIONS if bytes.isdigit(begun) else 0
 
     async def _keep_alive(self) -> None:
         asked = _clock()

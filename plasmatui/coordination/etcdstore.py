@@ -356,7 +356,7 @@ class EtcdCoordinator:
                 for _ in range(TRIES):
                     kvs = answer["responses"][0]["response_range"].get("kvs", [])
                     found = decoded(kvs[0]["value"]) if kvs else b"0"
-                    number = max(int(found) if found.isdigit() else 0, last) + 1
+                    number = max(int(found) if bytes.isdigit(found) else 0, last) + 1
                     same = {"key": key, "target": "MOD", "result": "EQUAL"}
                     same["mod_revision"] = kvs[0]["mod_revision"] if kvs else "0"
                     put = {"requestPut": {"key": key, "value": encoded(str(number))}}

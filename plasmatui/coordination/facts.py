@@ -168,7 +168,7 @@ class SharedFacts:
 
     async def _read_lines(self, engine: str, fact: StoredFact) -> None:
         """Read the new audit lines of another engine."""
-        last = int(fact.value) if fact.value.isdigit() else 0
+        last = int(fact.value) if bytes.isdigit(fact.value) else 0
         number = self._listener.heard(engine)
         number = 0 if number > last else number  # its journal was recreated
         while number < last:

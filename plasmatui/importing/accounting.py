@@ -122,7 +122,7 @@ def _set_aside(name: str, machines: Sequence[Machine], notes: Notes) -> Callable
 
     def line(place: str) -> int:
         number = place.removeprefix(f"{name}:")
-        return int(number) if number.isdigit() else -1
+        return int(number) if number.isdecimal() else -1
 
     aside = {line(place) for place in notes.asides} - {-1}
     starts = sorted({0, *aside, *(line(machine.place) for machine in machines)})

@@ -163,7 +163,7 @@ def _addresses_in_networks(inventory: Inventory, places: Places, problems: Probl
     if management is not None:
         elsewhere = Gathered(problems, "warning")
         for name, bmc in inventory.bmcs.items():
-            if bmc.address.replace(".", "").isdigit() and IPv4Address(bmc.address) not in management.cidr:
+            if bmc.address.replace(".", "").isdecimal() and IPv4Address(bmc.address) not in management.cidr:
                 where = place_of(places, "nodes", name, "bmc")
                 elsewhere.add(where, f"the BMC is outside the network management ({management.cidr})", name)
         elsewhere.report()

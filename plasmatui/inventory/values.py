@@ -83,7 +83,7 @@ def _without_length(text: str) -> str:
         ValueError: it is the address of the network itself, which no machine can have.
     """
     address, slash, length = text.partition("/")
-    if not slash or not length.isdigit():
+    if not slash or not length.isdecimal():
         return text
     try:
         found = ipaddress.ip_interface(text)

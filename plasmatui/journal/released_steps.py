@@ -271,11 +271,11 @@ def _value(step: StepRecord, effect: Effect) -> str:
 def _of_a_change(id_: str, message: str) -> object:
     """Return the value of a step that changes a node's system; for other steps, the message."""
     first, _, rest = message.partition(" ")
-    if id_ == "read-system" and first.isdigit():
+    if id_ == "read-system" and first.isdecimal():
         return _old_system(message)
     if id_ == "read-running":
         return {"runs": first, "old": _old_system(rest)}
-    if id_ == "read-generations" and first.isdigit():
+    if id_ == "read-generations" and first.isdecimal():
         system, _, mark = rest.partition(" ")
         return {"number": int(first), "system": system, "ran_healthy": mark == "good"}
     if id_ == "check-why":
@@ -290,7 +290,7 @@ def _of_a_change(id_: str, message: str) -> object:
 def _old_system(text: str) -> dict[str, object]:
     number, default, running, specialisation = [*text.split(" ", 3), "", "", ""][:4]
     return {
-        "number": int(number) if number.isdigit() else 0,
+        "number": int(number) if number.isdecimal() else 0,
         "default": default,
         "running": running or default,
         "specialisation": specialisation,

@@ -60,7 +60,7 @@ def read_holder(data: bytes) -> Holder:
         return msgspec.json.decode(data, type=Holder)
     except (msgspec.DecodeError, ValueError, RecursionError):
         text = data.strip()
-        return Holder(pid=int(text)) if text.isdigit() and len(text) < 10 else Holder()
+        return Holder(pid=int(text)) if bytes.isdigit(text) and len(text) < 10 else Holder()
 
 
 def holder(paths: EnginePaths) -> Holder | None:
@@ -86,7 +86,7 @@ def stray(paths: EnginePaths) -> Holder | None:
     """Find an engine of this user by its process only. An engine of an old release has a lock only in its runtime
     directory, which may differ from this one or be deleted. If it was deleted, `socket` is ""."""
     for name in os.listdir("/proc"):
-        if not name.isdigit() or int(name) == os.getpid():
+        if not name.isdecimal() or int(name) == os.getpid():
             continue
         process = Path("/proc", name)
         try:

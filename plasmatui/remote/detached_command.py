@@ -189,7 +189,7 @@ class DetachedCommand:
         if is_same_boot and claim.out.strip() == b"no":
             return CommandProgress(CommandState.NOT_STARTED)
         children = parse_children(processes.out)
-        has_status = status.out.strip().isdigit()
+        has_status = bytes.isdigit(status.out.strip())
         is_active = is_same_boot and unit.out.strip() not in _INACTIVE_UNIT_STATES
         if is_active or children or len(printed.out) >= scripts.MAX_READ_BYTES:
             state = CommandState.RUNS

@@ -341,7 +341,7 @@ def _read_entries(path: Path) -> _KeyEntries:
     for number, line in enumerate(_read_lines(path), 1):
         try:
             match line.split():
-                case ["#changed", name, seconds, *marks] if seconds.isdigit() and line.isascii():
+                case ["#changed", name, seconds, *marks] if seconds.isdecimal() and line.isascii():
                     dates[name] = int(seconds)
                     if name not in entries or dates[name] > entries[name].changed_at:
                         entries[name] = _KeyEntry((), frozenset(marks), dates[name]).superseding(

@@ -169,4 +169,4 @@ def split_host(host: str, user: str) -> tuple[str, str, int | None]:
         port = port.removeprefix(":")
     elif rest.count(":") == 1:
         rest, port = rest.split(":")
-    return user, rest, int(port) if port.isdigit() else None
+    return user, rest, int(port) if port.isdecimal() else None

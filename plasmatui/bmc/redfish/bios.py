@@ -92,7 +92,7 @@ async def _read_firmware_versions(http: RedfishHttp) -> dict[str, str]:
     for _, body in await resources.read_members(http, parse.link_at(service, "FirmwareInventory")):
         id_, version = parse.text_at(body, "Id", max_chars=160), parse.text_at(body, "Version")
         if version and not _INACTIVE_FIRMWARE_RE.match(id_):
-            name = parse.text_at(body, "Name") if id_.isdigit() or not id_ else _VARYING_ID_PARTS_RE.sub("", id_)
+            name = parse.text_at(body, "Name") if id_.isdecimal() or not id_ else _VARYING_ID_PARTS_RE.sub("", id_)
             names = (f"{name} ({number})" if number > 1 else name for number in range(1, len(found) + 2))
             found[next(each for each in names if each not in found)] = version
     return found

@@ -582,7 +582,7 @@ def _basic_auth_header(username: str, password: str) -> dict[str, str]:
 def _retry_after(answer: RedfishResponse) -> float:
     """Return the seconds in the response's Retry-After header, or 0.0 if it has no usable one."""
     text = answer.header("retry-after")
-    return float(text) if text.isdigit() and len(text) < 6 else 0.0
+    return float(text) if text.isdecimal() and len(text) < 6 else 0.0
 
 
 def _os_error_text(error: BaseException) -> str:

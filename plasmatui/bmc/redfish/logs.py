@@ -105,7 +105,7 @@ def _with_sort_times(items: list[Json]) -> list[LogRecord]:
     previous entry's time, so that it keeps its position."""
     entries = [(parse.sel_entry(item, place), item) for place, item in enumerate(items, 1) if item]
     times = [entry.time for entry, _ in entries if entry.time is not None]
-    if all(parse.text_at(item, "Id").isdigit() for item in items):
+    if all(parse.text_at(item, "Id").isdecimal() for item in items):
         entries.sort(key=lambda pair: pair[0].record)
     elif times and times[0] > times[-1]:
         entries.reverse()

@@ -451,7 +451,7 @@ def sel_entry(item: Json, position: int) -> SelEntry:
         what, text_at(item, "Message"), deasserted=text_at(item, "EntryCode").startswith("Deassert")
     )
     return SelEntry(
-        record=int(own) if own.isascii() and own.isdigit() and len(own) < 16 else position,
+        record=int(own) if own.isascii() and own.isdecimal() and len(own) < 16 else position,
         time=next((found for name in ("EventTimestamp", "Created") if (found := timestamp(text_at(item, name)))), None),
         sensor=f"{what} {which}" if what and which else what,
         event=event or _event_message(item) or text_at(item, "EntryCode") or text_at(item, "MessageId"),

@@ -308,7 +308,7 @@ def _make_directories(private: Path, assets: Path) -> None:
 def _address(text: str, flag: str = "--address") -> tuple[str, int]:
     host, colon, port = text.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
-    if not colon or not port.isascii() or not port.isdigit() or int(port) > 65_535:
+    if not colon or not port.isascii() or not port.isdecimal() or int(port) > 65_535:
         raise Failure(USAGE, f"{flag} {text!r}: expected HOST:PORT", f"for example {flag} {ADDRESS}")
     return host or "0.0.0.0", int(port)  # noqa: S104 - an empty host means every address, as in Go's servers
 

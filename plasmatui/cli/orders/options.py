@@ -59,7 +59,7 @@ def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> fl
     """Convert `2`, `2s`, `500ms` or `1m` to seconds."""
     if text is None:
         return None
-    seconds = units.parse_duration(text.strip() + ("s" if text.strip()[-1:].isdigit() else ""))
+    seconds = units.parse_duration(text.strip() + ("s" if text.strip()[-1:].isdecimal() else ""))
     if seconds is None:
         raise click.BadParameter(f"{text!r} is not a duration; write 2, 2s, 500ms or 1m", ctx, param)
     return seconds

@@ -141,7 +141,7 @@ def _short_secret_pattern(value: bytes) -> re.Pattern[bytes]:
     """Return a pattern that matches the secret `value`. A numeric secret only matches a whole number, or it would match
     parts of timestamps."""
     found = re.escape(value)
-    return re.compile(rb"(?<!\d)" + found + rb"(?!\d)" if value.isdigit() else found)
+    return re.compile(rb"(?<!\d)" + found + rb"(?!\d)" if bytes.isdigit(value) else found)
 
 
 def _mask_second_group(found: re.Match[bytes]) -> bytes:

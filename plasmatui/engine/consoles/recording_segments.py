@@ -94,7 +94,7 @@ class SegmentFiles:
                     dot
                     and suffix == "raw"
                     and stem.isascii()
-                    and stem.isdigit()
+                    and stem.isdecimal()
                     and entry.is_file(follow_symlinks=False)
                 ):
                     found.append((int(stem), entry.stat(follow_symlinks=False).st_size))

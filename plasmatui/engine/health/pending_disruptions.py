@@ -59,7 +59,7 @@ class PendingDisruptions:
         for node, until in self._memory.under(PENDING_DISRUPTION_KEY_PREFIX).items():
             if node in self._pending_by_node:
                 continue
-            if until.isdigit() and (left := min(int(until) - time.time(), GO_DOWN_TIMEOUT)) > 0:
+            if bytes.isdigit(until) and (left := min(int(until) - time.time(), GO_DOWN_TIMEOUT)) > 0:
                 self._pending_by_node[node] = _PendingDisruption(now, now + left)
 
     def expect_down(self, node: str, *, is_action_running: bool) -> None:

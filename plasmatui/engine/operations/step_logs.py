@@ -180,7 +180,7 @@ def prune_by_bytes(directory: Path, unfinished: frozenset[int]) -> None:
 
 def _operation_numbers_in(directory: Path) -> list[int]:
     try:
-        return sorted(int(entry.name) for entry in directory.iterdir() if entry.name.isdigit())
+        return sorted(int(entry.name) for entry in directory.iterdir() if entry.name.isdecimal())
     except OSError:
         return []
 

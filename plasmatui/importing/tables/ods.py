@@ -111,4 +111,4 @@ class _Reader:
 
 def _count(attributes: Attributes, name: str) -> int:
     text = attributes.get(name, "1")
-    return int(text) if text.isdigit() and 0 < len(text) < 9 else 1
+    return int(text) if text.isdecimal() and 0 < len(text) < 9 else 1

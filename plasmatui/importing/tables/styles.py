@@ -23,7 +23,7 @@ class Style:
     def shown(self, number: str) -> str:
         """Return a number as the user sees it."""
         found = _COUNTING.fullmatch(self.number_format)
-        return found[1] + number.zfill(len(found[2])) if found and number.isdigit() else number
+        return found[1] + number.zfill(len(found[2])) if found and number.isdecimal() else number
 
 
 def is_set(attributes: Attributes) -> bool:

@@ -164,7 +164,7 @@ def _column(letters: str) -> int:
 def _shown(kind: str, value: str, texts: list[str]) -> str:
     """Return a cell's value as text."""
     if kind == "s":
-        return clean_cell(texts[int(value)]) if value.isdigit() and int(value) < len(texts) else ""
+        return clean_cell(texts[int(value)]) if value.isdecimal() and int(value) < len(texts) else ""
     return number_as_text(value) if kind == "n" else clean_cell(value)
 
 

@@ -291,12 +291,7 @@ class NodeReader:
 
     def _units(self, entry: Section, count: int) -> list[int | None]:
         def read(node: Node, nodes: int) -> list[int | None]:
-            if (
-                isinstance(node, Scalar)
-                and node.kind == "text"
-                and node.text[:-1].isdigit()
-                and node.text.endswith("+")
-            ):
+            if isinstance(node, Scalar) and node.kind == "text" and re.fullmatch(r"\d{1,9}\+", node.text):
                 first = int(node.text[:-1])
                 if not 1 <= first <= 101 - nodes:
                     raise WrongError(node, describe(node), "units from 1 to 100")

@@ -152,7 +152,7 @@ class Entry:
         if not isinstance(value, Scalar) or not value.text.endswith("+"):
             return None
         first, more = value.text[:-1], "+" if len(indices) > 1 else ""
-        if first.isdigit():
+        if first.isdecimal():
             return f"{int(first) + indices[0]}{more}"
         return f"{IPv4Address(first) + indices[0]}{more}"
 

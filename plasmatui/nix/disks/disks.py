@@ -317,7 +317,7 @@ def _describe_contents(block: _LsblkDevice) -> str:
 
 
 def _to_int(value: int | str | None) -> int:
-    return int(value) if isinstance(value, int) or (isinstance(value, str) and value.isdigit()) else 0
+    return int(value) if isinstance(value, int) or (isinstance(value, str) and value.isdecimal()) else 0
 
 
 def _to_bool(value: bool | str | None) -> bool:

@@ -92,7 +92,7 @@ async def directory_bytes(host: Host, path: str) -> int:
     """Return the size of a directory's content in bytes, or 0 if du does not report it. Raises CommandError."""
     ran = await host.run(("du", "-s", "-B1", "--apparent-size", "--", path), timeout=DU_TIMEOUT)
     word = ran.out.decode(errors="replace").split(None, 1)[:1]
-    return int(word[0]) if word and word[0].isdigit() else 0
+    return int(word[0]) if word and word[0].isdecimal() else 0
 
 
 async def is_unit_active(host: Host, unit: str) -> bool:

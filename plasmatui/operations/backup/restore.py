@@ -181,7 +181,7 @@ async def _check_targets(
         needed = sum(each.bytes for each in contents.values())
         ran = await host.run(("df", "-B1", "--output=avail", "--", parent), timeout=COMMAND_TIMEOUT)
         word = ran.out.decode(errors="replace").split()[-1:]
-        if not (word and word[0].isdigit()):
+        if not (word and word[0].isdecimal()):
             check_skipped(work.node, f"the free space in {parent}", why_failed("df", ran))
         elif int(word[0]) < needed + MIN_FREE_BYTES:
             text = (

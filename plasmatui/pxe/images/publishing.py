@@ -323,7 +323,7 @@ def locked(directory: Path, what: str) -> Iterator[None]:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             holder = file.read(20).decode("ascii", "replace").strip()
-            who = f", process {holder}" if holder.isdigit() else ""
+            who = f", process {holder}" if holder.isdecimal() else ""
             raise StoreError(f"{what} runs already{who}: {directory}", "wait for it to finish") from None
         file.truncate(0)
         with contextlib.suppress(OSError):  # disk full: the process id is only informative

@@ -160,7 +160,7 @@ class _Transfer:
         for name, value in zip(words[0::2], words[1::2], strict=False):
             if name.lower() not in (b"blksize", b"tsize"):
                 continue
-            if not value.isdigit() or len(value) > 15:
+            if not bytes.isdigit(value) or len(value) > 15:
                 self._refuse(f"it answers the option {clean_line(name.decode('ascii', 'replace'), 20)} with no number")
             if name.lower() == b"tsize":
                 self._size = int(value)

@@ -109,7 +109,7 @@ def fixed_addresses(inventory: Inventory) -> Iterator[tuple[str, IPv4Address]]:
         if network.gateway is not None:
             yield f"the gateway of {network.name}", network.gateway
     for name, bmc in inventory.bmcs.items():
-        if bmc.address.replace(".", "").isdigit():
+        if bmc.address.replace(".", "").isdecimal():
             yield f"the BMC of {name}", IPv4Address(bmc.address)
     for name, node in inventory.nodes.items():
         if node.production_ip:

@@ -65,7 +65,7 @@ class Disk:
         return "data" if self.partitions else "empty"
 
     def partition_path(self, partition: Partition) -> str:
-        return f"{self.path}{'p' if self.kernel[-1].isdigit() else ''}{partition.number}"
+        return f"{self.path}{'p' if self.kernel[-1].isdecimal() else ''}{partition.number}"
 
     def wipe(self) -> None:
         """Delete everything."""

@@ -147,7 +147,7 @@ def _self_restart() -> Iterator[tuple[str, File]]:
 
 def mdstat(host: Host) -> str:
     name = host.disks[0].kernel
-    member = f"{name}p2" if name[-1].isdigit() else f"{name}2"
+    member = f"{name}p2" if name[-1].isdecimal() else f"{name}2"
     is_degraded = "mirror-degraded" in host.faults
     return (
         "Personalities : [raid1]\n"

@@ -213,7 +213,7 @@ class Shell:
             self._at_exit = argv[1]
             return 0
         if argv[0] == "exit":
-            self._left = int(argv[1]) if len(argv) > 1 and argv[1].isdigit() else int(self._variables["?"])
+            self._left = int(argv[1]) if len(argv) > 1 and argv[1].isdecimal() else int(self._variables["?"])
             return self._left
         return None
 

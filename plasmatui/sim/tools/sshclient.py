@@ -61,7 +61,7 @@ class Login:
             elif letter == "-o" and (found := _OPTION.fullmatch(value)):
                 options.setdefault(found[1].lower(), _first_word(found[2]))
         port = options.get("port", "22")
-        if not port.isdigit():
+        if not port.isdecimal():
             raise ToolError(f"Bad port '{port}'", LOST)
         return replace(login, user=user or options.get("user", "root"), port=int(port),
                        key=options.get("identityfile", ""), options=options)  # fmt: skip

@@ -53,7 +53,7 @@ class CommandLogDialog(KeyDialog):
 def test_of(word: str, store: Store) -> Test:
     """Return the test for a filter word: an operation (`op:12`), a node set, or text in the line."""
     name, _, number = word.partition(":")
-    if name == "op" and number.isdigit():
+    if name == "op" and number.isdecimal():
         return _of_operation(int(number), store)
     try:
         names = frozenset(resolve(word, tuple(store.nodes.values())))

@@ -58,7 +58,7 @@ class Field(msgspec.Struct, frozen=True):
 @lru_cache(maxsize=16384)
 def natural(text: str) -> tuple[tuple[int, str], ...]:
     """Return a sort key that puts node2 before node10."""
-    return tuple((int(part), "") if part.isdigit() else (-1, part) for part in re.split(r"([0-9]+)", text))
+    return tuple((int(part), "") if part.isdecimal() else (-1, part) for part in re.split(r"([0-9]+)", text))
 
 
 def _node(node: Node, state: NodeState, glyph: Glyphs) -> Cell:

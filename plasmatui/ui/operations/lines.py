@@ -75,7 +75,7 @@ def parse_key(key: str) -> tuple[int, str]:
     """Return operation number and node of a key: "" for the operation itself, "@node01" for nodes that share a line.
     The number is 0 for other keys."""
     number, _, node = key.partition("/")
-    return (int(number), node) if number.isdigit() else (0, "")
+    return (int(number), node) if number.isdecimal() else (0, "")
 
 
 def operation_lines(

@@ -121,7 +121,7 @@ class Loader:
             return None
         self.redrawn += 1
         percent = raw[-4:-1].strip()
-        return float(percent) if self.redrawn == STANDSTILL and percent.isdigit() and int(percent) < 100 else None
+        return float(percent) if self.redrawn == STANDSTILL and bytes.isdigit(percent) and int(percent) < 100 else None
 
 
 @dataclass(slots=True)

@@ -206,7 +206,7 @@ class SerialScreen:
     def _csi(self, args: bytes, final: bytes) -> None:
         if final == b"m" or args[:1] in (b"?", b"=", b">", b"<"):
             return
-        numbers = [int(part) if part.isdigit() and len(part) < 5 else 0 for part in args.split(b";")]
+        numbers = [int(part) if bytes.isdigit(part) and len(part) < 5 else 0 for part in args.split(b";")]
         first = numbers[0] or 1
         if final in (b"H", b"f"):
             self._go(first, (numbers[1] if len(numbers) > 1 else 0) or 1)

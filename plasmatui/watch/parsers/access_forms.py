@@ -154,4 +154,4 @@ def _first(fields: Mapping[str, str], names: tuple[str, ...]) -> str:
 
 
 def _is_number(text: str, digits: int) -> bool:
-    return text.isascii() and text.isdigit() and len(text) <= digits
+    return text.isascii() and text.isdecimal() and len(text) <= digits

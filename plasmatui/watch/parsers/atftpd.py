@@ -55,7 +55,7 @@ class AtftpdParser(LineParser):
         transfer = self._transfers.get(pid)
         if message.startswith("tsize option -> "):
             size = message[16:]
-            if transfer is not None and size.isascii() and size.isdigit() and len(size) < 16:
+            if transfer is not None and size.isascii() and size.isdecimal() and len(size) < 16:
                 transfer.total = int(size)
             return ()
         if message.startswith("received ERROR "):

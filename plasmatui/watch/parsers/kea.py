@@ -159,7 +159,7 @@ class KeaParser(LineParser):
     def feed(self, line: str, number: int) -> Signals:
         """See `LogParser.feed`."""
         # For Kea's own layout, the prefix is parsed only if the line matters.
-        if line[:1].isdigit() and len(line) <= 8192:
+        if line[:1].isdecimal() and len(line) <= 8192:
             at = line.find(_LOGGER, 0, 64)
             if at >= 0:
                 return self._message(line, at, None, line, number)
@@ -423,7 +423,7 @@ def _number(value: str) -> int | None:
     if ":" in head:
         data = _hex_bytes(head)
         return int.from_bytes(data[:2], "big") if len(data) >= 2 else None
-    return int(head) if head.isascii() and head.isdigit() and len(head) < 6 else None
+    return int(head) if head.isascii() and head.isdecimal() and len(head) < 6 else None
 
 
 def _machine(value: str) -> str:

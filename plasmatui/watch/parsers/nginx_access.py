@@ -65,7 +65,7 @@ class NginxAccessParser(LineParser):
 
     def feed(self, line: str, number: int) -> Signals:
         """See `LogParser.feed`."""
-        if len(line) <= 16_384 and (line[:1].isdigit() or line[:1] == ":"):
+        if len(line) <= 16_384 and (line[:1].isdecimal() or line[:1] == ":"):
             match = _LINE.match(line)
             if match is not None:
                 return self._request(match, line, number)
@@ -187,7 +187,7 @@ class NginxAccessParser(LineParser):
         minute, second = stamp[:17] + stamp[20:], stamp[18:20]
         if minute != self._minute:
             self._minute, self._minute_wall = minute, access_time(f"{stamp[:17]}:00{stamp[20:]}")
-        if self._minute_wall is None or not (second.isascii() and second.isdigit()):
+        if self._minute_wall is None or not (second.isascii() and second.isdecimal()):
             return any_time(stamp)  # Python's http.server writes a space before the hour, and no zone
         return self._minute_wall + int(second)
 

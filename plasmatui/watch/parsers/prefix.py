@@ -168,7 +168,7 @@ class PrefixReader:
         stream = _STREAM.match(rest)
         if stream is not None:
             rest = rest[stream.end() :]
-        if rest[:1].isdigit() or (rest[3:4] == " " and rest[:1].isupper()):
+        if rest[:1].isdecimal() or (rest[3:4] == " " and rest[:1].isupper()):
             _, begin = self._time(rest, rest[:1])
             rest = rest[begin:]
         return self._program(wall, rest, True)
@@ -185,7 +185,7 @@ class PrefixReader:
 
     def _time(self, line: str, first: str) -> tuple[float | None, int]:
         """Return the time and the offset where it ends, 0 if there is none."""
-        if first.isdigit():
+        if first.isdecimal():
             match = _DATED.match(line)
             if match is not None:
                 return self._dated(match), match.end()

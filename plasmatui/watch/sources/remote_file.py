@@ -137,7 +137,7 @@ class RemoteFileSource(Supervised):
         files = []
         for line in said.splitlines():
             parts = line.split(" ", 3)
-            if len(parts) == 4 and all(part.isdigit() for part in parts[:3]):
+            if len(parts) == 4 and all(part.isdecimal() for part in parts[:3]):
                 files.append(RemoteFile(parts[3], int(parts[0]), int(parts[1]), int(parts[2])))
         current = [file for file in files if file.name == self.path]
         if current and "unreadable" in said.splitlines():

@@ -177,6 +177,11 @@ def test_mistakes_in_yaml_are_named(tmp_path: Path, lines: str, expected: str) -
     assert expected in "\n".join(errors(tmp_path, f"{HEAD}{lines}\n"))
 
 
+@pytest.mark.parametrize("unit", ["²+", "9" * 5000 + "+"], ids=["superscript", "long"])
+def test_a_unit_that_int_refuses_is_an_error(tmp_path: Path, unit: str) -> None:
+    assert "expected a number from 1 to 100" in errors(tmp_path, f"{HEAD}nodes:\n  a: {{unit: {unit}}}\n")[0]
+
+
 def test_duplicate_keys_and_merge_keys(tmp_path: Path) -> None:
     text = HEAD + (
         "nodes:\n"

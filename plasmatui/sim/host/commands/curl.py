@@ -67,7 +67,7 @@ def _address(host: Host, name: str) -> str:
     own = (host.hostname, f"{host.hostname}.{DOMAIN}", "localhost", "127.0.0.1")
     if name in own:
         return str(host.identity.production)
-    if name.replace(".", "").isdigit():
+    if name.replace(".", "").isdecimal():
         return name
     raise _CurlError(6, f"Could not resolve host: {name}")
 
@@ -129,7 +129,7 @@ async def _request(call: Call, url: SplitResult, options: Options) -> tuple[int,
         writer.close()
     head, _, body = answer.partition(b"\r\n\r\n")
     words = head.split(None, 2)
-    if len(words) < 2 or not words[1].isdigit():
+    if len(words) < 2 or not bytes.isdigit(words[1]):
         raise _CurlError(52, "Empty reply from server")
     return int(words[1]), head, body
 

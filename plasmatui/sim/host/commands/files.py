@@ -21,7 +21,7 @@ _IDS = {"root": 0, "wheel": 1, "nixbld": 30000, "nixos": 1000, "admin": 1000, "u
 
 def _mode(text: str, old: int = 0) -> int:
     """Return the permission bits for `600`, `u+x`, `go-rwx`, `a=r`."""
-    if text.isdigit():
+    if text.isdecimal():
         return int(text, 8)
     for part in text.split(","):
         found = re.fullmatch(r"([ugoa]*)([+=-])([rwxX]*)", part)
@@ -42,7 +42,7 @@ def _owner(text: str) -> tuple[int, int]:
         raise UsageError(f"invalid user: '{text}'")
 
     def number(name: str | None) -> int:
-        return int(name) if name and name.isdigit() else _IDS.get(name or "", 0)
+        return int(name) if name and name.isdecimal() else _IDS.get(name or "", 0)
 
     return number(found[1]), number(found[2])
 
@@ -208,7 +208,7 @@ def _holds(files: FileTree, words: list[str]) -> bool:
     if len(words) == 3 and words[1] == "-ef":
         return files.find(words[0]) is not None and files.resolve(words[0]) == files.resolve(words[2])
     if len(words) == 3 and words[1] in _COMPARISONS:
-        numbers = [int(word) if word.strip().lstrip("-").isdigit() else 0 for word in (words[0], words[2])]
+        numbers = [int(word) if word.strip().lstrip("-").isdecimal() else 0 for word in (words[0], words[2])]
         return _COMPARISONS[words[1]](*numbers)
     if len(words) == 2 and words[0] in ("-z", "-n"):
         return bool(words[1]) is (words[0] == "-n")

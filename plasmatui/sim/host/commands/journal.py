@@ -20,7 +20,7 @@ async def _journalctl(call: Call) -> int:
     if "sync" in options:
         return 0
     units = {full_name(name) for name in options.each("u")}
-    priority = int(options.get("p", "7")) if options.get("p", "7").isdigit() else 7
+    priority = int(options.get("p", "7")) if options.get("p", "7").isdecimal() else 7
     since = _moment(options["S"], call.host.clock.wall()) if "S" in options else 0.0
     after = re.search(r"i=([0-9a-f]+)", options.get("after-cursor"))
     if since is None:
@@ -48,7 +48,7 @@ async def _journalctl(call: Call) -> int:
 
     found = [entry for entry in call.host.journal.entries if wanted(entry)]
     count = options.get("n", "10" if "f" in options and after is None else "all")
-    if count.lstrip("+").isdigit():
+    if count.lstrip("+").isdecimal():
         found = found[len(found) - int(count) :] if int(count) < len(found) else found
     for entry in reversed(found) if "r" in options else found:
         show(entry)

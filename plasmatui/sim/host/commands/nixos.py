@@ -80,7 +80,7 @@ async def _nix_env(call: Call) -> int:
         return 0
     if "delete-generations" in options:
         for text in (*options["delete-generations"].split(), *options.rest):
-            if text.isdigit() and int(text) in system.generations and int(text) != system.profile:
+            if text.isdecimal() and int(text) in system.generations and int(text) != system.profile:
                 system.delete_generation(int(text))
                 call.complain(f"removing profile version {text}\n".encode())
         return 0
@@ -88,7 +88,7 @@ async def _nix_env(call: Call) -> int:
         return _to_generation(call, system, max((n for n in system.generations if n < system.profile), default=None))
     if "switch-generation" in options:
         text = options["switch-generation"]
-        if not text.isdigit() or int(text) not in system.generations:
+        if not text.isdecimal() or int(text) not in system.generations:
             return call.fail(f"error: profile version {text} does not exist")
         return _to_generation(call, system, int(text))
     return call.fail("error: no operation specified")
