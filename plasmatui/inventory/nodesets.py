@@ -88,6 +88,13 @@ def _operands(expression: str) -> Iterator[tuple[str, str]]:
             operator, start = character, index + 1
 
 
+def _matches_group(pattern: str, group: str) -> bool:
+    """Whether a wildcard matches a group. Without a colon it means profiles, and never our words, such as `rack:`."""
+    if ":" not in pattern:
+        return group.startswith("profile:") and fnmatchcase(group.removeprefix("profile:"), pattern)
+    return fnmatchcase(group, pattern)
+
+
 @contextmanager
 def _explained(operand: str) -> Iterator[None]:
     try:
@@ -159,7 +166,7 @@ class _Known:
         if word == "*":
             return self.names
         if "*" in word or "?" in word:
-            matching = [members for name, members in self.groups.items() if fnmatchcase(name, word)]
+            matching = [members for name, members in self.groups.items() if _matches_group(word, name)]
             return [name for members in matching for name in members] or None
         return self.groups.get(word)
 
