@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -17,6 +16,7 @@ from plasmatui.cli.spellings import ALIASES
 from plasmatui.client.orders import SET, kind_named, parameters
 from plasmatui.model.orders import ORDERS
 from plasmatui.ui.commands.real import Call
+from plasmatui.ui.shell_text import with_home_expanded
 
 _ROOT: Final = root_group()
 _NODE_ARGUMENTS: Final = (SET, "node", "words")
@@ -129,7 +129,7 @@ class ScreenCommands:
 
         has_dialog = is_order and _is_declared_form(line, words)
         is_for_nodes = _runs_on_nodes(line.command)
-        whole = list(words) if is_for_nodes else [os.path.expanduser(word) for word in words]
+        whole = list(words) if is_for_nodes else [with_home_expanded(word) for word in words]
         if "--no-screen" in line.flags:
             whole.append("--no-screen")
         # A command that needs no nodes is about the whole site, such as `recover-cluster`. Only marks narrow it.

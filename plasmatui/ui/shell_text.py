@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from typing import Final
 
@@ -23,6 +24,15 @@ _PIECE: Final = re.compile(
 """bash(1), "QUOTING"."""
 
 _ANSI_C: Final = {b"n": b"\n", b"t": b"\t", b"\\": b"\\", b"'": b"'", b'"': b'"'}
+
+
+class QuotedTilde(str):
+    """A word that begins with `~`, but which a shell would not expand, because that part of it is quoted."""
+
+
+def with_home_expanded(word: str) -> str:
+    """Return a word of `split_lines` with a leading `~` expanded, where a shell would do so."""
+    return str(word) if isinstance(word, QuotedTilde) else os.path.expanduser(word)
 
 
 def pasted_command(text: str) -> str:
@@ -48,7 +58,7 @@ def split_lines(text: str) -> list[list[str]]:
         ValueError: a quote is not closed, or an escape is not known.
     """
     lines: list[list[str]] = [[]]
-    is_in_word = False
+    is_in_word = has_quoted_prefix = False
     for piece in _PIECE.finditer(text):
         kind = piece.lastgroup or ""
         if kind == "open":
@@ -60,8 +70,11 @@ def split_lines(text: str) -> list[list[str]]:
         elif kind != "continued":
             if not is_in_word:
                 lines[-1].append("")
+                has_quoted_prefix = False
             is_in_word = True
-            lines[-1][-1] += _unquoted(kind, piece[kind])
+            has_quoted_prefix |= kind != "plain" and "/" not in lines[-1][-1]
+            word = lines[-1][-1] + _unquoted(kind, piece[kind])
+            lines[-1][-1] = QuotedTilde(word) if has_quoted_prefix and word.startswith("~") else word
     return [words for words in lines if words]
 
 

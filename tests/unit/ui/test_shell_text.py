@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from plasmatui.cli.for_screen import ScreenCommands
 from plasmatui.model.operation import RebootOrder
 from plasmatui.model.order import command_line
 from plasmatui.ui.shell_text import pasted_command, split_lines
@@ -21,6 +22,16 @@ from plasmatui.ui.shell_text import pasted_command, split_lines
 def test_words_are_those_of_a_shell(line):
     printed = subprocess.check_output(["sh", "-c", f"printf '%s\\0' {line}"], text=True)
     assert split_lines(line) == [printed.split("\0")[:-1]]
+
+
+@pytest.mark.parametrize(
+    "word", ["~", "~/a", "~/'a b'", "'~/a b'", '"~"/a', r"\~/a", "''~/a", "~'/a'", "$'~/a'", "a/~", "~no-such-user/a"]
+)
+def test_a_tilde_is_expanded_where_bash_expands_it(word):
+    printed = subprocess.check_output(["bash", "-c", f"printf %s {word}"], text=True)
+    call = ScreenCommands().call(split_lines(f"reboot n1 --run {word}")[0], ())
+    assert call.words[-1] == printed
+    assert type(call.words[-1]) is str  # the wire takes no subclass
 
 
 def test_line_break_outside_quotes_begins_another_line():
