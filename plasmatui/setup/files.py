@@ -14,9 +14,8 @@ import msgspec
 from plasmatui import units
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import make_key
-from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.loader import read, read_text
+from plasmatui.inventory.loader import read_text
 from plasmatui.inventory.secret_paths import (
     ROTATED_KEYS,
     create_key_store,
@@ -24,9 +23,10 @@ from plasmatui.inventory.secret_paths import (
     private_folder,
     secret_paths,
 )
-from plasmatui.inventory.text.edit import Edit, EditError
+from plasmatui.inventory.text import document, layout, tree
+from plasmatui.inventory.text.edit import Edit, EditError, checked
 from plasmatui.inventory.text.plain import read_plain
-from plasmatui.inventory.text.splice import Value, flow, spliced
+from plasmatui.inventory.text.splice import Value, flow
 from plasmatui.inventory.text.tree import Node, Scalar, parse
 from plasmatui.paths import engine_paths, is_there, make_directory, make_private, portable, site_known_hosts
 from plasmatui.setup.environment import EnvironmentFile
@@ -79,7 +79,7 @@ class Files:
         return str(path) in self.record.created
 
     def create_inventory(self, text: str) -> None:
-        check(self.inventory, text)
+        checked(self.inventory, text)
         self.claim(self.inventory)
         if is_there(self.inventory):
             raise EditError(f"{self.inventory} was created meanwhile; it is not replaced")
@@ -110,23 +110,25 @@ class Files:
 
     def add_settings(self, settings: Mapping[str, Value]) -> None:
         """Add keys at the inventory's end."""
-        before, lines = self.inventory.read_bytes(), setting_lines(settings)
-        end = "\r\n" if b"\r\n" in before else "\n"
-        added = ("" if before.endswith(b"\n") else end) + "".join(f"{line}{end}" for line in lines)
-        check(self.inventory, before.decode("utf-8-sig") + added)
-        self.record.added += lines
+        edit = self._edit(lambda text: document.changed(text, {(key,): value for key, value in settings.items()}))
+        self.record.added += setting_lines(settings)
         self.save()
-        Edit(self.inventory, before, before + added.encode()).apply()
+        edit.apply()
 
     def change_settings(self, choose: Callable[[Node | None], Mapping[Scalar, str]]) -> dict[str, str]:
         """Replace the single values that `choose` finds in the inventory. Return the new text for each old one."""
+        changes = choose(parse(read_text(self.inventory)).root)
+        if changes:
+            self._edit(lambda text: document.with_scalars(text, changes)).apply()
+        return {old.text: new for old, new in changes.items()}
+
+    def _edit(self, change: Callable[[str], str]) -> Edit:
+        """Prepare a change of the inventory's text. Raises EditError if the result would not load."""
         before = self.inventory.read_bytes()
         text = before.decode("utf-8-sig")
-        if changes := choose(parse(text).root):
-            after = spliced(text, 0, len(text), [(old.start, old.end, flow(new)) for old, new in changes.items()])
-            check(self.inventory, after)
-            Edit(self.inventory, before, before.removesuffix(text.encode()) + after.encode()).apply()
-        return {old.text: new for old, new in changes.items()}
+        after = change(text)
+        checked(self.inventory, after)
+        return Edit(self.inventory, before, before.removesuffix(text.encode()) + after.encode())
 
     def portable(self, path: Path) -> str:
         return portable(path, self.inventory.parent)
@@ -151,10 +153,7 @@ class Files:
         """Take the added lines out of the inventory, and move the created files into a new directory, which is
         returned. They are not deleted: key and password may be the only way into the machines."""
         if self.record.added and not self.owns(self.inventory) and is_there(self.inventory):
-            before, added = self.inventory.read_bytes(), {line.encode() for line in self.record.added}
-            after = b"".join(line for line in before.splitlines(keepends=True) if line.rstrip() not in added)
-            check(self.inventory, after.decode("utf-8-sig"))
-            Edit(self.inventory, before, after).apply()
+            self._edit(self._without_added_settings).apply()
         created = self.to_move_away()
         kept = self._private / f"undone-{units.stamp()}"
         for path in created:
@@ -167,6 +166,17 @@ class Files:
         self._record_file.unlink(missing_ok=True)
         return kept if created else None
 
+    def _without_added_settings(self, text: str) -> str:
+        """Remove the settings that a set-up has added, unless the user has changed or commented them since."""
+        root = parse(text).root
+        unchanged = [
+            setting.name
+            for setting in (layout.children(text, root) if isinstance(root, tree.Mapping) else ())
+            if text[setting.start : setting.end] in self.record.added
+            and "#" not in text[setting.end : layout.line_end(text, setting.end)]
+        ]
+        return document.changed(text, {(str(name),): None for name in unchanged}) if unchanged else text
+
     def save(self) -> None:
         """Write the record."""
         make_private(self._record_file.parent)
@@ -175,13 +185,3 @@ class Files:
 
 def setting_lines(settings: Mapping[str, Value]) -> list[str]:
     return [f"{key}: {flow(value)}" for key, value in settings.items()]
-
-
-def check(path: Path, text: str) -> None:
-    """Raise EditError if `text` would not load as the inventory at `path`."""
-    reading = read(path, text)
-    if reading.complete:
-        cross_check(reading.inventory, reading.places, reading.problems)
-    if reading.problems.failed:
-        errors = "\n".join(str(each) for each in reading.problems.diagnostics("error"))
-        raise EditError(f"the inventory would not load:\n{errors}")

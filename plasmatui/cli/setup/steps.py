@@ -34,12 +34,12 @@ from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory, Pxe
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import secrets_in
 from plasmatui.inventory.sections.consoles import NO_CONSOLE
-from plasmatui.inventory.text.edit import EditError, Value
+from plasmatui.inventory.text.edit import EditError, Value, checked
 from plasmatui.paths import UnsafeDirectoryError, is_there
 from plasmatui.pxe.images.repair import repair_installers
 from plasmatui.pxe.images.store import Store
 from plasmatui.setup.environment import EnvironmentFile
-from plasmatui.setup.files import Files, check, setting_lines
+from plasmatui.setup.files import Files, setting_lines
 from plasmatui.setup.host import free_port
 from plasmatui.setup.missing import find_missing, usable_images
 from plasmatui.setup.moving import moved_paths, settings_in, take_over_host_keys
@@ -145,7 +145,7 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> b
     text = write.inventory(
         rack.machines, rack.domain, "plasmatui setup", references, firmware=firmware, more=more, own=rack.own
     )
-    check(files.inventory, text)
+    checked(files.inventory, text)
     files.record.servers = True
     save_passwords(references, files)
     if own_key:
@@ -162,7 +162,7 @@ def _create_inventory_of_servers(rack: Rack, files: Files) -> bool:
     if any(keys.get("profile") == ARM_PROFILE for keys in rack.own.values()):
         settings["profiles"] = {ARM_PROFILE: {"arch": "arm64"}}
     text = write.inventory(rack.machines, "", "plasmatui setup", more=setting_lines(settings), own=rack.own)
-    check(files.inventory, text)
+    checked(files.inventory, text)
     files.create_key()
     files.create_inventory(text)
     for path in (files.inventory, files.key):

@@ -246,6 +246,12 @@ def _of_url(node: Node, url: re.Match[str], settings: BmcDefaults, own: tuple[st
     )
 
 
+def with_host(address: str, host: str) -> str:
+    """Return a BMC's address for another host. A URL keeps scheme and path, which name the driver and the system."""
+    url = _URL.fullmatch(address)
+    return host if url is None or "://" in host else address[: url.start(2)] + host + address[url.end(2) :]
+
+
 def _part(node: Node, content: str) -> Scalar:
     """Return a part of a value as a scalar with the value's place."""
     return Scalar(content, "", True, (node.line, node.column, node.start, node.end))

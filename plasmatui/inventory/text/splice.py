@@ -14,6 +14,11 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 
 from plasmatui.inventory.ranges import expand, fold
+from plasmatui.inventory.text import layout
+from plasmatui.inventory.text.content import values_of
+from plasmatui.inventory.text.layout import Splice
+from plasmatui.inventory.text.layout import line_end as line_end
+from plasmatui.inventory.text.layout import spliced as spliced
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 
 Value = str | int | bool | Row["Value"] | Dictionary[str, "Value"]
@@ -25,9 +30,6 @@ SPREAD_KEYS = ("mac", "bmc", "console", "provisioning_ip", "production_ip", "ssh
 _COUNTING = ("address", "port")
 """Keys of these fields' mappings whose values may count up."""
 
-_ANCHOR = re.compile(r"&([\w-]+)")
-_ALIAS = re.compile(r"\s*:\s*(\*[\w-]+)")
-
 _PLAIN = re.compile(r"[A-Za-z/~][A-Za-z0-9 ./_+@=~-]*")
 
 
@@ -37,7 +39,7 @@ class EditError(Exception):
 
 @dataclass(frozen=True)
 class Entry:
-    """A node or range in the text of an inventory."""
+    """A node or range in the text of an inventory. Its value is written in place, and is no alias."""
 
     text: str
     key: Scalar
@@ -49,7 +51,7 @@ class Entry:
 
     @property
     def line_start(self) -> int:
-        return self.text.rfind("\n", 0, self.key.start) + 1
+        return layout.line_start(self.text, self.key.start)
 
     @property
     def indent(self) -> str:
@@ -59,15 +61,7 @@ class Entry:
     def block_end(self) -> int:
         """Return the offset after the entry's last line, including comments below it that are indented deeper than
         its key."""
-        end = line_end(self.text, max(self.key.end, self.value.end))
-        while end < len(self.text):
-            after = line_end(self.text, end)
-            line = self.text[end:after]
-            stripped = line.lstrip(" ")
-            if not stripped.startswith("#") or len(line) - len(stripped) < self.key.column:
-                break
-            end = after
-        return end
+        return layout.block_end(self.text, max(self.key.end, self.value.end), len(self.indent))
 
     def mapping(self) -> Mapping | None:
         """Return the mapping of fields, or None if there are none yet.
@@ -81,80 +75,89 @@ class Entry:
             return self.value
         return None
 
-    def unshared(self) -> str:
-        """Return the whole text so that new fields of this entry reach no other. An anchor that others use, or an
-        alias, moves below a merge key."""
-        text, value = self.text, self.value
-        if not isinstance(value, Mapping):
-            return text
-        if value.start < self.key.end:
-            alias = _ALIAS.match(text, self.key.end)
-            return text if alias is None else f"{text[: alias.start(1)]}{{<<: {alias[1]}}}{text[alias.end() :]}"
-        anchor = _ANCHOR.match(text, value.start)
-        if anchor is None or f"*{anchor[1]}" not in text:
-            return text
-        if value.flow:
-            return f"{text[: value.start]}{{<<: {self.source(value)}}}{text[value.end :]}"
-        newline, indent = "\r\n" if "\r\n" in text else "\n", " " * (value.pairs[0][0].column - 1)
-        end = line_end(text, max(value.end, value.pairs[-1][0].end))
-        first, *fields = text[value.start : end].splitlines(keepends=True)
-        deeper = "".join(f"  {line}" if line.strip() else line for line in fields)
-        return f"{text[: value.start].rstrip()}{newline}{indent}<<: {first}{deeper}{text[end:]}"
-
     def source(self, node: Node) -> str:
         return self.text[node.start : node.end]
 
     def parts(self, rows: list[list[int]], start: int, end: int) -> list[str]:
-        """Return the text from `start` to `end` once for each row of indices into `names`, as an entry for those
-        nodes."""
-        names = self.names
+        """Return the text from `start` to `end` once for each row of indices into `names`, as an entry for those nodes.
+
+        The values of `positional_values` must be written in the entry. Only the first part keeps the anchors.
+        """
+        names, positional = self.names, self.positional_values().values()
+        index_of = {name: index for index, name in enumerate(names)}
+        in_flow = end != self.block_end or start != self.line_start
         texts: list[str] = []
         for row in rows:
-            for keys in _keys([names[index] for index in row]):
-                indices = [names.index(name) for name in keys[1]]
-                changes = [(self.key.start, self.key.end, scalar(keys[0])), *self._own_values(indices, len(names))]
-                texts.append(spliced(self.text, start, end, changes))
+            for key, members in _keys([names[index] for index in row]):
+                indices = [index_of[name] for name in members]
+                changes = [Splice(self.key.start, self.key.end, flow(key) if in_flow else scalar(key))]
+                changes += [self._own_value(value, indices) for value in positional]
+                changes += self._repeated_anchors(changes) if texts else []
+                texts.append(spliced(self.text, start, max(end, *(change.end for change in changes)), changes))
         return texts
 
     def positional(self) -> bool:
         """Whether a value depends on the node's position in the range."""
+        return len(self.names) > 1 and bool(self.positional_values())
+
+    def positional_values(self) -> dict[tuple[str, ...], Node]:
+        """Return the values that count up or list one item for each node, by the keys that lead to them."""
+        found: dict[tuple[str, ...], Node] = {}
+        for key, value in values_of(self.value).items():
+            if key == "vlans":  # a list of them holds networks
+                found |= {(key, name): each for name, each in values_of(value).items()}
+            elif key in SPREAD_KEYS and isinstance(value, Mapping):
+                found |= {(key, name): each for name, each in values_of(value).items() if name in _COUNTING}
+            elif key in SPREAD_KEYS:
+                found[key,] = value
         count = len(self.names)
-        return count > 1 and bool(self._own_values(list(range(1, count)), count))
+        return {keys: value for keys, value in found.items() if _is_positional(value, count)}
 
-    def _own_values(self, indices: list[int], count: int) -> list[tuple[int, int, str]]:
-        """Return replacements that set the values to those of the nodes at `indices` (consecutive)."""
-        mapping = self.mapping()
-        changes: list[tuple[int, int, str]] = []
-        for key, value in mapping.pairs if mapping else []:
-            if not isinstance(key, Scalar) or key.text not in (*SPREAD_KEYS, "vlans"):
-                continue
-            if key.text == "vlans":  # a list of them holds networks
-                values = [address for _, address in value.pairs] if isinstance(value, Mapping) else []
-            elif isinstance(value, Mapping):
-                values = [v for k, v in value.pairs if isinstance(k, Scalar) and k.text in _COUNTING]
-            else:
-                values = [value]
-            for each in values:
-                new = self._own_value(each, indices, count)
-                if new is None:
-                    continue
-                if each.start < key.end:
-                    raise EditError(f"{self.key.text}.{key.text} is an alias; edit it by hand")
-                changes.append((each.start, each.end, new))
-        return changes
-
-    def _own_value(self, value: Node, indices: list[int], count: int) -> str | None:
-        if isinstance(value, Sequence) and count > 1 and len(value.items) == count:
-            sources = [self.source(value.items[index]) for index in indices]
-            if any("\n" in source for source in sources) or not value.flow:
-                raise EditError(f"{self.key.text} has a list over several lines; edit it by hand")
-            return sources[0] if len(sources) == 1 else f"[{', '.join(sources)}]"
-        if not isinstance(value, Scalar) or not value.text.endswith("+"):
-            return None
+    def _own_value(self, value: Node, indices: list[int]) -> Splice:
+        """Return the splice that sets a positional value to that of the nodes at `indices` (consecutive)."""
+        if isinstance(value, Sequence):
+            return self._own_items(value, indices)
+        assert isinstance(value, Scalar)
         first, more = value.text[:-1], "+" if len(indices) > 1 else ""
-        if first.isdecimal():
-            return f"{int(first) + indices[0]}{more}"
-        return f"{IPv4Address(first) + indices[0]}{more}"
+        own = f"{(int(first) if first.isdecimal() else IPv4Address(first)) + indices[0]}{more}"
+        source = self.source(value)
+        if source.endswith(("'", '"')) and value.text in source and more:
+            own = f"{source[-1]}{own}{source[-1]}"
+        return Splice(value.start, value.end, own)
+
+    def _own_items(self, value: Sequence, indices: list[int]) -> Splice:
+        start, end, new = layout.rearranged(self.text, value, indices)
+        if len(indices) > 1:
+            return Splice(start, end, new)
+        item = layout.children(self.text, value)[indices[0]]
+        if value.flow and "#" not in self.source(value):
+            return Splice(value.start, value.end, self.text[item.start : item.end])
+        if not isinstance(item.value, Sequence):  # one node may have a list of one, and so its comments stay
+            return Splice(start, end, new)
+        if value.flow:
+            bracket = self.text.index("[", value.start)
+            source = self.text[item.start : item.end]
+            return Splice(value.start, value.end, self.text[bracket + 1 : start] + new.replace(f"{source},", source, 1))
+        without_dash = re.sub(r"(?:\A|(?<=[\r\n]))( *)-", r"\1 ", new, count=1)
+        if not value.anchor:
+            return Splice(start, end, without_dash)
+        anchor = layout.without_anchor(self.text, value)  # the inner list may have one, too
+        return Splice(anchor.start, end, self.text[anchor.end : start] + without_dash)
+
+    def _repeated_anchors(self, changes: list[Splice]) -> list[Splice]:
+        """Return the splices that remove the entry's anchors, outside of `changes`. Other readers refuse a second
+        anchor of the same name."""
+        written = [child.value for child in layout.descendants(self.text, self.value) if not child.is_alias]
+        removals = [layout.without_anchor(self.text, node) for node in (self.value, *written) if node.anchor]
+        return [
+            each for each in removals if not any(start < each.end and each.start < end for start, end, _ in changes)
+        ]
+
+
+def _is_positional(value: Node, count: int) -> bool:
+    if isinstance(value, Sequence):
+        return count > 1 and len(value.items) == count
+    return isinstance(value, Scalar) and value.text.endswith("+")
 
 
 def _keys(names: list[str]) -> list[tuple[str, list[str]]]:
@@ -166,22 +169,6 @@ def _keys(names: list[str]) -> list[tuple[str, list[str]]]:
     except ValueError:
         pass
     return [(name, [name]) for name in names]
-
-
-def line_end(text: str, offset: int) -> int:
-    """Return the offset after the line that contains `offset`, including its line break."""
-    found = text.find("\n", offset)
-    return len(text) if found < 0 else found + 1
-
-
-def spliced(text: str, start: int, end: int, changes: list[tuple[int, int, str]]) -> str:
-    """Return `text[start:end]` with the changes applied. They have absolute offsets and do not overlap."""
-    parts: list[str] = []
-    at = start
-    for first, last, new in sorted(changes):
-        parts += [text[at:first], new]
-        at = last
-    return "".join([*parts, text[at:end]])
 
 
 def scalar(text: str) -> str:

@@ -35,12 +35,13 @@ _DATE = re.compile(r"[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([Tt ].*)?")
 class Scalar:
     """A single value. `plain` means that it is not quoted, so YAML may read it as something else than text."""
 
-    __slots__ = ("column", "end", "line", "plain", "start", "tag", "text")
+    __slots__ = ("anchor", "column", "end", "line", "plain", "start", "tag", "text")
 
     def __init__(self, text: str, tag: str, plain: bool, span: tuple[int, int, int, int]) -> None:
         self.text = text
         self.tag = tag
         self.plain = plain
+        self.anchor = ""
         self.line, self.column, self.start, self.end = span
 
     @property
@@ -62,30 +63,40 @@ class Scalar:
 class Sequence:
     """A list. `flow` is set if it is written with brackets."""
 
-    __slots__ = ("column", "end", "flow", "items", "line", "start", "tag")
+    __slots__ = ("aliases", "anchor", "column", "end", "flow", "items", "line", "start", "tag")
 
     def __init__(self, tag: str, flow: bool, span: tuple[int, int, int, int]) -> None:
         self.items: list[Node] = []
         self.tag = tag
         self.flow = flow
+        self.anchor = ""
+        self.aliases: dict[int, tuple[int, int]] = {}
         self.line, self.column, self.start, self.end = span
 
 
 class Mapping:
     """Keys with values as written, including duplicates and merge keys. `flow` is set if it is written with braces."""
 
-    __slots__ = ("column", "end", "flow", "line", "pairs", "start", "tag")
+    __slots__ = ("aliases", "anchor", "column", "end", "flow", "line", "pairs", "start", "tag")
 
     def __init__(self, tag: str, flow: bool, span: tuple[int, int, int, int]) -> None:
         self.pairs: list[tuple[Node, Node]] = []
         self.tag = tag
         self.flow = flow
+        self.anchor = ""
+        self.aliases: dict[int, tuple[int, int]] = {}
         self.line, self.column, self.start, self.end = span
 
 
 Node = Scalar | Sequence | Mapping
-"""Any node. All have `line` and `column` (from 1), `start` and `end` (character offsets). A block ends where its
-last value ends."""
+"""Any node. All have `line` and `column` (from 1), `start` and `end` (character offsets), and `anchor` (its name).
+
+A node begins with its anchor or tag, and ends with its last character, before the line break. An alias is the very
+node of its anchor, so it has the anchor's place. Its own offsets are in its parent's `aliases`, by its index among the
+items, or among the keys and values. Code that cuts text takes its places from `layout.children`.
+"""
+
+_BLOCK_HEADER = re.compile(r"(?:[&!]\S*\s+(?:#.*\s+)*)*[|>]([-+0-9]*)")
 
 
 @dataclass(frozen=True)
@@ -135,6 +146,7 @@ class _Builder:
         self.anchors = anchors
         self.problems = problems
         self.line, self.offset = base
+        self.last_end = 0  # of the last value as it is written
 
     def build(self) -> Node | None:
         try:
@@ -165,6 +177,9 @@ class _Builder:
             if kind is yaml.ScalarEvent:
                 tag = event.tag or ""
                 node = Scalar(event.value, "" if tag == "!" else tag, event.implicit[0], self._span(event))
+                if event.style in ("|", ">"):
+                    node.end = self._block_scalar_end(event)
+                self.last_end = node.end
             elif kind is yaml.MappingStartEvent:
                 node = Mapping(event.tag or "", bool(event.flow_style), self._span(event))
             elif kind is yaml.SequenceStartEvent:
@@ -175,6 +190,7 @@ class _Builder:
                 continue
             elif kind is yaml.AliasEvent:
                 node = self._alias(event)
+                self._place_alias(event, stack[-1] if stack else None, is_value=bool(keys) and keys[-1] is not None)
             else:
                 documents += kind is yaml.DocumentStartEvent
                 if documents > 1:
@@ -183,6 +199,7 @@ class _Builder:
                 continue
             if kind is not yaml.AliasEvent and event.anchor:
                 self.anchors[event.anchor] = node
+                node.anchor = event.anchor
             if not stack:
                 root = node
             else:
@@ -205,15 +222,28 @@ class _Builder:
     def _close(self, node: Sequence | Mapping, event: Any) -> None:
         """Set the end of a collection. A flow collection ends at its bracket. A block ends with its last value,
         because libyaml's end mark is after the comments that follow."""
-        last: Node | None = None
-        if isinstance(node, Mapping):
-            last = node.pairs[-1][1] if node.pairs else None
-        elif node.items:
-            last = node.items[-1]
-        if node.flow or last is None:
-            node.end = event.end_mark.index + self.offset
+        if node.flow:
+            self.last_end = event.end_mark.index + self.offset
+        node.end = self.last_end
+
+    def _block_scalar_end(self, event: Any) -> int:
+        """Return the end of a block scalar's last line. libyaml's end mark is after the blank lines that follow."""
+        start: int = event.start_mark.index
+        source = self.text[start : event.end_mark.index]
+        header = _BLOCK_HEADER.match(source)
+        blank_lines_count = (header and "+" in header[1]) or event.value.rstrip("\n").rpartition("\n")[2].isspace()
+        if blank_lines_count:
+            length = len(source.removesuffix("\n").removesuffix("\r"))
         else:
-            node.end = max(last.end, node.end)
+            trailing = source[len(source.rstrip()) :]
+            length = len(source) - len(trailing.lstrip(" \t"))
+        return start + length + self.offset
+
+    def _place_alias(self, event: Any, parent: Sequence | Mapping | None, *, is_value: bool) -> None:
+        start, self.last_end = self._span(event)[2:]
+        if parent is not None:
+            index = len(parent.items) if isinstance(parent, Sequence) else 2 * len(parent.pairs) + is_value
+            parent.aliases[index] = (start, self.last_end)
 
     def _alias(self, event: Any) -> Node:
         found = self.anchors.get(event.anchor)

@@ -42,7 +42,8 @@ def _mistake(problem: str, before: str, character: str, above: list[str]) -> str
     if "mapping values are not allowed" in problem:
         if ": " in before:
             return "found a second colon in one value; put the value in quotes, or the inner key in braces"
-        if above and ":" not in above[-1]:
+        written = [line for line in above if line.strip() and not line.lstrip().startswith("#")]
+        if written and ":" not in written[-1]:
             return "found an indented key, but the line above has no colon"
         return "found an indented key, but the line above has a value already; indent both alike"
     return ""

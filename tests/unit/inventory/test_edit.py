@@ -10,6 +10,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.text import document, edit
 from plasmatui.inventory.text.edit import Edit, EditError, Editor
 
 TEXT = """\
@@ -247,15 +248,74 @@ def test_refuses_to_enrol_twice(inventory: Path) -> None:
         Editor(inventory).add_node("worker02", {})
 
 
-def test_refuses_to_remove_what_an_alias_shares(tmp_path: Path) -> None:
-    path = tmp_path / "i.yaml"
-    path.write_text("version: 1\ncluster: {name: c}\nnodes:\n  a: &x {rack: r1}\n  b: *x\n")
-    with pytest.raises(EditError, match="alias"):
-        Editor(path).set_field("b", "rack", None)
-    with pytest.raises(EditError, match="change b as well"):
-        Editor(path).set_field("a", "rack", None)
-    with pytest.raises(EditError, match="would not load"):
-        Editor(path).remove_node("a")
+SHARED = "  a: &x {rack: r1}\n  b: *x\n"
+SCRIPT = "  a:\n    console:\n      command:\n        - |\n          cu\n"
+
+
+@pytest.mark.parametrize(
+    ("before", "call", "after"),
+    [
+        (SHARED, ("remove_node", "a"), "  b: &x {rack: r1}\n"),
+        (SHARED, ("remove_node", "b"), "  a: &x {rack: r1}\n"),
+        (SHARED, ("set_field", "a", "rack", "r2"), "  a: {<<: &x {rack: r1}, rack: r2}\n  b: *x\n"),
+        (SHARED, ("set_field", "b", "rack", None), "  a: &x {rack: r1}\n  b: {<<: *x, rack: null}\n"),
+        (
+            "  a: &x {unit: 1}\n  b: {<<: *x, unit: 2}\n",
+            ("set_field", "a", "unit", 3),
+            "  a: &x {unit: 3}\n  b: {<<: *x, unit: 2}\n",
+        ),
+        (f"  b: {{}}\n{SCRIPT}flake: /f\n", ("remove_node", "a"), "  b: {}\nflake: /f\n"),
+        (SCRIPT.rstrip(), ("add_node", "b", {}), SCRIPT.replace("|", "|-") + "  b: {}\n"),
+        (
+            "  a:\n    mac:\n      - 52-54-00-00-00-0A  # left\n",
+            ("boots_with", "a", "52:54:00:00:00:0b"),
+            '  a:\n    mac:\n      - "52:54:00:00:00:0b"\n      - 52-54-00-00-00-0A  # left\n',
+        ),
+        (
+            "  a: {bmc: 'https://10.0.0.1/redfish/v1/Systems/2'}\n",
+            ("set_bmc_address", "a", "10.0.0.2"),
+            '  a: {bmc: "https://10.0.0.2/redfish/v1/Systems/2"}\n',
+        ),
+        ("  a: {bmc: none}\n", ("fill_nodes", {"a": {"bmc": "10.0.0.1", "unit": 1}}), "  a: {bmc: none, unit: 1}\n"),
+        (
+            "  n[1-3]:\n    unit:\n      - 4  # top\n      - 2  # middle\n      - 1\n",
+            ("remove_node", "n1"),
+            "  n[2-3]:\n    unit:\n      - 2  # middle\n      - 1\n",
+        ),
+    ],
+)
+def test_an_edit_is_as_small_as_possible(tmp_path: Path, before: str, call: tuple, after: str) -> None:
+    head = "version: 1\ncluster: {name: c}\nnodes:\n"
+    (path := tmp_path / "i.yaml").write_text(head + before)
+    editor = Editor(path)
+    getattr(editor, call[0])(*call[1:])
+    assert editor.edit().after.decode() == head + after
+
+
+def test_a_password_stays_masked_when_its_anchor_moves(tmp_path: Path) -> None:
+    (path := tmp_path / "i.yaml").write_text(
+        "version: 1\ncluster: {name: c}\nnodes:\n  a: {bmc: {address: h, password: &p marker}}\n"
+        "  b: {console: {command: [login, *p]}}\n"
+    )
+    editor = Editor(path)
+    editor.remove_node("a")
+    assert b"marker" in editor.edit().after
+    assert "marker" not in editor.edit().diff()
+
+
+@pytest.mark.parametrize("lost", ["flake: /srv/provisioning   # the end\n", "    unit: 23+\n", "    bmc: 10.0.10.50\n"])
+@pytest.mark.parametrize("name", ["node02", "worker03"])
+def test_an_edit_that_loses_another_line_is_refused(
+    inventory: Path, monkeypatch: pytest.MonkeyPatch, name: str, lost: str
+) -> None:
+    inventory.write_text(TEXT.replace("  last: ", "  spare:\n    unit: 23+\n  last: "))
+    for module, function in ((document, "_run"), (edit, "_with_range_split")):
+        real = getattr(module, function)
+        monkeypatch.setattr(module, function, lambda *a, real=real, **k: real(*a, **k).replace(lost, ""))
+    editor = Editor(inventory)
+    with pytest.raises(EditError, match="by hand"):
+        editor.remove_node(name)
+    assert editor.edit().after == inventory.read_bytes()
 
 
 def test_refuses_a_file_that_changed_meanwhile(inventory: Path) -> None:

@@ -166,6 +166,7 @@ def test_syntax_errors_of_several_parts_are_told_at_once(tmp_path: Path) -> None
         ("nodes:\n  a: {unit: 1}\n  - b", "5:3: error: YAML: found a list item, expected a key as above"),
         ("nodes:\n  a: unit: 1", "4:10: error: YAML: found a second colon in one value; put the value in quotes"),
         ("nodes\n  a: {unit: 1}", "4:4: error: YAML: found an indented key, but the line above has no colon"),
+        ("nodes: 1\n\n  a: {unit: 1}", "5:4: error: YAML: found an indented key, but the line above has a value"),
         ("nodes: 1\n  a: {unit: 1}", "4:4: error: YAML: found an indented key, but the line above has a value already"),
         ("nodes:\n  a: {rack: @x}", "4:13: error: YAML: found a value that begins with @; put it in quotes"),
         ("nodes:\n  *: {unit: 1}", "4:4: error: YAML: found a word that begins with *; put it in quotes"),

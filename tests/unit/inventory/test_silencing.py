@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.inventory.text.edit import EditError, Editor
+from plasmatui.inventory.text.edit import Editor
 
 HEAD = "version: 1\ncluster: {name: lab, domain: lab.test}\nnodes:\n"
 
@@ -46,5 +46,4 @@ def test_other_items_keep_their_comments(tmp_path):
 
 def test_a_list_that_others_use_is_not_changed(tmp_path):
     nodes = "  n2:\n    ignore_sensors: &known\n      - FAN1\n  n3: {ignore_sensors: *known}\n"
-    with pytest.raises(EditError, match="other nodes share"):
-        edited(tmp_path, nodes, add=["PSU2"])
+    assert edited(tmp_path, nodes, add=["PSU2"])[1] == {"n2": ("FAN1", "PSU2"), "n3": ("FAN1",)}

@@ -17,6 +17,7 @@ from plasmatui.pxe.builtin.status import Fault, Status
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import DisksError, read_candidates
 from plasmatui.setup.missing import Missing, find_missing
+from plasmatui.setup.moving import settings_in
 from plasmatui.setup.services import ENGINE, SERVE, Services
 from tests.unit.setup.conftest import OPTIONS, PASSWORD
 
@@ -263,3 +264,22 @@ def test_an_inventory_that_appears_during_the_questions_is_not_replaced(host):
     with pytest.raises(EditError):
         files.create_inventory(OWN.replace("mine", "theirs"))
     assert (host.inventory.read_text(), files.owns(host.inventory)) == (OWN, False)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '{"version": 1, "cluster": {"name": "c"}, "ssh": {"key": &s "/old"}, "flake": *s, "nodes": {}}\n',
+        "---\nversion: 1\ncluster: {name: c}\nssh:\n  key: &s >-\n    /old\nflake: *s\nnodes: {}\n...\n",
+    ],
+)
+def test_settings_are_added_changed_and_taken_back_however_the_inventory_is_written(host, text):
+    write_own(host)
+    host.inventory.write_text(text)
+    files = Files(host.inventory)
+    files.add_settings({"tools": "/tools"})
+    assert load(host.inventory).tools == "/tools"
+    files.take_back()
+    assert host.inventory.read_text() == text
+    files.change_settings(lambda root: {value: "/new" for _, value in settings_in(root) if value.text == "/old"})
+    assert (load(host.inventory).ssh.key, load(host.inventory).flake) == ("/new", "/new")
