@@ -309,6 +309,7 @@ _ELSEWHERE = {
     "plasmatui.cli.console.keys": "plasmatui.client.console_keys",
     "plasmatui.operations.runner.rolling": "plasmatui.operations.members.rolling",
     "plasmatui.operations.power.cards": "plasmatui.operations.cards",
+    "plasmatui.engine.process.tasks": "plasmatui.base.background",
     "plasmatui.ui.timeline": "plasmatui.report.boot",
 }
 

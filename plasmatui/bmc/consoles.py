@@ -4,13 +4,14 @@ request."""
 from __future__ import annotations
 
 import asyncio
-import logging
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Final, Protocol
 
 import msgspec
 
+from plasmatui.base.background import BackgroundJob, log_crash, start_supervised
 from plasmatui.bmc.controller import Backoff, BmcError, Console
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.single_waiter_event import WakeupEvent
@@ -19,7 +20,8 @@ from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power
 from plasmatui.text import clean_line
 
-log = logging.getLogger(__name__)
+TAKEOVER_LIFETIME: Final = 120.0
+"""Seconds for which a requested takeover waits for the BMC. Later, the console may be someone else's."""
 
 IN_USE_RETRY_INTERVAL: Final = 15.0
 """Seconds between two checks whether another client has released the console."""
@@ -207,11 +209,12 @@ class _SingleConsoleSupervisor:
         self._backoff = backoff
         self._wall_clock = wall_clock
         self._console: Console | None = None
-        self._takeover_requested = False
+        self._takeover_allowed_until = 0.0  # monotonic
         self._failures = 0
         self._retry_requested = WakeupEvent()
         self._console_ended: asyncio.Future[BmcError | None] | None = None
-        self._task = asyncio.create_task(self._run(), name=f"console {node}")
+        self._job = BackgroundJob("console", node, is_monitoring=True)
+        self._task = start_supervised(self._job, self._run)
 
     def require_open_console(self) -> Console:
         if self._console is None or self.state.status is not ConsoleStatus.OPEN:
@@ -220,7 +223,7 @@ class _SingleConsoleSupervisor:
         return self._console
 
     def reopen(self, takeover: bool) -> None:
-        self._takeover_requested = takeover
+        self._takeover_allowed_until = time.monotonic() + TAKEOVER_LIFETIME if takeover else 0.0
         self._retry_requested.set()
         if self._console_ended is not None and not self._console_ended.done():
             self._console_ended.set_result(None)
@@ -229,7 +232,7 @@ class _SingleConsoleSupervisor:
         self._retry_requested.set()
 
     def restart(self) -> None:
-        self._task = asyncio.create_task(self._replace_task(self._task), name=self._task.get_name())
+        self._task = start_supervised(self._job, partial(self._replace_task, self._task))
 
     async def _replace_task(self, former: asyncio.Task[None]) -> None:
         former.cancel()
@@ -252,8 +255,8 @@ class _SingleConsoleSupervisor:
             except BmcError as error:
                 pause = self._report_failure(error)
             # A bug in a driver must not end this task.
-            except Exception as error:
-                log.exception("%s: console driver failed", self._node)
+            except Exception as error:  # noqa: BLE001
+                log_crash(f"the console driver of {self._node}", error)
                 why = f"{self._node}: internal error in the console driver: {type(error).__name__}"
                 pause = self._report_failure(BmcError("console-silent", why))
             await self._wait_before_retry(pause)
@@ -262,10 +265,11 @@ class _SingleConsoleSupervisor:
         """Open the console and wait until it ends. Return the seconds until the next attempt."""
         source = self._source_of(self._node)
         await source.wait_until_ready(lambda why: self._set_state(ConsoleStatus.WAITING, message=why))
+        takeover = time.monotonic() < self._takeover_allowed_until
+        self._takeover_allowed_until = 0.0
         # Keep the finding during a new attempt, so that it does not disappear and return each time.
-        if not self.state.finding or self._takeover_requested:
+        if not self.state.finding or takeover:
             self._set_state(ConsoleStatus.CONNECTING)
-        takeover, self._takeover_requested = self._takeover_requested, False
         ended: asyncio.Future[BmcError | None] = asyncio.get_running_loop().create_future()
 
         def on_down(id: str, message: str) -> None:  # noqa: A002
@@ -273,6 +277,7 @@ class _SingleConsoleSupervisor:
                 ended.set_result(BmcError(id, message))
 
         self._console = await source.open(self._forward_data, on_down, takeover=takeover)
+        self._takeover_allowed_until = 0.0  # if asked for during this attempt, it must not hit a later client
         self._console_ended = ended
         self._set_state(ConsoleStatus.OPEN, message=self._console.notice)
         opened = time.monotonic()

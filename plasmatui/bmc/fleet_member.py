@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 import msgspec
 
+from plasmatui.base.background import BackgroundJob, log_crash, start_supervised
 from plasmatui.bmc.controller import Backoff, BmcError, BmcTarget, Controller
 from plasmatui.bmc.retries import relogin_delay, retry_while_busy
 from plasmatui.bmc.single_waiter_event import WakeupEvent
@@ -20,8 +20,6 @@ from plasmatui.model.node import BmcState
 from plasmatui.model.words import BmcStatus, Power, PowerAction
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
-
-log = logging.getLogger(__name__)
 
 LOGIN_REFUSED_ERRORS = frozenset({"bmc-auth", "bmc-login", "bmc-old-tls", "certificate-untrusted"})
 """Error ids after which an automatic retry would be useless, or could lock the account. Only a password that has worked
@@ -162,7 +160,9 @@ class FleetMember:
     def start(self, delay: float, phase: float) -> None:
         """Start the polling task. The first login is made after `delay` seconds. Later polls are aligned to the
         monotonic time `phase`, which spreads the polls of all BMCs over the interval."""
-        self._task = asyncio.create_task(self._run(delay, phase), name=f"bmc {self.node}")
+        self._task = start_supervised(
+            BackgroundJob("BMC poll", self.node, is_monitoring=True), lambda: self._run(delay, phase)
+        )
 
     async def stop(self) -> None:
         """Stop the task and close the session. Never raises."""
@@ -308,8 +308,8 @@ class FleetMember:
             else:
                 self._record_power_unknown(error)
         # A bug in a driver must not end this task: it is logged, and the BMC is tried again later.
-        except Exception as error:
-            log.exception("%s: BMC driver failed", self.node)
+        except Exception as error:  # noqa: BLE001
+            log_crash(f"the BMC driver of {self.node}", error)
             why = f"{self.node}: internal error in the BMC driver: {type(error).__name__}"
             self.record_failure(BmcError("timeout", why), poll=True)
 

@@ -8,11 +8,13 @@ import logging
 import os
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from plasmatui import __version__
+from plasmatui.base.background import BackgroundJob, BackgroundTasks
 from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
 from plasmatui.engine.active_inventory import ActiveInventory
 from plasmatui.engine.alerts.failed_start import FailedStartHook
@@ -44,6 +46,7 @@ from plasmatui.engine.operations.next_step_checks import PlanChecks
 from plasmatui.engine.operations.pending_plans import PendingPlans
 from plasmatui.engine.operations.recorder import JournalRecorder
 from plasmatui.engine.operations.step_logs import StepLogs, prune_periodically
+from plasmatui.engine.process.crashing_jobs import CHECK_NAME, CrashingJobs
 from plasmatui.engine.process.engine_status import EngineDescription
 from plasmatui.engine.process.idleness import IdleTimer
 from plasmatui.engine.process.loop_meter import LoopMeter
@@ -55,7 +58,6 @@ from plasmatui.engine.process.previous_engine import PreviousEngine
 from plasmatui.engine.process.process_setup import EngineStartError, notify_systemd, watchdog_interval
 from plasmatui.engine.process.suspension import SuspensionDetector
 from plasmatui.engine.process.syslog_forwarder import SyslogForwarder
-from plasmatui.engine.process.tasks import BackgroundTasks
 from plasmatui.engine.pxe_requests import PxeRequests, boot_servers_notice
 from plasmatui.engine.remote_commands import RemoteCommands
 from plasmatui.engine.router_assigned_addresses import with_router_addresses
@@ -289,6 +291,7 @@ class Engine:
         self._metrics_port = MetricsPort(self._store, self.status, started)
         self._syslog_forwarder = SyslogForwarder(self._store, journal, self._memory, in_use)
         machine_monitor = self._service_monitor.machine_monitor
+        self._crashing_jobs = CrashingJobs(self._store, machine_monitor.make_crash_guard(CHECK_NAME))
         machine_monitor.restart_monitor.read_console_until = self._consoles.read_until
         self._boot_watch.on_soft_lockup = machine_monitor.life_signs.on_soft_lockup
         machine_monitor.life_signs.last_console_output_at = self._consoles.last_output_at
@@ -430,6 +433,7 @@ class Engine:
             engine.lost_journal.record_loss(journal_loss)
         for text in early_problems:
             engine._on_journal_problem(text)
+        engine._crashing_jobs.start()
         await engine._restore_and_start(before_serving)
         return engine
 
@@ -465,27 +469,7 @@ class Engine:
         await self._previous_engine.resume_operations(self._runner, self._incompatible_operations, self._recorder, kept)
         self._lifecycles.end_stale_lifecycles()
         self._hardware_monitor.apply_inventory()
-        self._tasks.spawn(self._coordinator.run(), "other engines")
-        self._tasks.spawn(self._loop_meter.run(), "meter")
-        self._tasks.spawn(trim_memory_periodically(), "memory")
-        self._tasks.spawn(self._suspension_detector.run(), "clocks")
-        self._tasks.spawn(self._service_monitor.run(), "health")
-        self._tasks.spawn(self._workload_monitor.run(), "workloads")
-        self._tasks.spawn(self._system_monitor.run(self._has_client_or_alert_channel), "looks at systems")
-        self._tasks.spawn(self._hardware_monitor.periodic_checks.run(self._has_client_or_alert_channel), "sensors")
-        self._tasks.spawn(self._monitored_time.run(), "monitored time")
-        self._tasks.spawn(self._why_off_monitor.run(), "why machines are off")
-        self._tasks.spawn(self._plan_checks.run(), "plan checks")
-        self._tasks.spawn(self._notifier.queue_alerts_forever(), "messages")
-        self._tasks.spawn(self._notifier.deliver_forever(), "hook notify")
-        self._tasks.spawn(self._quorum_guard.run(), "effects on voters")
-        self._tasks.spawn(self._identity_reader.run(), "identities")
-        self._tasks.spawn(self._idle_timer.run(), "idle")
-        self._tasks.spawn(self._syslog_forwarder.run(), "log server")
-        self._tasks.spawn(
-            prune_periodically(kept, lambda: (*self._runner.running_numbers, *self._incompatible_operations.numbers)),
-            "old logs and jobs",
-        )
+        self._start_background_tasks(kept)
         before_serving(self)
         try:
             await self._server.start()
@@ -499,13 +483,44 @@ class Engine:
             self.stop_reason = str(error)
             await self.close()
             raise
-        self._tasks.spawn(
-            self._shared_socket.keep_sockets_alive(lambda: self._active_inventory.current.policy.access), "sockets"
+        self._tasks.supervise(
+            BackgroundJob("socket check"),
+            lambda: self._shared_socket.keep_sockets_alive(lambda: self._active_inventory.current.policy.access),
         )
         await self._metrics_port.listen_on(self._active_inventory.current.policy.metrics)
         await self._notifier.apply_inventory()
         self._store.publish_note(f"engine {__version__} started, process {os.getpid()}")
         log.info("serving %s on %s", self._active_inventory.current.path, self._paths.socket)
+
+    def _start_background_tasks(self, pruned_directories: tuple[Path, ...]) -> None:
+        def unfinished_operations() -> tuple[int, ...]:
+            return (*self._runner.running_numbers, *self._incompatible_operations.numbers)
+
+        has_listeners = self._has_client_or_alert_channel
+        monitors = {
+            "service monitor": self._service_monitor.run,
+            "workload monitor": self._workload_monitor.run,
+            "system monitor": lambda: self._system_monitor.run(has_listeners),
+            "sensor monitor": lambda: self._hardware_monitor.periodic_checks.run(has_listeners),
+            "power-off diagnosis": self._why_off_monitor.run,
+            "identity check": self._identity_reader.run,
+            "alert scheduler": self._notifier.queue_alerts_forever,
+            "alert delivery": self._notifier.deliver_forever,
+        }
+        others = {
+            "coordination with other engines": self._coordinator.run,
+            "heartbeat": self._loop_meter.run,
+            "memory trimming": trim_memory_periodically,
+            "clock check": self._suspension_detector.run,
+            "record of monitored time": self._monitored_time.run,
+            "check of next steps": self._plan_checks.run,
+            "quorum guard": self._quorum_guard.run,
+            "idle timer": self._idle_timer.run,
+            "syslog forwarding": self._syslog_forwarder.run,
+            "pruning of old logs": lambda: prune_periodically(pruned_directories, unfinished_operations),
+        }
+        for name, run in (others | monitors).items():
+            self._tasks.supervise(BackgroundJob(name, is_monitoring=name in monitors), run)
 
     async def close(self) -> None:
         """Shut down in order: leave operations in a safe state, close the BMC sessions, disconnect the clients and
@@ -535,6 +550,7 @@ class Engine:
         await self._syslog_forwarder.close()
         await self._journal.close()
         self._shared_socket.release_lock()
+        self._crashing_jobs.close()
 
     # --- for clients -------------------------------------------------------------------------------------------------
 

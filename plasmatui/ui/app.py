@@ -15,6 +15,7 @@ from textual.notifications import Notify
 from textual.screen import Screen
 from textual.theme import Theme
 
+from plasmatui.base.background import BackgroundJob, CrashTracker, start_supervised
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.ui import themes
 from plasmatui.ui.commands.keymap import load_keymap
@@ -60,6 +61,9 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
             self.theme = themes.DEFAULT if themes.DEFAULT in found else "textual-dark"
         self.stylesheet.set_variables(self.get_css_variables())
         self._link_task: asyncio.Task[None] | None = None
+        self.task_errors: list[BaseException] = []
+        self._crashes = CrashTracker(log=self._show_task_crash)
+        self._crashes.install()
         self._held_toasts = HeldToasts()
         self.crash_lines: tuple[str, ...] = ()
 
@@ -82,8 +86,7 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
     def on_mount(self) -> None:
         self.theme_changed_signal.subscribe(self, self._theme_changed, immediate=True)
         self._theme_changed(self.current_theme)
-        self._link_task = asyncio.create_task(self.context.link.run(), name="engine-link")
-        self._link_task.add_done_callback(self._link_ended)
+        self._link_task = start_supervised(BackgroundJob("connection to the engine"), self.context.link.run)
         if not self.is_headless:
             leave_on_signals(self.exit)
             resume_after_stops(self)
@@ -105,6 +108,7 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
             self._link_task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await self._link_task
+        self._crashes.close()
 
     def on_notify(self, event: Notify) -> None:
         """Show a toast. Older ones are removed if there are too many; the list of notices keeps their text."""
@@ -131,10 +135,10 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         else:
             self._held_toasts.hold(self.toasts)
 
-    def _link_ended(self, task: asyncio.Task[None]) -> None:
-        if not task.cancelled() and (error := task.exception()) is not None:
-            assert isinstance(error, Exception)
-            self.fail(error)
+    def _show_task_crash(self, what: str, error: BaseException) -> None:
+        self.task_errors.append(error)
+        text = f"The task `{what}` has crashed ({type(error).__name__}), and is being retried"
+        self.notify(f"{text}; {crash.saved(error, what)}", severity="error", timeout=15, markup=False)
 
     def survives(self, error: Exception) -> bool:
         """An error in a view ends only that view."""

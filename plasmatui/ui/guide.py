@@ -11,10 +11,12 @@ from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from plasmatui.base.background import BackgroundJob
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.words import Role
 from plasmatui.report.lines import TextPart
 from plasmatui.ui.lines import Line
+from plasmatui.ui.terminal.pacing import repeat_supervised
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Inventory
@@ -44,7 +46,7 @@ class Guide(Line):
     def on_mount(self) -> None:
         if self._main.context.options.guide:
             self.set_timer(FIRST_CHECK, self.check, name="guide-first")
-            self.set_interval(INTERVAL, self._poll, name="guide")
+            repeat_supervised(self, INTERVAL, BackgroundJob("guide"), self._poll)
 
     async def _poll(self) -> None:
         changed = await asyncio.to_thread(_changed, self._main.context.options.inventory)

@@ -179,6 +179,8 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
             yield cockpit
             if cockpit.app.screen_stack and cockpit.main.view_errors:
                 raise cockpit.main.view_errors[0]
+            if cockpit.app.task_errors:
+                raise cockpit.app.task_errors[0]
 
     return start
 

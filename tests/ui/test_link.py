@@ -189,6 +189,15 @@ async def test_notices_are_told_once_and_kept(cockpit) -> None:
         await ui.settle(lambda: "notice" in ui.text())
 
 
+async def test_a_notice_that_ends_and_returns_gets_another_toast(cockpit) -> None:
+    async with cockpit() as ui:
+        for count in (1, 2):
+            ui.world.push(standing=("the journal is behind",))
+            await ui.settle(lambda count=count: len(ui.context.notices) == count)
+            ui.world.push(standing=())
+            await asyncio.sleep(1)
+
+
 async def test_a_long_reason_is_shown_in_full(cockpit, monkeypatch) -> None:
     monkeypatch.setattr(link, "FIRST_DELAY", 3600.0)
     reason = "\n".join(f"inventory.yaml:{line}:1: error: expected a name, found [/]" for line in range(1, 8))

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from plasmatui.ui.health.view import HealthView
 from plasmatui.ui.nodes.view import NodesView
+from plasmatui.ui.screens.main import MainScreen
 from plasmatui.ui.widgets.grid import NodeGrid
+from tests.support.supervised import supervised_tasks
 from tests.ui.clusters import cluster
 
 
@@ -58,3 +62,31 @@ async def test_the_screen_survives_an_error_in_view_one(cockpit) -> None:
         await ui.press("escape", "1")
         await ui.settle(lambda: "node12" in ui.text())
         ui.main.view_errors.clear()
+
+
+@pytest.mark.parametrize(
+    "name", ["connection to the engine", "heartbeat", "readings of the nodes", "console of node01"]
+)
+async def test_crashed_task_is_shown_and_started_again(cockpit, name) -> None:
+    async with cockpit() as ui:
+        await ui.press("c")
+        await ui.settle(lambda: name in supervised_tasks())
+        supervised_tasks()[name].cancel()
+        await ui.settle(lambda: any(f"`{name}` has crashed" in toast for toast in ui.toasts()))
+        await asyncio.sleep(3)
+        assert name in supervised_tasks()
+        ui.world.say("node01", b"still shown\r\n")
+        await ui.settle(lambda: "still shown" in ui.text())
+        ui.app.task_errors.clear()
+
+
+async def test_crashing_clock_is_shown_once_and_the_screen_stays(cockpit) -> None:
+    async with cockpit() as ui:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(MainScreen, "_tick", broken)
+            await asyncio.sleep(5)
+        (notice,) = ui.context.notices
+        assert "`clock` has crashed (IndexError)" in notice.text
+        assert "crash file: " in notice.text
+        assert "hunter2" not in notice.text
+        ui.app.task_errors.clear()

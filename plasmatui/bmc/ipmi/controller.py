@@ -250,12 +250,30 @@ class IpmiController(IpmiControllerBase):
     async def open_console(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
     ) -> Console:
-        if self._console is not None:
-            await self._console.close()
+        previous = self._console
+        if previous is not None:
+            await previous.close()
         console = SolConsole(self, on_data, on_down)
-        await console.open(takeover=takeover)
+        try:
+            await console.open(takeover=takeover)
+        except BmcError as error:
+            if error.id != "sol-in-use" or previous is None or not previous.may_be_left_active:
+                raise
+            # Some BMCs cannot name the console's owner, which may be we. Closing our session frees the console only
+            # in that case, whereas Deactivate Payload would also disconnect another client.
+            await self._close_session()
+            await console.open(takeover=takeover)
         self._console = console
         return console
+
+    async def _close_session(self) -> None:
+        """Log out. The next command logs in again."""
+        async with self._exclusive_access():
+            session, self._session, self._console = self._session, None, None
+            if self._keep_alive is not None:
+                self._keep_alive.stop()
+            if session is not None and not await session.close():
+                self._stale_session.remember(session)
 
 
 async def _is_session_alive(session: Session) -> bool:

@@ -8,6 +8,7 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi.session import Session
 
@@ -49,7 +50,8 @@ class KeepAlive:
             self._task = asyncio.create_task(self._send(), name=f"keep alive {self._name}")
 
     async def _send(self) -> None:
-        with contextlib.suppress(BmcError):  # a lost session is reported to the console and the next command
+        # A lost session is reported to the console and the next command.
+        with CatchCrashes(BackgroundJob("IPMI keep-alive", self._name)), contextlib.suppress(BmcError):
             await self._send_ping()
         self._task = None
         if self._session.is_open:

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi.session import Session
 from plasmatui.bmc.ipmi.status_codes import INVALID_COMMAND_CODES, NETFN_APP, Reply, describe_completion_code
@@ -82,6 +83,7 @@ class SolLink:
         max_chunk_bytes: int,
     ) -> None:
         self._send, self._on_data, self._on_end = send, on_data, on_end
+        self.has_timed_out = False
         self._call_later = call_later
         self._max_chunk_bytes = max_chunk_bytes
         self._queue: list[bytes | None] = []  # None is a break. Not a deque: an empty one takes 0.7 kB
@@ -197,6 +199,7 @@ class SolLink:
         if packet is None:
             return
         if packet.tries == MAX_SEND_ATTEMPTS:
+            self.has_timed_out = True
             self._end(f"the BMC did not acknowledge the input after {MAX_SEND_ATTEMPTS} tries")
             return
         packet.tries += 1
@@ -233,6 +236,7 @@ class SolConsole:
         self, bmc: CommandSender, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None]
     ) -> None:
         self.notice = ""
+        self.may_be_left_active = False  # the link has ended, but the BMC may still count it as ours
         self._bmc = bmc
         self._on_data, self._on_down = on_data, on_down
         self._session: Session | None = None
@@ -315,6 +319,7 @@ class SolConsole:
             self._link.on_payload(bytes(payload))
 
     def _on_link_ended(self, why: str) -> None:
+        self.may_be_left_active = self._link is not None and self._link.has_timed_out
         # Reopening it shows whether another client has it now. Some BMCs also end it when the power goes off.
         self.report_down("bmc-reset", self._bmc.error("", f"closed its console: {why}").message)
 
@@ -372,10 +377,10 @@ class SolConsole:
             self._owner_check_task = asyncio.create_task(self._check_owner(), name=f"console {self._bmc.target.node}")
 
     async def _check_owner(self) -> None:
-        try:
+        owner = None
+        # The controller ends the console if its session turns out to be lost.
+        with CatchCrashes(BackgroundJob("console owner check", self._bmc.target.node)), contextlib.suppress(BmcError):
             owner = await self._read_owning_session()
-        except BmcError:
-            owner = None  # the controller ends the console if its session turns out to be lost
         if self._has_ended:
             return
         if owner is not None and self._session is not None and owner != self._session.id:

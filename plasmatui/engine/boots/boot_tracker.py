@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes, start_supervised
 from plasmatui.engine.boots.bmc_event_logs import BootSelReader
 from plasmatui.engine.boots.findings import BootFindings
 from plasmatui.engine.boots.journal_write_buffer import MAX_PENDING_SIGNALS, PendingWrites
@@ -58,7 +59,11 @@ MAX_EVALUATION_INTERVAL = 2.0
 STALL_CHECK_INTERVAL = 0.5
 """Seconds between two checks for boots that have stopped sending signals."""
 
+CRASH_RETRY_DELAY = 10.0
+"""Seconds until a node is evaluated again after its evaluation has crashed."""
+
 EVENT_SOURCE = "watch"
+JOB_NAME = "boot watch"
 
 _SIGNAL_BY_STAGE_STATE = {
     "running": SignalKind.STAGE_BEGUN,
@@ -136,7 +141,7 @@ class BootTracker:
         self.stage_durations.restore(recalled.durations, recalled.boots.values())
         await self._replay_stored_signals(recalled)
         self._signal_ordering.start()
-        self._task = asyncio.create_task(self._evaluate_forever(), name="boot watch")
+        self._task = start_supervised(BackgroundJob(JOB_NAME, is_monitoring=True), self._evaluate_forever)
 
     async def replace_nodes(self, nodes: Iterable[Node]) -> None:
         """Replace the list of nodes. Nodes that remain keep their boots."""
@@ -184,7 +189,8 @@ class BootTracker:
         """Replay the stored signals of running boots."""
         begun = time.perf_counter()
         for kept in recalled.signals:
-            self._correlate_signal(kept.signal, kept.heard)
+            with CatchCrashes(BackgroundJob(JOB_NAME, is_monitoring=True)):
+                self._correlate_signal(kept.signal, kept.heard)
             if time.perf_counter() - begun > TIME_SLICE:
                 await asyncio.sleep(0)
                 begun = time.perf_counter()
@@ -453,7 +459,14 @@ class BootTracker:
 
     def _publish_boot(self, node: str, *, quietly: bool = False) -> None:
         """Rebuild the node's boot timeline, and publish it if it changed. With `quietly`, emit no events, because the
-        previous engine process has already sent them."""
+        previous engine process has already sent them. A bug in a rule affects only this node."""
+        with CatchCrashes(BackgroundJob(JOB_NAME, node, is_monitoring=True)) as evaluation:
+            self._evaluate_boot(node, quietly=quietly)
+        if evaluation.has_crashed:
+            now = time.time()
+            self._recheck_schedule[node] = (now + CRASH_RETRY_DELAY, self._recheck_schedule.get(node, (0.0, now))[1])
+
+    def _evaluate_boot(self, node: str, *, quietly: bool) -> None:
         now = time.time()
         boot = self._correlator.timeline(node, now)
         base = self._boot_number_offset.setdefault(node, 0)
@@ -462,6 +475,7 @@ class BootTracker:
         self._store_ended_boots(node, base)
         boot = self._power_events.merge_into_current_boot(node, boot)
         if boot is None or node not in self._store.states:
+            self._recheck_schedule.pop(node, None)
             return
         former = self._published_boots.get(node)
         self._schedule_recheck(node, boot, former, now)

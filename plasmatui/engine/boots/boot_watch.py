@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.engine.boots.console_feeds import CONSOLE_SOURCE_PREFIX, ConsoleFeeds, Recordings
 from plasmatui.engine.boots.log_followers import LogFollowers
@@ -55,7 +56,7 @@ class BootWatchHub:
         recalled = await self._journal.recall()
         await self.boots.start(recalled)
         await self.log_feeds.apply_inventory(self.inventory, dict(recalled.positions))
-        self._task = asyncio.create_task(self._write_periodically(), name="boot watch journal")
+        self._task = start_supervised(BackgroundJob("boot journal"), self._write_periodically)
 
     def restore_console_lines(self, recordings: Recordings) -> None:
         """Start restoring earlier console lines from `recordings`. Call this after the recordings are loaded and before

@@ -9,6 +9,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Protocol
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.model.life_signs import SOFT_LOCK_UP
 from plasmatui.watch.console.screen import SerialScreen, single_lines
@@ -111,7 +112,7 @@ class ConsoleFeeds:
 
     def _parse_and_start_batch(self, node: str, pieces: list[TimedChunk]) -> None:
         self._parse_console_chunks(node, pieces)
-        if not self._readers[node].is_timing_downloads:
+        if node in self._readers and not self._readers[node].is_timing_downloads:
             self._batched_chunks[node] = []
             if self._batch_timer is None:
                 self._batch_timer = asyncio.get_running_loop().call_later(BATCH_DELAY, self._parse_batches)
@@ -123,8 +124,11 @@ class ConsoleFeeds:
                 self._parse_and_start_batch(node, pieces)
 
     def _parse_console_chunks(self, node: str, pieces: list[TimedChunk]) -> None:
-        if not pieces:
-            return
+        if pieces:
+            with _catch_parser_crashes(node):
+                self._parse_into_signals_and_lines(node, pieces)
+
+    def _parse_into_signals_and_lines(self, node: str, pieces: list[TimedChunk]) -> None:
         now = pieces[-1][0]
         reader = self._readers.get(node)
         if reader is None:
@@ -159,8 +163,9 @@ class ConsoleFeeds:
             self._quiet_timers[node] = loop.call_later(left, self._check_quiet_console, node)
             return
         del self._quiet_timers[node]
-        for signal in self._readers[node].fell_silent():
-            self._boots.feed(signal, time.time())
+        with _catch_parser_crashes(node):
+            for signal in self._readers[node].fell_silent():
+                self._boots.feed(signal, time.time())
 
     def _store_lines(self, node: str, raws: list[bytes], timestamp: float) -> None:
         source, number = CONSOLE_SOURCE_PREFIX + node, self._last_line_numbers.get(node, 0)
@@ -180,7 +185,8 @@ class ConsoleFeeds:
             except RuntimeError:  # the recordings are closed already: the engine ends
                 return
             else:
-                self._replay_recording(node, data, stamps)
+                with _catch_parser_crashes(node):
+                    self._replay_recording(node, data, stamps)
             for wall, raws in self._lines_held_for_restore.pop(node):
                 self._store_lines(node, raws, wall)
             await asyncio.sleep(0)
@@ -196,3 +202,7 @@ class ConsoleFeeds:
             if found.lines:
                 raws, found.lines = found.lines, []
                 self._store_lines(node, raws, wall)
+
+
+def _catch_parser_crashes(node: str) -> CatchCrashes:
+    return CatchCrashes(BackgroundJob("console parser", node, is_monitoring=True))

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.engine.boots.own_request_filter import OwnRequestLogFilter
 from plasmatui.inventory.inventory import LogSource as LogEntry
@@ -97,6 +98,7 @@ class LogFeed:
         self._last_line_at = 0.0
         self._started_at = time.time()
         self._latest_received_at = 0.0
+        self._job = BackgroundJob(f"parser of the log {name}")
         self._parse_failures = 0
         self._unrecognized_lines = 0  # lines without meaning before the first one with a meaning
         self._has_recognized_line = False
@@ -166,10 +168,11 @@ class LogFeed:
         await self.source.close()
 
     async def _restore_and_follow(self) -> None:
-        try:
-            await self._restore_lines()
-        except (OSError, CommandError, SourceTroubleError) as error:
-            log.info("%s: what was read before is not shown again: %s", self.name, error)
+        with CatchCrashes(self._job):
+            try:
+                await self._restore_lines()
+            except (OSError, CommandError, SourceTroubleError) as error:
+                log.info("%s: what was read before is not shown again: %s", self.name, error)
         self.source.start()
 
     async def _restore_lines(self) -> None:
@@ -206,7 +209,9 @@ class LogFeed:
         timestamps: list[float | None] = []
         nodes: list[str] = []
         for line in batch.lines:
-            wall, node = self._process_line(line, batch.arrived)
+            wall, node = line.wall, ""
+            with CatchCrashes(self._job):
+                wall, node = self._process_line(line, batch.arrived)
             timestamps.append(wall)
             nodes.append(node)
         if batch.lines:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable
+from functools import partial
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.engine.boots.log_wire_format import to_client_line
 from plasmatui.engine.server.outbound import OutboundQueue
 from plasmatui.model import wire
@@ -26,6 +28,7 @@ class LogFollowers:
         self._kind_of_source = kind_of
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._new_line_events: dict[int, asyncio.Event] = {}
+        self._last_seq_by_client: dict[int, int] = {}  # outlasts a crash of the client's task
 
     def on_new_lines(self) -> None:
         """Wake the task of each client."""
@@ -36,12 +39,14 @@ class LogFollowers:
         """Push new matching lines to a client. Replaces its earlier filter."""
         self.unfollow(client)
         self._new_line_events[client] = asyncio.Event()
-        work = self._push_lines(outbound, line_filter, self._new_line_events[client])
-        self._tasks[client] = asyncio.create_task(work, name=f"client {client} follows logs")
+        self._last_seq_by_client[client] = self._lines.next_seq - 1
+        push_lines = partial(self._push_lines, client, outbound, line_filter)
+        self._tasks[client] = start_supervised(BackgroundJob("log follower"), push_lines)
 
     def unfollow(self, client: int) -> None:
         """Stop pushing to a client."""
         self._new_line_events.pop(client, None)
+        self._last_seq_by_client.pop(client, None)
         task = self._tasks.pop(client, None)
         if task is not None:
             task.cancel()
@@ -54,8 +59,8 @@ class LogFollowers:
             with contextlib.suppress(asyncio.CancelledError):
                 await task
 
-    async def _push_lines(self, outbound: OutboundQueue, line_filter: LineFilter, new_lines: asyncio.Event) -> None:
-        seen = self._lines.next_seq - 1
+    async def _push_lines(self, client: int, outbound: OutboundQueue, line_filter: LineFilter) -> None:
+        new_lines, seen = self._new_line_events[client], self._last_seq_by_client[client]
         skipped = 0
         while True:
             await new_lines.wait()
@@ -66,6 +71,7 @@ class LogFollowers:
                 found = await self._lines.after(seen, MAX_LINES_PER_PUSH, line_filter, Order.ARRIVAL)
                 more = len(found) == MAX_LINES_PER_PUSH
                 seen = found[-1].seq if more else max(seen, last, found[-1].seq if found else 0)
+                self._last_seq_by_client[client] = seen
                 if outbound.is_client_slow:
                     skipped += len(found)
                 elif found or skipped:

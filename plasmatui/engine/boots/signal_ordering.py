@@ -14,6 +14,7 @@ import math
 import time
 from collections.abc import Callable, Iterator
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes, start_supervised
 from plasmatui.model.boot import Signal
 
 MIN_HOLD_SECONDS = 0.12
@@ -31,6 +32,8 @@ _RANK_BY_SERVER = {"dhcp": 0, "tftp": 1, "http": 2}
 HeldSignal = tuple[float, int, int, Signal]
 """Time of arrival (Unix seconds), rank, sequence number, signal."""
 
+_JOB = BackgroundJob("boot signals", is_monitoring=True)
+
 
 class SignalOrdering:
     """Holds signals briefly, and passes them to `on_release` in time order. A background task does this between `start`
@@ -47,7 +50,7 @@ class SignalOrdering:
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        self._task = asyncio.create_task(self._release_forever(), name="boot signals in order")
+        self._task = start_supervised(_JOB, self._release_forever)
 
     async def close(self) -> None:
         """Release all signals and stop."""
@@ -90,11 +93,11 @@ class SignalOrdering:
 
     def _release_oldest(self) -> None:
         heard, _, number, signal = heapq.heappop(self._heap)
-        self._on_release(signal, heard, number <= self._last_saved_number)
+        with CatchCrashes(_JOB):
+            self._on_release(signal, heard, number <= self._last_saved_number)
 
     async def _release_forever(self) -> None:
         while True:
-            await self._wake.wait()
             self._wake.clear()
             while self._heap:
                 cutoff, self._next_release_cutoff = (
@@ -103,3 +106,4 @@ class SignalOrdering:
                 )
                 await self._release_up_to(cutoff)
                 await asyncio.sleep(MIN_HOLD_SECONDS)
+            await self._wake.wait()

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.engine.consoles.recording_segments import Chunk, OffsetRange, Recording, SegmentFiles
 
 T = TypeVar("T")
@@ -65,7 +66,7 @@ class ConsoleRecorder:
     async def replace_nodes(self, nodes: Iterable[str]) -> None:
         """Replace the list of nodes that can be recorded, and find their earlier recordings."""
         if self._task is None:
-            self._task = asyncio.create_task(self._flush_periodically(), name="recordings")
+            self._task = start_supervised(BackgroundJob("console recording"), self._flush_periodically)
         names = set(nodes)
         await self.flush()
         new = sorted(names - self._recordings.keys())

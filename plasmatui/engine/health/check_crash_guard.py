@@ -3,11 +3,14 @@ monitored."""
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Iterator
+from typing import Final
 
+from plasmatui.base.background import log_crash
 from plasmatui.model.parts import Reading
+
+SEE_THE_LOG: Final = "This is a bug in plasmatui; the engine's log has the details"
 
 
 class CrashGuard:
@@ -31,12 +34,13 @@ class CrashGuard:
             self.record_success(nodes)
 
     def record_crash(self, nodes: Iterable[str], error: Exception) -> None:
-        _log_crash(f"the periodic {self._check_name}", error)
+        log_crash(f"the periodic {self._check_name}", error)
         # The exception's message may quote a secret.
-        problem = (
-            f"it crashes with {type(error).__name__}. This is a bug in plasmatui; the engine's log has the details"
-        )
-        self._report(nodes, Reading(self._check_name, problem=problem, is_check=True))
+        self.record_problem(nodes, f"it crashes with {type(error).__name__}")
+
+    def record_problem(self, nodes: Iterable[str], problem: str) -> None:
+        """Record a crash that is logged already."""
+        self._report(nodes, Reading(self._check_name, problem=f"{problem}. {SEE_THE_LOG}", is_check=True))
 
     def record_success(self, nodes: Iterable[str]) -> None:
         self._report(nodes, Reading(self._check_name))
@@ -46,7 +50,7 @@ class CrashGuard:
             try:
                 self._on_result(node, reading)
             except Exception as error:  # noqa: BLE001 - the same bug may strike again, and must not end the loop
-                _log_crash(f"the result of the {self._check_name} of {node}", error)
+                log_crash(f"the result of the {self._check_name} of {node}", error)
 
 
 @contextlib.contextmanager
@@ -55,8 +59,4 @@ def log_and_ignore_crash(name: str) -> Iterator[None]:
     try:
         yield
     except Exception as error:  # noqa: BLE001 - see above
-        _log_crash(name, error)
-
-
-def _log_crash(what: str, error: Exception) -> None:
-    asyncio.get_running_loop().call_exception_handler({"message": what, "exception": error})
+        log_crash(name, error)

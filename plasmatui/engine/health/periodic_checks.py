@@ -84,6 +84,8 @@ class PeriodicChecks:
 
     async def run(self, has_listeners: Callable[[], bool]) -> None:
         """Check until cancelled, but only while `has_listeners` returns true, or after a `request_one_round`."""
+        for node in self._store.nodes:  # after a crash, the nodes' change probes begin again with their next check
+            self.check_within(node, MAX_FIRST_CHECK_DELAY)
         async with asyncio.TaskGroup() as tasks:
             while True:
                 await asyncio.sleep(TICK_INTERVAL)

@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.engine.health import power_off_evidence
 from plasmatui.engine.health.machine_findings import MachineMonitor
@@ -108,13 +109,12 @@ class WhyOffMonitor:
                     node: due for node, due in self._next_reading_at.items() if node in self._store.states
                 }
                 for node, due in self._next_reading_at.items():
-                    if (
-                        due <= time.monotonic()
-                        and node not in self._nodes_being_read
-                        and self._is_unexpectedly_off(node)
-                    ):
-                        self._nodes_being_read.add(node)
-                        tasks.create_task(self._read_in_background(node), name=f"why {node} is off")
+                    if due > time.monotonic() or node in self._nodes_being_read:
+                        continue
+                    with _catch_crashes(node):
+                        if self._is_unexpectedly_off(node):
+                            self._nodes_being_read.add(node)
+                            tasks.create_task(self._read_in_background(node), name=f"why {node} is off")
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(TICK_INTERVAL if self._next_reading_at else None):
                         await self._wake.wait()
@@ -131,7 +131,10 @@ class WhyOffMonitor:
 
     async def _read_in_background(self, node: str) -> None:
         try:
-            await self._run_preemptibly(node, partial(self._read_and_publish, node))
+            with _catch_crashes(node) as reading:
+                await self._run_preemptibly(node, partial(self._read_and_publish, node))
+            if reading.has_crashed:
+                self._next_reading_at[node] = time.monotonic() + MIN_READ_INTERVAL
         finally:
             self._nodes_being_read.discard(node)
 
@@ -185,3 +188,7 @@ class WhyOffMonitor:
     def _save_history(self, node: str, history: PowerHistory) -> None:
         if history != self._load_history(node):
             self._memory.put(POWER_HISTORY_KEY_PREFIX + node, msgspec.msgpack.encode(history))
+
+
+def _catch_crashes(node: str) -> CatchCrashes:
+    return CatchCrashes(BackgroundJob("power-off diagnosis", node, is_monitoring=True))

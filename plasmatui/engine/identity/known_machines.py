@@ -104,6 +104,7 @@ class KnownMachines:
     def close(self) -> None:
         if self._update_timer is not None:
             self._update_timer.cancel()
+            self._update_timer = None
 
     # --- new evidence ---------------------------------------------------------------------------------------------
 

@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from plasmatui.base.background import log_crash
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.model.busy import Blocker
@@ -154,8 +155,7 @@ class PlanChecks:
                 effects = {node: self._effects_of(order, node) for node in nodes}
                 blockers = await self._blockers_of_refused_nodes(step)
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
-            context = {"message": f"the check of `{step.line}`", "exception": error}
-            asyncio.get_running_loop().call_exception_handler(context)
+            log_crash(f"the check of `{step.line}`", error)
             found = dict.fromkeys(nodes, Problem("internal", "the engine has failed to plan it"))
         for node in nodes:
             if (state := self._store.states.get(node)) is not None:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.journal.step_output import output_file, read_page
 from plasmatui.model.operation import SHOWN_OUTPUT, NodeRecord
 from plasmatui.model.words import OperationState
@@ -78,7 +79,7 @@ class StepLogs:
         self._has_new_lines = asyncio.Event()
 
     def start(self) -> None:
-        self._task = asyncio.create_task(self._flush_periodically(), name="operation logs")
+        self._task = start_supervised(BackgroundJob("operation logs"), self._flush_periodically)
 
     async def close(self) -> None:
         """Write the remaining lines."""

@@ -11,6 +11,7 @@ import signal
 import sys
 from collections.abc import Sequence
 
+from plasmatui.base.background import BackgroundJob, BackgroundTasks
 from plasmatui.engine.alerts.failed_start import FailedStartHook
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.hardware_backend import make_devices
@@ -66,8 +67,8 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
         _print_error(str(error), EXIT_FAILED)
         await FailedStartHook(paths).notify_failed_start(str(error))
         return EXIT_FAILED
-    keeping = asyncio.create_task(lock.touch_periodically(), name="lock")
-    loading = asyncio.create_task(import_remaining_modules(), name="load the rest")
+    tasks = BackgroundTasks()
+    tasks.spawn(import_remaining_modules(), "load the rest")
     try:
         set_up_log(paths.log)
         raise_file_limit()
@@ -89,14 +90,14 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
         except Exception as error:
             await FailedStartHook(paths).notify_failed_start(f"It hit an unexpected {type(error).__name__}.")
             raise
+        tasks.supervise(BackgroundJob("lock renewal"), lock.touch_periodically)
         notify_systemd(f"READY=1\nMAINPID={os.getpid()}")
         await engine.stop_requested.wait()
         notify_systemd("STOPPING=1")
         await engine.close()
         return EXIT_OK
     finally:
-        keeping.cancel()
-        loading.cancel()
+        await tasks.cancel_all()
         lock.release()
 
 

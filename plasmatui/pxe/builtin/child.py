@@ -14,6 +14,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.base.orphans import ending_with_parent
 from plasmatui.base.process import TERMINATE_TIMEOUT
 from plasmatui.inventory.inventory import Inventory
@@ -86,7 +87,7 @@ class Dnsmasq:
     def __init__(self, process: asyncio.subprocess.Process, log: Callable[[str, str], None]) -> None:
         self._process = process
         self._log = log
-        self._reader = asyncio.create_task(self._read(), name="output of dnsmasq")
+        self._reader = start_supervised(BackgroundJob("output of dnsmasq"), self._read)
         self.started = False
         self.last_line = ""
 

@@ -17,6 +17,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.background import BackgroundJob, BackgroundTasks, start_supervised
 from plasmatui.base.cards import read_card
 from plasmatui.base.files import write_atomic
 from plasmatui.inventory.builtin import log_file
@@ -128,17 +129,31 @@ class Supervisor:
                 if not is_about_probe(line):
                     logs[kind].write(self._holders.read(line))
 
-            async with asyncio.TaskGroup() as group:
-                for kind, log in logs.items():
-                    stack.callback(log.close)
-                    group.create_task(log.run(), name=f"{kind} log")
-                while True:
-                    try:
-                        await self._run_once(write)
-                    except FaultError as error:
-                        self._lookout.forget()
-                        self._publish(Status(self._status.mode, self._status.network, faults=(error.fault,)))
-                        await self._wait(RETRY)
+            tasks = BackgroundTasks()
+            for kind, log in logs.items():
+                stack.callback(log.close)
+                tasks.supervise(BackgroundJob(f"{kind} log"), log.run)
+            try:
+                await start_supervised(BackgroundJob("DHCP and TFTP"), lambda: self._keep_dnsmasq_running(write))
+            finally:
+                await tasks.cancel_all()
+
+    async def _keep_dnsmasq_running(self, log: Callable[[str, str], None]) -> None:
+        while True:
+            try:
+                await self._run_once(log)
+            except FaultError as error:
+                self._publish_fault(error.fault)
+                await self._wait(RETRY)
+            except Exception as error:
+                cause = f"dnsmasq does not run, because plasmatui has crashed with {type(error).__name__}."
+                remedy = "This is a bug in plasmatui; the output of `plasmatui serve` has the details."
+                self._publish_fault(Fault("boot-servers-dnsmasq", cause, remedy))
+                raise
+
+    def _publish_fault(self, fault: Fault) -> None:
+        self._lookout.forget()
+        self._publish(Status(self._status.mode, self._status.network, faults=(fault,)))
 
     async def _wait(self, seconds: float) -> None:
         """Wait until it is time to try again, or the inventory's `pxe` has changed."""

@@ -22,6 +22,7 @@ from starlette.routing import Route
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from plasmatui import __version__, units
+from plasmatui.base.background import CrashTracker
 from plasmatui.base.macs import parse_go_mac
 from plasmatui.model.boot import WAITING_SCRIPT
 from plasmatui.pxe.images.store import StoreError
@@ -72,6 +73,7 @@ class BootApp:
     meters: Meters = field(default_factory=Meters)
     butane: Butane = field(default_factory=Butane)
     began: float = field(default_factory=time.time)
+    crashes: CrashTracker = field(default_factory=CrashTracker)
 
     def make(self) -> Starlette:
         """Return the ASGI application."""
@@ -280,6 +282,7 @@ class BootApp:
         the place only: its message quotes the file, which may hold secrets."""
         await self.source.refresh()
         problems = [problem.public for problem in self.source.problems if not problem.warning]
+        problems += [f"the task `{job}` has crashed with {error}" for job, error in self.crashes.crashing.items()]
         answer = {
             "status": "degraded" if problems else "healthy",
             "services": {**await asyncio.to_thread(servers_here), "http": "running"},

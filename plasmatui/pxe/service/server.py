@@ -10,6 +10,7 @@ import signal
 import socket
 import sys
 import time
+import traceback
 from collections.abc import Callable, Coroutine, Generator
 from dataclasses import dataclass, field
 from functools import partial
@@ -19,6 +20,7 @@ from typing import Any, Final
 import uvicorn
 from starlette.types import ASGIApp
 
+from plasmatui.base.background import BackgroundJob, BackgroundTasks, CrashTracker
 from plasmatui.pxe.service.accesslog import AccessLog
 from plasmatui.pxe.service.answers import Problem, Source
 from plasmatui.pxe.service.app import BootApp
@@ -109,29 +111,31 @@ class BootService:
             OSError: the log cannot be opened.
         """
         log = AccessLog(self.log_path)
-        app = BootApp(self.source, self.images, self.states, Complaints(self.note))
+        crashes = CrashTracker(log=self._log_crash)
+        app = BootApp(self.source, self.images, self.states, Complaints(self.note), crashes=crashes)
         transfers = Transfers(app.make(), log.write, app.meters)
         app.meters.watch("transfers", "Requests that are being answered.", lambda: len(transfers.running))
         server = _Server(self._config(transfers), self.tls, app.complaints)
         self._tell(first=True)
+        crashes.install()
+        tasks = BackgroundTasks()
         try:
-            async with asyncio.TaskGroup() as group:
-                helpers = [
-                    group.create_task(log.run(), name="access log"),
-                    group.create_task(transfers.tell(), name="progress of transfers"),
-                    group.create_task(self._watch(), name="store"),
-                    group.create_task(_check(server), name="slow clients"),
-                ]
+            tasks.supervise(BackgroundJob("access log"), log.run)
+            tasks.supervise(BackgroundJob("progress of transfers"), transfers.tell)
+            tasks.supervise(BackgroundJob("check of the store"), self._watch)
+            tasks.supervise(BackgroundJob("check for slow clients"), partial(_check, server))
+            if isinstance(self.source, InventorySource) and self.source.inventory.pxe.builtin:
+                accept = partial(_accept, server, self._config(only_isos(transfers)))
+                for_bmcs = partial(listen_for_bmcs, self.source, listen, accept, self.note)
+                tasks.supervise(BackgroundJob("listener for BMCs"), for_bmcs)
+                interface = self.source.inventory.pxe.interface
+                for first, serve in self._sockets(server).items():
+                    for_others = partial(listen_at_second_cards, interface, first, serve, self.note)
+                    tasks.supervise(BackgroundJob("listener on other interfaces"), for_others)
+            async with asyncio.TaskGroup() as group:  # the service ends if its built-in servers cannot start
+                helpers = []
                 if self.beside is not None:
                     helpers.append(group.create_task(self.beside(), name="built-in servers"))
-                if isinstance(self.source, InventorySource) and self.source.inventory.pxe.builtin:
-                    accept = partial(_accept, server, self._config(only_isos(transfers)))
-                    bmcs = listen_for_bmcs(self.source, listen, accept, self.note)
-                    helpers.append(group.create_task(bmcs, name="cards of the BMCs"))
-                    interface = self.source.inventory.pxe.interface
-                    for first, serve in self._sockets(server).items():
-                        second = listen_at_second_cards(interface, first, serve, self.note)
-                        helpers.append(group.create_task(second, name="second cards"))
                 if ready is not None:
                     helpers.append(group.create_task(_announce(server, ready), name="ready"))
                 with _signals(server, self.note):
@@ -139,12 +143,20 @@ class BootService:
                 for helper in helpers:
                     helper.cancel()
         finally:
+            await tasks.cancel_all()
+            crashes.close()
             for connection in tuple(server.server_state.connections):
                 if isinstance(connection, Connection):
                     connection.abort()
             await asyncio.sleep(0)  # so that aborted transfers are logged
             log.close()
             self.source.close()
+
+    def _log_crash(self, what: str, error: BaseException) -> None:
+        """Log the traceback without the exception's text, which may quote a secret."""
+        self.note(f"error: the task `{what}` has crashed with {type(error).__name__}. This is a bug in plasmatui")
+        for frame in traceback.extract_tb(error.__traceback__):
+            self.note(f"  {frame.filename}:{frame.lineno} in {frame.name}")
 
     def _sockets(self, server: _Server) -> dict[socket.socket, Accept]:
         """Return the listening sockets, each with the way to serve one more like it."""

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable
 from typing import Protocol
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.ui.state.link import Link
@@ -71,7 +72,7 @@ class ConsoleHub:
         feed = self._feeds.get(node)
         if feed is None:
             feed = self._feeds[node] = _Feed(node)
-            feed.task = asyncio.create_task(self._pump(feed), name=f"console {node}")
+            self._start_pump(feed)
         elif feed.tail:
             sink.console_bytes(bytes(feed.tail))
         feed.sinks.append(sink)
@@ -126,7 +127,7 @@ class ConsoleHub:
             feed.end = None
             for sink in tuple(feed.sinks):
                 sink.console_reset()
-            feed.task = asyncio.create_task(self._pump(feed), name=f"console {feed.node}")
+            self._start_pump(feed)
 
     def resume(self) -> None:
         """Reopen every console after a new connection, from its last offset."""
@@ -134,7 +135,7 @@ class ConsoleHub:
             if feed.task is not None:
                 feed.task.cancel()
             feed.queue.clear()
-            feed.task = asyncio.create_task(self._pump(feed), name=f"console {feed.node}")
+            self._start_pump(feed)
 
     async def stop(self) -> None:
         """Cancel all tasks. The consoles close with the connection."""
@@ -150,6 +151,9 @@ class ConsoleHub:
                 await self._link.ask(wire.ConsoleClose(node))
         except (EngineError, EngineUnreachableError):
             return  # gone already, which is what was wanted
+
+    def _start_pump(self, feed: _Feed) -> None:
+        feed.task = start_supervised(BackgroundJob("console", feed.node), lambda: self._pump(feed))
 
     async def _pump(self, feed: _Feed) -> None:
         try:

@@ -6,11 +6,13 @@ import asyncio
 
 from msgspec.structs import replace
 
+from plasmatui.base.background import BackgroundJob
 from plasmatui.model import wire
 from plasmatui.ui.context import app_of
 from plasmatui.ui.screens.parts import Parts
 from plasmatui.ui.state.keeping import Kept, read, write
 from plasmatui.ui.state.missed import missed
+from plasmatui.ui.terminal.pacing import repeat_supervised
 
 HISTORY = 100
 """Command history entries to store."""
@@ -44,7 +46,7 @@ class Keeper:
         if self._kept.theme and not main.context.options.theme:
             self._app.set_theme(self._kept.theme)
         if self._path is not None:
-            main.app.set_interval(PERIOD, self._look, name="keep-place")
+            repeat_supervised(main.app, PERIOD, BackgroundJob("saving the view"), self._look)
 
     def go_back(self) -> None:
         """Restore the earlier view, once the nodes are known."""

@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 from typing import overload
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord, Plan
@@ -77,6 +78,9 @@ class Link:
                 self._hurry.clear()
                 self.store.offline(reason)
                 delay = min(delay * 2, LONGEST_DELAY)
+        except Exception as error:
+            self.store.offline(f"the connection has crashed with {type(error).__name__}")
+            raise
         finally:
             await self._drop()
 
@@ -117,8 +121,8 @@ class Link:
         self.store.load(reply)
         if self.on_online is not None:
             self.on_online()
-        heartbeat = asyncio.create_task(self._heartbeat(engine), name="heartbeat")
-        activity = asyncio.create_task(self._follow_activity(engine), name="activity")
+        heartbeat = start_supervised(BackgroundJob("heartbeat"), lambda: self._heartbeat(engine))
+        activity = start_supervised(BackgroundJob("readings of the nodes"), lambda: self._follow_activity(engine))
         try:
             reason = await self._lost
         finally:

@@ -10,6 +10,7 @@ has a limit that starts at a quarter of a second; see `Pacer`. If the terminal h
 
 from __future__ import annotations
 
+import inspect
 import time
 from collections import deque
 from collections.abc import Callable
@@ -18,10 +19,12 @@ from typing import Final
 
 from textual import events
 from textual.app import ReturnType
+from textual.message_pump import MessagePump
 from textual.screen import Screen, ScreenResultType
 from textual.timer import Timer
 from textual.widget import Widget
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.ui.commands.keymap import long_name
 from plasmatui.ui.lines import Clicked
 from plasmatui.ui.terminal.internals import HookedApp, HookedScreen, write_to_terminal
@@ -201,6 +204,21 @@ def in_background(widget: Widget, delay: float, update: Callable[[], None], name
 def repeat_in_background(widget: Widget, interval: float, update: Callable[[], None], name: str) -> Timer:
     """As `in_background`, again and again."""
     return widget.set_interval(interval, partial(_after_key, widget, update, name, _MOST_PUT_OFF), name=name)
+
+
+def repeat_supervised(owner: MessagePump, interval: float, job: BackgroundJob, update: Callable[[], object]) -> Timer:
+    """Call `update` again and again while the screen is open, and await its result if it has one.
+
+    An exception costs one round. In Textual's own timers, it closes the view, or outside a view the whole screen.
+    """
+
+    async def run_one_round() -> None:
+        with CatchCrashes(job):
+            result = update()
+            if inspect.isawaitable(result):
+                await result
+
+    return owner.set_interval(interval, run_one_round, name=job.name)
 
 
 def _after_key(widget: Widget, update: Callable[[], None], name: str, patience: int) -> None:

@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.model.command import CommandError
 from plasmatui.text import clean_line
 from plasmatui.watch.sources.base import (
@@ -83,8 +84,7 @@ class Supervised:
     def start(self) -> None:
         if self._task is None or self._task.done():
             self._say(SourceStatus.STARTING)
-            self._task = asyncio.create_task(self._supervise(), name=f"log source {self.name}")
-            self._task.add_done_callback(self._ended)
+            self._task = start_supervised(BackgroundJob(f"log source {self.name}"), self._follow_forever)
 
     async def stop(self) -> None:
         task, self._task = self._task, None
@@ -99,7 +99,7 @@ class Supervised:
     async def _follow(self) -> None:
         raise AssertionError("a source follows something")
 
-    async def _supervise(self) -> None:
+    async def _follow_forever(self) -> None:
         failures = 0
         while True:
             begun = time.monotonic()
@@ -111,6 +111,9 @@ class Supervised:
                 trouble = error
             except OSError as error:
                 trouble = SourceTroubleError(f"{self.name}: {error.strerror or error}")
+            except Exception as error:
+                self._say(SourceStatus.FAILED, f"it has crashed with {type(error).__name__}, and is started again")
+                raise
             else:
                 trouble = SourceTroubleError(f"{self.name} ended")
             failures = 1 if time.monotonic() - begun > STEADY else failures + 1
@@ -126,14 +129,6 @@ class Supervised:
         return tuple(
             LogLine(self.name, number, raw, offset, wall) for number, (raw, offset, wall) in enumerate(raws, first)
         )
-
-    def _ended(self, task: asyncio.Task[None]) -> None:
-        """Handle an unexpected error of the task: show it in the state and pass it to the event loop."""
-        if task.cancelled():
-            return
-        error = task.exception()
-        self._say(SourceStatus.FAILED, f"stopped by an unforeseen {type(error).__name__}; restart the engine")
-        task.get_loop().call_exception_handler({"message": f"log source {self.name}", "exception": error})
 
     def _say(self, status: SourceStatus, reason: str = "", problem: str = "") -> None:
         """Set the state, and report it if it changed."""

@@ -18,6 +18,7 @@ from plasmatui.bmc.ipmi.controller import IpmiController
 from plasmatui.model.event import ConsoleChanged, Event
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction
+from plasmatui.sim.bmc import ipmi_commands
 from plasmatui.sim.rack import RackOptions
 from tests.unit.bmc.conftest import LabRack, until
 
@@ -162,6 +163,68 @@ async def test_a_console_taken_by_another_client_is_not_taken_back() -> None:
         await until(lambda: made.status() is ConsoleStatus.OPEN)
         await until(lambda: len(ends) == 1)
         await other.close()
+
+
+@pytest.mark.parametrize("is_taken", [False, True])
+async def test_unacknowledged_input_frees_only_our_own_console_on_a_bmc_that_names_no_owner(
+    monkeypatch: pytest.MonkeyPatch, is_taken: bool
+) -> None:
+    monkeypatch.delitem(ipmi_commands.COMMANDS, (0x06, 0x4B))
+    async with setup(on=1) as made:
+        await made.open()
+        bmc = made.rack.nodes["node01"].ipmi
+        if is_taken:
+            bmc.deactivate()
+            bmc.held = True
+        else:
+            bmc.sol.receive = lambda _: None
+        made.keeper.write("node01", b"x")
+        await asyncio.sleep(60)
+        assert ConsoleStatus.WAITING in [state.status for state in made.states()]
+        assert (made.status(), bmc.held) == (ConsoleStatus.HELD if is_taken else ConsoleStatus.OPEN, is_taken)
+
+
+class SlowSource:
+    """A console that takes two seconds to open."""
+
+    notice = ""
+
+    def __init__(self, *, is_held: bool, ready_after: float) -> None:
+        self.is_held, self.ready_after = is_held, ready_after
+
+    async def wait_until_ready(self, _) -> None:
+        await asyncio.sleep(self.ready_after)
+
+    async def open(self, _, on_down, *, takeover: bool) -> SlowSource:
+        await asyncio.sleep(2)
+        if self.is_held and not takeover:
+            raise BmcError("sol-in-use", "another client has it")
+        self.is_held, self.end = False, on_down
+        return self
+
+    async def close(self) -> None:
+        pass
+
+
+@pytest.mark.parametrize(
+    ("is_held", "ready_after", "status"),
+    [(False, 0, ConsoleStatus.OPEN), (True, 0, ConsoleStatus.OPEN), (True, 200, ConsoleStatus.HELD)],
+    ids=["during an attempt that succeeds", "during one that fails", "while the BMC is away for long"],
+)
+async def test_a_takeover_is_not_kept_for_a_later_client(is_held, ready_after, status) -> None:
+    source = SlowSource(is_held=is_held, ready_after=ready_after)
+    keeper = ConsoleSupervisor(lambda _: source, lambda _: None, lambda *_: None)
+    keeper.set_consoles_to_keep_open(frozenset({"node01"}))
+    await asyncio.sleep(1)
+    await keeper.reopen("node01", takeover=True)
+    await asyncio.sleep(ready_after + 10)
+    assert keeper.state("node01").status is status
+    if status is ConsoleStatus.OPEN:
+        source.is_held = True
+        source.end("bmc-reset", "the BMC ended it")
+        await asyncio.sleep(60)
+        assert keeper.state("node01").status is ConsoleStatus.HELD
+    await keeper.close()
 
 
 async def test_a_silent_change_of_owner_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -465,3 +465,15 @@ async def test_a_full_disk_is_named_at_the_start_and_later_and_its_end_is_notice
             disk.undo()
             await asyncio.sleep(1)
             assert network.ask(NEW) == "10.0.100.52"
+
+
+async def test_a_bug_of_ours_is_a_fault_and_dnsmasq_is_started_again(network: Network) -> None:
+    asyncio.get_running_loop().set_exception_handler(lambda *_: None)
+    await network.edit()
+    async with network.serving():
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("plasmatui.pxe.builtin.supervisor.Supervisor._configuration", lambda *_: {}["key"])
+            await asyncio.sleep(20)
+            assert "crashed with KeyError" in network.status.faults[0].cause
+        await asyncio.sleep(60)
+        assert (network.status.ready, network.status.faults) == (True, ())

@@ -14,6 +14,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from plasmatui.base import background
 from plasmatui.model.boot import SignalKind
 from plasmatui.pxe.service import connection as connection_module
 from plasmatui.pxe.service import server as server_module
@@ -22,6 +23,7 @@ from plasmatui.pxe.service.files import Images
 from plasmatui.pxe.service.server import BootService, listen
 from plasmatui.pxe.service.sources import open_directory
 from plasmatui.watch.parsers import make_parser
+from tests.support.supervised import supervised_tasks
 
 from .support import write
 
@@ -449,3 +451,18 @@ async def test_a_profile_that_terraform_writes_before_its_template_causes_no_war
     await check({f"profiles/{name}.json": {"id": name, "generic_id": name} for name in ("soon", "never")})
     await check({"generic/soon": "text"})
     assert told == ["profiles/never.json: warning: generic/never is missing"]
+
+
+async def test_crashed_tasks_are_reported_and_started_again(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(background, "FIRST_RESTART_DELAY", 0.0)
+    tasks = supervised_tasks()
+    assert len(tasks) == 4
+    for task in tasks.values():
+        task.cancel()
+    answer = await running.answer(b"GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+    assert b'"degraded"' in answer
+    for name in tasks:
+        assert f"`{name}` has crashed".encode() in answer
+        assert any(f"`{name}` has crashed" in line for line in running.told)
+    await running.logged("GET /health")
+    assert supervised_tasks().keys() == tasks.keys()

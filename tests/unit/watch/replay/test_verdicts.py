@@ -82,6 +82,11 @@ CASES: dict[str, tuple[tuple[str, ...], str, Verdict]] = {
         "",
         ("dhcp-ipxe", "http-unreachable", "error", "cannot resolve the name boot.corp.example"),
     ),
+    "an unknown name in a URL that is not valid": (
+        (*TO_IPXE, "http://[pxe-server/boot.ipxe... Error 0x3e11623b (http://ipxe.org/3e11623b)"),
+        "",
+        ("dhcp-ipxe", "http-unreachable", "error", "cannot resolve the name http://[pxe-server"),
+    ),
     "a server that takes the request and says nothing": (
         (*TO_IPXE, f"{URL}/boot.ipxe{'.' * 52}", "." * 80, "." * 30),
         "",

@@ -284,7 +284,7 @@ async def test_a_backlog_shows_lag_and_leaves_the_loop_free(tmp_path: Path) -> N
     assert max(slices) < sum(slices) / 10, "it gives way many times"
 
 
-async def test_an_unforeseen_error_is_shown(tmp_path: Path) -> None:
+async def test_an_unforeseen_error_is_shown_and_the_log_is_followed_again(tmp_path: Path) -> None:
     path, seen = tmp_path / "a.log", []
     path.write_bytes(b"x\n")
 
@@ -294,8 +294,9 @@ async def test_an_unforeseen_error_is_shown(tmp_path: Path) -> None:
     asyncio.get_running_loop().set_exception_handler(lambda _, context: seen.append(context["exception"]))
     reader = FileSource("a", path, broken, start=Start.BEGINNING)
     reader.start()
-    await until(lambda: reader.state.status is SourceStatus.FAILED)
-    assert isinstance(seen[0], ZeroDivisionError)
+    await until(lambda: bool(seen))
+    assert (type(seen[0]), reader.state.status) == (ZeroDivisionError, SourceStatus.FAILED)
+    await until(lambda: reader.state.status is SourceStatus.RUNNING)
     await reader.close()
 
 
