@@ -16,6 +16,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.utils import CryptographyDeprecationWarning
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.text import clean_line
 
 LARGEST: Final = 4 * 1024 * 1024
@@ -150,10 +151,12 @@ def public_der(key: object) -> bytes:
 
 def missing_names(certificate: Certificate, wanted: Iterable[str]) -> tuple[str, ...]:
     """Return the required names and addresses that are missing. Wildcards cover one label (RFC 6125, section 6.4.3)."""
-    have = {name.lower() for name in certificate.names}
-    return tuple(
-        name for name in wanted if name.lower() not in have and f"*.{name.lower().partition('.')[2]}" not in have
-    )
+    have = {canonical_host(name) for name in certificate.names}
+
+    def is_covered(name: str) -> bool:
+        return name in have or f"*.{name.partition('.')[2]}" in have
+
+    return tuple(name for name in wanted if not is_covered(canonical_host(name)))
 
 
 def _words(parsed: x509.Certificate) -> Certificate:

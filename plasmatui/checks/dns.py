@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
 from plasmatui.cluster import dns
@@ -77,7 +78,7 @@ async def check_reverse(context: CheckContext) -> CheckResult:
         answer = await _query_dns(context, dns.reverse_name(addresses[node]), "PTR")
         if isinstance(answer, CheckResult):
             return CheckResult(UNKNOWN, answer.reason, answer.fix)
-        wanted = f"{node}.{context.inventory.domain}".lower()
+        wanted = canonical_host(f"{node}.{context.inventory.domain}")
         if wanted in answer.values:
             return CheckResult(OK)
         return CheckResult(

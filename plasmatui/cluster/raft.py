@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from plasmatui.base.hostnames import canonical_host, is_same_host
 from plasmatui.inventory.inventory import Inventory
 
 NEVER_STARTED: Final = "never started"
@@ -143,20 +144,27 @@ class View:
 
 def node_of(inventory: Inventory, id: str, name: str = "", raft_addr: str = "") -> str:  # noqa: A002
     """Return the inventory's node for a member, by its id, its name, or the host in its raft address; "" for none."""
-    suffix = f".{inventory.domain}" if inventory.domain else ""
-    host = raft_addr.rpartition(":")[0].strip("[]") if ":" in raft_addr else raft_addr
+    has_port = raft_addr.count(":") == 1 or "]:" in raft_addr
+    host = canonical_host(raft_addr.rpartition(":")[0] if has_port else raft_addr)
     for candidate in (id, name, host):
-        short = candidate.removesuffix(suffix) if suffix else candidate
-        if short in inventory.nodes:
-            return short
+        if node_name := _node_named(inventory, candidate):
+            return node_name
     if host:
         for node in inventory.nodes.values():
-            if host in (node.production_ip, node.provisioning_ip):
+            if host in map(canonical_host, (node.production_ip, node.provisioning_ip)):
                 return node.name
-        by_ssh = [node for node, entry in inventory.ssh_entries.items() if entry.address == host]
+        by_ssh = [node for node, entry in inventory.ssh_entries.items() if is_same_host(entry.address, host)]
         if len(by_ssh) == 1:
             return by_ssh[0]
     return ""
+
+
+def _node_named(inventory: Inventory, host: str) -> str:
+    """Return the node that has this name, with or without the cluster's domain; "" for none."""
+    name = canonical_host(host).removesuffix(f".{canonical_host(inventory.domain)}")
+    if name in inventory.nodes:
+        return name
+    return next((node for node in inventory.nodes if is_same_host(node, name)), "")
 
 
 def compared(group: RaftGroup, inventory: Inventory) -> RaftGroup:

@@ -9,6 +9,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.importing import values, write
 from plasmatui.importing.machine import Machine, Notes
 from plasmatui.importing.unwritten import name_unwritten
@@ -110,7 +111,7 @@ def _there(inventory: Inventory, name: str) -> dict[str, set[str]]:
     node, bmc = inventory.nodes[name], inventory.bmcs.get(name)
     return {
         "mac": set(node.macs),
-        "bmc": {bmc.address} if bmc else set(),
+        "bmc": {canonical_host(bmc.address)} if bmc else set(),
         "provisioning_ip": {node.provisioning_ip} - {""},
         "production_ip": {node.production_ip} - {""},
         "rack": {node.rack} - {""},
@@ -123,7 +124,7 @@ def _said(machine: Machine, key: str) -> set[str]:
         case "mac":
             return set(machine.macs[:1])
         case "bmc":
-            return {machine.bmc.address} if machine.bmc else set()
+            return {canonical_host(machine.bmc.address)} if machine.bmc else set()
         case "provisioning_ip":
             return {machine.provisioning_ip or machine.ip}
         case "rack":
@@ -143,7 +144,7 @@ def _owners(inventory: Inventory) -> dict[str, str]:
 
 
 def _bmc_key(address: str, port: int | None, system: str) -> str:
-    return address + (f":{port}" if port else "") + (f" system {system}" if system else "")
+    return canonical_host(address) + (f":{port}" if port else "") + (f" system {system}" if system else "")
 
 
 def _free(machine: Machine, own: str, owners: dict[str, str], notes: Notes) -> Machine:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.importing import values, write
 from plasmatui.importing.machine import Bmc, Machine, Notes
 from plasmatui.importing.unwritten import name_unwritten
@@ -254,7 +255,7 @@ def _merged(name: str, same: Sequence[Machine], notes: Notes) -> Machine:
         if len(given) > 1:
             notes.ask(first.place, f"{name}: found {_listed(given)}, expected one {key}; it is skipped")
         merged = replace(merged, **{key: next(iter(given)) if len(given) == 1 else getattr(Machine("", ""), key)})
-    addresses = {part.bmc.address: part.place for part in same if part.bmc and part.bmc.address}
+    addresses = {canonical_host(part.bmc.address): part.place for part in same if part.bmc and part.bmc.address}
     if len(addresses) > 1 and sum(bool(part.bmc and (part.macs or part.ip)) for part in same) > 1:
         notes.ask(
             first.place,
@@ -330,7 +331,7 @@ def _unique_values(machine: Machine) -> set[str]:
 def _socket(bmc: Bmc) -> str:
     """Return what identifies a BMC. Several may share an address if their ports or systems differ."""
     more = f" port {bmc.port}" if bmc.port else ""
-    return f"ip {bmc.address}{more}{f' system {bmc.system}' if bmc.system and more else ''}"
+    return f"ip {canonical_host(bmc.address)}{more}{f' system {bmc.system}' if bmc.system and more else ''}"
 
 
 def _without(machine: Machine, shared: dict[str, dict[str, str]]) -> Machine:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
 from plasmatui.inventory.exposure import Risk, exposure, risks
 from plasmatui.inventory.fields import Problems, close_to
@@ -115,6 +116,26 @@ def _duplicate_addresses(inventory: Inventory, places: Places, problems: Problem
                 at = place_of(places, "nodes", name, key)
                 problems.error(at, f"{name}: found {key} {address}, which is {owner} already, expected another")
     _shared_consoles(inventory, places, problems)
+    _hosts_in_two_spellings(inventory, places, problems)
+
+
+def _hosts_in_two_spellings(inventory: Inventory, places: Places, problems: Problems) -> None:
+    """Warn of two nodes that reach one machine under two spellings of its name. Equal spellings are an error, but
+    0.13.0 accepted these."""
+    ends: list[tuple[str, str, str, tuple[object, ...]]] = []
+    for name, bmc in inventory.bmcs.items():
+        ends.append((name, "bmc", bmc.address, (bmc.port or DEFAULT_BMC_PORTS[bmc.driver], bmc.system)))
+    for name, ssh in inventory.ssh_entries.items():
+        port = ssh.port or inventory.ssh.port or DEFAULT_SSH_PORT
+        ends.append((name, "ssh", ssh.address, (port, ssh.jump or inventory.ssh.jump)))
+    for name, line in inventory.consoles.items():
+        ends.append((name, "console", line.address, (line.kind, line.port, line.username, line.command, line.enter)))
+    owners: dict[tuple[object, ...], tuple[str, str]] = {}
+    for name, key, address, rest in ends:
+        owner, spelling = owners.setdefault((key, canonical_host(address), *rest), (name, address))
+        if spelling != address:
+            message = f"{name}: found {key} {address}, which is the same host as {owner}'s {spelling}, expected another"
+            problems.warning(place_of(places, "nodes", name, key), message)
 
 
 def _shared_consoles(inventory: Inventory, places: Places, problems: Problems) -> None:

@@ -13,7 +13,9 @@ from dataclasses import dataclass
 from typing import Final
 
 import msgspec
+from msgspec.structs import force_setattr
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.inventory.inventory import Inventory, SshEntry
 
 HARDWARE: Final = ("mac", "bmc", "disk")
@@ -25,8 +27,22 @@ class Machine(msgspec.Struct, frozen=True):
     marks: frozenset[str] = frozenset()
     absent: bool = False
 
+    def __post_init__(self) -> None:
+        # Here, and not where the marks are made, so that stored marks compare equal too.
+        force_setattr(self, "marks", frozenset(map(_with_canonical_host, self.marks)))
+
     def of(self, *kinds: str) -> frozenset[str]:
         return frozenset(mark for mark in self.marks if mark.partition("=")[0] in kinds)
+
+
+def _with_canonical_host(mark: str) -> str:
+    kind, _, value = mark.partition("=")
+    if kind not in ("bmc", "address"):
+        return mark
+    place, slash, rest = value.partition("/")
+    host, colon, port = place.rpartition(":") if kind == "bmc" and ":" in place else (place, "", "")
+    host = f"[{canonical_host(host)}]" if host.startswith("[") else canonical_host(host)
+    return f"{kind}={host}{colon}{port}{slash}{rest}"
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.hostnames import canonical_host, short_host_name
 from plasmatui.model.facts import Identity, NodeFacts
 from plasmatui.model.node import Node
 
@@ -261,7 +262,7 @@ def waivers(name: str, rack: Rack) -> tuple[str, ...]:
     ssh = rack.nodes[name].reading("ssh")
     return (
         *(each.key for each in contradictions(name, rack) if not each.proven),
-        *([f"name:{_short(ssh.hostname)}"] if ssh else []),
+        *([f"name:{short_host_name(ssh.hostname)}"] if ssh else []),
     )
 
 
@@ -306,7 +307,7 @@ def _misaddressed(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
         if (reading := own.reading(source)) is None:
             continue
         where = f"the {_HOSTS[source]} at its address"
-        host = _short(reading.hostname) if source == "ssh" else ""
+        host = short_host_name(reading.hostname) if source == "ssh" else ""
         other = _namesake(name, reading.hostname, rack) if host not in _GENERIC_NAMES else None
         if other is not None and not _is_clone(reading, other):
             text = f"{where} calls itself {reading.hostname}"
@@ -362,8 +363,8 @@ def _changed(own: Evidence) -> Iterator[Contradiction]:
             yield Contradiction(
                 f"changed:{source}", f"{text}. Either the hardware was replaced, or the address is wrong"
             )
-        names = _short(before.hostname), _short(now.hostname)
-        expected = names[1] in (names[0], _short(own.node.name)) or f"name:{names[0]}" in own.accepted.waived
+        names = short_host_name(before.hostname), short_host_name(now.hostname)
+        expected = names[1] in (names[0], short_host_name(own.node.name)) or f"name:{names[0]}" in own.accepted.waived
         if not expected and _GENERIC_NAMES.isdisjoint(names):
             text = f"{who} calls itself {now.hostname}, but its name was {before.hostname} before"
             yield Contradiction("changed:name", f"{text}. Either it was renamed, or the address is wrong")
@@ -412,8 +413,8 @@ def _differs(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
 def _renamed(own: Evidence, system: str) -> Iterator[Contradiction]:
     """The machine would get the system of another host. NixOS names a system `nixos-system-HOST-VERSION`."""
     reading, running = own.reading("ssh"), own.facts.system
-    host = _short(reading.hostname) if reading is not None else ""
-    if running is None or "-nixos-system-" not in system or host in (*_GENERIC_NAMES, _short(own.node.name)):
+    host = short_host_name(reading.hostname) if reading is not None else ""
+    if running is None or "-nixos-system-" not in system or host in (*_GENERIC_NAMES, short_host_name(own.node.name)):
         return
     named = f"-nixos-system-{host}-"
     if named in running.running.lower() and named not in system.lower():
@@ -429,10 +430,10 @@ def _renamed(own: Evidence, system: str) -> Iterator[Contradiction]:
 def _keys(evidence: Evidence) -> set[tuple[str, str]]:
     marks = evidence.marks
     keys = {(source, value) for source, each in marks.items() for value in each.values()}
-    keys |= {("name", _short(evidence.node.name)), *(("mac", mac) for mac in evidence.node.macs)}
+    keys |= {("name", short_host_name(evidence.node.name)), *(("mac", mac) for mac in evidence.node.macs)}
     keys.add(("whole name", _spellings(evidence.node.name)[0]))
     if (ssh := evidence.reading("ssh")) is not None and ssh.hostname:
-        keys.add(("host", _short(ssh.hostname)))
+        keys.add(("host", short_host_name(ssh.hostname)))
     if "uuid" in marks["bmc"] and marks["bmc"]["uuid"] == marks["ssh"].get("uuid") and evidence.model:
         keys |= {("agreeing model", evidence.model), (f"agreeing by {evidence.protocol}", evidence.model)}
     if evidence.alive and "off:" not in evidence.accepted.waived:
@@ -447,13 +448,13 @@ def _agrees(own: Evidence, source: str, rack: Rack) -> bool:
 
 def _spellings(hostname: str) -> list[str]:
     """Return the node names that a host name may stand for, the longest first: web1-ams-example, web1-ams, web1."""
-    labels = hostname.lower().split(".")
+    labels = canonical_host(hostname).split(".")
     return ["-".join(labels[:count]) for count in range(len(labels), 0, -1)]
 
 
 def is_other_name(hostname: str, *names: str) -> bool:
     """Whether a host name is a machine's own, as "localhost" is not, and is none of these names."""
-    return _short(hostname) not in _GENERIC_NAMES and not any(_is_named(name, hostname) for name in names)
+    return short_host_name(hostname) not in _GENERIC_NAMES and not any(_is_named(name, hostname) for name in names)
 
 
 def _is_named(node: str, hostname: str) -> bool:
@@ -465,7 +466,9 @@ def _namesake(node: str, hostname: str, rack: Rack) -> Evidence | None:
     if _is_named(node, hostname):
         return None
     whole = (other for each in _spellings(hostname) if (other := rack.only("whole name", each)) is not None)
-    return next(whole, None) or (rack.only("name", _short(hostname)) if _short(hostname) != _short(node) else None)
+    return next(whole, None) or (
+        rack.only("name", short_host_name(hostname)) if short_host_name(hostname) != short_host_name(node) else None
+    )
 
 
 def _is_clone(reading: Identity, other: Evidence) -> bool:
@@ -491,10 +494,6 @@ def _swapped(lines: str, one: Evidence, other: Evidence) -> str:
 def _named(reading: Identity | None, kind: str) -> str:
     assert reading is not None, "it has a mark"
     return f"UUID {reading.uuid}" if kind == "uuid" else f"serial {reading.serial}"
-
-
-def _short(name: str) -> str:
-    return name.partition(".")[0].lower()
 
 
 @functools.lru_cache(maxsize=8192)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.bmc import protocol_detection
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
 from plasmatui.bmc.fallback_controller import NO_FALLBACK_ERRORS
@@ -137,7 +138,7 @@ async def search(
             await turns.acquire()
             group.create_task(one(place), name=f"ask {place}")
     in_order = [found[place] for place in places if place in found]
-    return tuple({(each.address, each.port, each.system): each for each in in_order}.values())
+    return tuple({(canonical_host(each.address), each.port, each.system): each for each in in_order}.values())
 
 
 async def _redfish_address(place: Place, ports: Mapping[str, int]) -> str:

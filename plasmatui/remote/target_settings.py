@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 from dataclasses import replace
 
+from plasmatui.base.hostnames import is_same_host
 from plasmatui.remote.ssh_config import HostSettings, SshConfig
 from plasmatui.remote.target import Role, SshTarget
 
@@ -18,7 +19,7 @@ async def find_settings(config: SshConfig, target: SshTarget) -> tuple[str, Host
         return target.address, await config.settings_for(target.address, user, port)
     # Another site may have a host of the same name, so the node's block counts only if it has the node's address.
     named = await config.settings_for(target.node, user, port)
-    if named.hostname == target.address:
+    if is_same_host(named.hostname, target.address):
         return target.node, named
     settings = await config.settings_for(target.address, user, port)
     # A revoked key is bad wherever it is met, so that setting counts even if the rest of its block does not.

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 import msgspec
 
+from plasmatui.base.hostnames import canonical_host, short_host_name
 from plasmatui.model.boot import Signal, SignalKind, UnknownClient
 from plasmatui.model.node import Node
 
@@ -92,7 +93,7 @@ class Identity:
             self._macs.update(dict.fromkeys(node.macs, node.name))
             self._ips.update(dict.fromkeys(node.ips, node.name))
             self._uuids.update({uuid.lower(): node.name for uuid in node.uuids})
-            self._hosts.update(dict.fromkeys((node.name, *node.hosts), node.name))
+            self._hosts.update(dict.fromkeys(map(canonical_host, (node.name, *node.hosts)), node.name))
 
     def node_of(self, signal: Signal) -> str:
         """Return the node that a signal is about, or "" if it is not known. Leases in the signals are remembered."""
@@ -175,7 +176,7 @@ class Identity:
             if node:
                 return node
         if signal.host:
-            return self._hosts.get(signal.host, "") or self._hosts.get(signal.host.split(".", 1)[0], "")
+            return self._hosts.get(canonical_host(signal.host)) or self._hosts.get(short_host_name(signal.host), "")
         if signal.kind is SignalKind.HTTP_REQUEST and signal.ipxe is not False:
             found = None if signal.mac else _MAC.search(signal.file)
             mac = found[1].lower().replace("%3a", ":").replace("-", ":") if found else signal.mac

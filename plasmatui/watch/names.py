@@ -114,14 +114,6 @@ def path_of(file: str) -> str:
         return file
 
 
-def host_of(url: str) -> str:
-    """Return the host of a URL on a console, or the whole text if it is no valid URL."""
-    try:
-        return urlsplit(url).hostname or url
-    except ValueError:
-        return url
-
-
 def name_of(file: str) -> str:
     """Return the last part of a path or URL."""
     return path_of(file).partition("?")[0].rstrip("/").rsplit("/", 1)[-1]

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable
 from functools import cached_property
 
+from plasmatui.base.hostnames import is_same_host
 from plasmatui.model.boot import SignalKind, StageSpan
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Stage
@@ -183,7 +184,7 @@ class Reading:
             m.first.code == Stage.SSH_READY for m in facts.find(SignalKind.STAGE_DONE)
         )
         self._answers = [m for m in facts.find(SignalKind.STAGE_DONE) if m.first.code == Stage.DISK_BOOT]
-        named = any(m.first.host == self.node and m.first.code != "installer" for m in logins)
+        named = any(is_same_host(m.first.host, self.node) and m.first.code != "installer" for m in logins)
         # Firmware that tries the network first gets the boot script, and no kernel. Without a console, only SSH shows
         # that its disk has started.
         answers = bool(self._answers) or (facts.fetched == 1 and facts.has(SignalKind.BOOT_ID))

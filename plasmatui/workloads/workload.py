@@ -10,6 +10,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Final, Generic, Protocol, TypeVar
 
+from plasmatui.base.hostnames import canonical_host, short_host_name
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
@@ -191,7 +192,7 @@ class Members:
         self.nodes = tuple(name for name, node in inventory.nodes.items() if node.profile in profiles)
         self._service = service
         self._own = frozenset(self.nodes)
-        self._names = {name.lower(): name for name in inventory.nodes}
+        self._names = {canonical_host(name): name for name in inventory.nodes}
         self._addresses = {
             address: name
             for name, node in inventory.nodes.items()
@@ -204,8 +205,8 @@ class Members:
 
     def node_of(self, name: str, aliases: Iterable[str] = ()) -> str:
         """Return the inventory's name of a member, "" if it has none. `aliases`: its addresses and other names."""
-        for each in map(str.lower, itertools.chain((name,), aliases)):
-            if found := self._names.get(each) or self._names.get(each.partition(".")[0]) or self._addresses.get(each):
+        for each in map(canonical_host, itertools.chain((name,), aliases)):
+            if found := self._names.get(each) or self._names.get(short_host_name(each)) or self._addresses.get(each):
                 return found
         return ""
 

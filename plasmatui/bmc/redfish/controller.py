@@ -311,24 +311,37 @@ class RedfishController:
             raise BmcError(error.id, error.message.replace(password, "********"), temporary=error.temporary) from None
 
     async def restart(self) -> None:
-        async def work() -> None:
-            system = await self._read_system_with_managers()
-            for path in system.manager_paths[: resources.MAX_CHASSIS_OR_MANAGERS]:
-                actions = parse.object_at(await resources.read_optional(self._http, path), "Actions", "#Manager.Reset")
-                if target := parse.text_at(actions, "target", max_chars=300):
-                    allowed = parse.strings_at(
-                        actions, "ResetType@Redfish.AllowableValues"
-                    ) or parse.allowed_reset_types(
-                        await resources.read_optional(self._http, parse.local_path(actions.get("@Redfish.ActionInfo")))
-                    )
-                    # Old versions of OpenBMC list no types, and accept only this one.
-                    kinds = ("ForceRestart", "GracefulRestart") if allowed else ("GracefulRestart",)
-                    kind = next((one for one in kinds if one in allowed or not allowed), "")
-                    await self._http.call("POST", target, {"ResetType": kind} if kind else {})
-                    return
-            raise BmcError("unsupported", f"{self.message_prefix}: the BMC cannot be restarted over Redfish")
+        is_sent = False
 
-        await self._run_exclusive("restart", work)
+        async def work() -> None:
+            nonlocal is_sent
+            path, body = await self._find_restart_request()
+            is_sent = True
+            await self._http.call("POST", path, body)
+
+        try:
+            await self._run_exclusive("restart", work)
+        except BmcError as error:
+            # Many BMCs restart without an answer.
+            if not is_sent or not error.is_answer_lost or isinstance(error, RefusedError):
+                raise
+
+    async def _find_restart_request(self) -> tuple[str, dict[str, str]]:
+        """Return the path and the body of the action that restarts the BMC."""
+        system = await self._read_system_with_managers()
+        for manager in system.manager_paths[: resources.MAX_CHASSIS_OR_MANAGERS]:
+            action = parse.object_at(await resources.read_optional(self._http, manager), "Actions", "#Manager.Reset")
+            if not (path := parse.local_path(action.get("target"))):
+                continue
+            allowed = parse.strings_at(action, "ResetType@Redfish.AllowableValues")
+            if not allowed:
+                info = await resources.read_optional(self._http, parse.local_path(action.get("@Redfish.ActionInfo")))
+                allowed = parse.allowed_reset_types(info)
+            # Old versions of OpenBMC list no types, and accept only this one.
+            offered = allowed or ("GracefulRestart",)
+            kind = next((one for one in ("ForceRestart", "GracefulRestart") if one in offered), "")
+            return path, {"ResetType": kind} if kind else {}
+        raise BmcError("unsupported", f"{self.message_prefix}: the BMC cannot be restarted over Redfish")
 
     async def sensors(self) -> tuple[SensorReading, ...]:
         drives_within = attempt_timeout(self.target)  # half of a slow call's time
@@ -468,6 +481,9 @@ class RedfishController:
             return f"POST {reset} {json.dumps({'ResetType': kind})}{either} {to}"
         if action in ("set-bios", "set-password"):
             return f"PATCH {f'the settings of {path}/Bios' if action == 'set-bios' else 'the own account'} {to}"
+        if action == "restart":
+            manager = next(iter(system.manager_paths if system else ()), "/redfish/v1/Managers/1")
+            return f"POST {manager.rstrip('/')}/Actions/Manager.Reset {to}"
         if action == "identify":
             light = (system.indicator_property if system else "") or "LocationIndicatorActive"
             return f"PATCH {path} {light} {to}"

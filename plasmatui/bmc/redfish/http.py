@@ -23,6 +23,7 @@ from typing import Final
 import httpx
 
 from plasmatui.base import masking
+from plasmatui.base.hostnames import is_same_host
 from plasmatui.base.tls import causes
 from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeRequiredError
 from plasmatui.bmc.credentials import read_password
@@ -369,9 +370,9 @@ class RedfishHttp:
         record: Record,
     ) -> RedfishResponse:
         what = f"{self.message_prefix}: {method} {clean_line(path, 120)}"
+        url = self._url_of(path)
         try:
             async with asyncio.timeout(self._timeout):
-                url = f"{self.scheme}://{self.host}:{self.port}{path}"
                 async with client.stream(method, url, json=body, headers=dict(headers)) as response:
                     data = await self._read_body(response, what, record)
         except TimeoutError:
@@ -402,6 +403,12 @@ class RedfishHttp:
                 f"{what}: the answer is not valid JSON ({error}): {surprises.excerpt(data)}"
             ) from error
         return RedfishResponse(response.status_code, parse.object_at(decoded), response.headers)
+
+    def _url_of(self, link: str) -> str:
+        """Return the URL for a link. Every request passes here, so none can take our login to another host."""
+        if not (path := parse.local_path(link)):
+            raise self._not_understood_error(f"{self.message_prefix}: its link {clean_line(link, 120)} is not a path")
+        return f"{self.scheme}://{self.host}:{self.port}{path}"
 
     async def _presented_fingerprint(self) -> str:
         return await presented_fingerprint(self._target.address, self.port, CONNECT_TIMEOUT, self._tunnel_socket_path)
@@ -494,15 +501,15 @@ class RedfishHttp:
         """Return the path that a redirect points to. Raise `BmcError` if it leads to another host, or redirects a write
         by more than a trailing slash (iLOs redirect for that slash)."""
         place = answer.header("location")
-        url = httpx.URL(f"{self.scheme}://{self.host}:{self.port}/")
+        url = asked = httpx.URL(self._url_of(path))
         try:
-            url = url.join(place)
+            url = asked.join(place)
         except (httpx.InvalidURL, ValueError):
             place = ""
-        here = (self.scheme, self.host.strip("[]"), self.port)
         port = url.port or (HTTPS_PORT if url.scheme == "https" else HTTP_PORT)
-        same = answer.status in (307, 308) and url.path.rstrip("/") == path.rstrip("/")
-        if not (method == "GET" or same) or not place or (url.scheme, url.host, port) != here:
+        is_here = (url.scheme, port) == (self.scheme, self.port) and is_same_host(url.host, self.host)
+        only_adds_slash = answer.status in (307, 308) and url.path.rstrip("/") == asked.path.rstrip("/")
+        if not (method == "GET" or only_adds_slash) or not place or not is_here:
             raise BmcError("rejected", f"{self.message_prefix}: it redirects to {clean_line(place, 120) or 'nowhere'}")
         return url.raw_path.decode()
 

@@ -220,4 +220,4 @@ def _action_path(drive: Json, action: str) -> str:
     those and refuses a PATCH of `Inserted` (community.general, issue 4595)."""
     own = action.replace("#", "#HpiLO").removesuffix("Media") + "VirtualMedia"
     places = (("Actions", action), ("Oem", "Hp", "Actions", own))
-    return next(filter(None, (parse.text_at(drive, *place, "target", max_chars=300) for place in places)), "")
+    return next(filter(None, (parse.local_path(parse.object_at(drive, *place).get("target")) for place in places)), "")

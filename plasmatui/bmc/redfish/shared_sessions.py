@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.bmc.controller import BmcError, BmcTarget
 
 REFUSED_LOGIN_BLOCK_SECONDS: Final = 30.0
@@ -94,4 +95,4 @@ class SharedSessions:
 
 
 def _session_key(target: BmcTarget) -> _SessionKey:
-    return target.address, target.port, target.tls, target.verify_tls, target.username, target.password
+    return canonical_host(target.address), target.port, target.tls, target.verify_tls, target.username, target.password

@@ -13,6 +13,7 @@ from ipaddress import ip_interface
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.cli.failure import FAILED, USAGE, Failure
 from plasmatui.cli.output import LiveLine, clean, note
 from plasmatui.cli.setup.domains import ask_domains, list_domains
@@ -212,9 +213,11 @@ def _without_prefix(word: str) -> str:
 
 def _all_known(places: Sequence[Place], site: Inventory, answers: Answers) -> bool:
     """A BMC with several systems does not count, since it may have got another one."""
-    known = {(bmc.address, bmc.port or PORTS.get(bmc.driver)) for bmc in site.bmcs.values() if not bmc.system}
+    known = {
+        (canonical_host(bmc.address), bmc.port or PORTS.get(bmc.driver)) for bmc in site.bmcs.values() if not bmc.system
+    }
     usual = (answers.ipmi_port or PORTS["ipmi"], answers.redfish_port or PORTS["redfish"])
-    return all(any((each.host, each.port or port) in known for port in usual) for each in places)
+    return all(any((canonical_host(each.host), each.port or port) in known for port in usual) for each in places)
 
 
 def _search(places: Sequence[Place], text: str, answers: Answers) -> tuple[Found, ...]:

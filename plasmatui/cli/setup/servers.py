@@ -7,6 +7,7 @@ from typing import Final
 
 import click
 
+from plasmatui.base.hostnames import is_same_host
 from plasmatui.certs.sshkeys import login_keys
 from plasmatui.cli.failure import FAILED, Failure
 from plasmatui.cli.output import LiveLine, clean, note
@@ -79,8 +80,10 @@ def authorize(servers: Sequence[Server], inventory: Inventory) -> bool:
 def _is_known(server: Server, site: Inventory | None) -> bool:
     if site is None:
         return False
-    places = ((entry.address, entry.port or site.ssh.port or DEFAULT_SSH_PORT) for entry in site.ssh_entries.values())
-    return (server.host, server.port) in places
+    return any(
+        is_same_host(entry.address, server.host) and (entry.port or site.ssh.port or DEFAULT_SSH_PORT) == server.port
+        for entry in site.ssh_entries.values()
+    )
 
 
 def _read(server: Server, site: Inventory | None, others: dict[Server, ServerFacts]) -> ServerFacts | None:

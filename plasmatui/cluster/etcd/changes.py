@@ -6,6 +6,7 @@ from ipaddress import ip_address
 from typing import Any
 from urllib.parse import urlsplit
 
+from plasmatui.base.hostnames import host_of_url, is_same_host
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import SILENT, ServiceError
 from plasmatui.cluster.etcd.client import Body, EtcdError
@@ -79,22 +80,23 @@ async def move_leader(clients: ClusterClients, group: RaftGroup, node: str) -> s
 
 def peer_url(clients: ClusterClients, group: RaftGroup, node: str) -> str:
     """Return the URL where the other members reach a node, in the same form as their own peer URLs."""
-    known = next((member for member in group.members if member.node != node and member.raft_addr), None)
+    known = next((member for member in group.members if member.node != node and host_of_url(member.raft_addr)), None)
     service = clients.inventory.services[group.name]
     parts = urlsplit(known.raft_addr if known is not None else f"http://0.0.0.0:{service.raft_port}")
     try:
         host = clients.address(node) if ip_address(parts.hostname or "") else ""
     except ValueError:
         host = clients.host_name(node)
-    if known is not None and _peers_at_ssh_address(clients, known.node, parts.hostname):
+    if known is not None and _peers_at_ssh_address(clients, known.node, parts.hostname or ""):
         host = clients.inventory.ssh_entries.get(node, SshEntry()).address or host
     return f"{parts.scheme}://{f'[{host}]' if ':' in host else host}:{parts.port or service.raft_port}"
 
 
-def _peers_at_ssh_address(clients: ClusterClients, member: str, host: str | None) -> bool:
+def _peers_at_ssh_address(clients: ClusterClients, member: str, host: str) -> bool:
     """Whether the host of a member's peer URL is known only as its `ssh.address`, as in a VPN."""
     ssh_address = clients.inventory.ssh_entries.get(member, SshEntry()).address
-    return host == ssh_address and host not in (clients.address(member), clients.host_name(member))
+    others = (clients.address(member), clients.host_name(member))
+    return is_same_host(host, ssh_address) and not any(is_same_host(host, other) for other in others)
 
 
 async def _change(clients: ClusterClients, group: RaftGroup, path: str, body: Body, leaver: str) -> tuple[str, Body]:

@@ -7,10 +7,10 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
-from urllib.parse import urlsplit
 
 import msgspec
 
+from plasmatui.base.hostnames import host_of_url
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import REJECTED, ServiceError, from_network, sorted_out
 from plasmatui.cluster.etcd.client import Body, EtcdClient, EtcdError
@@ -241,7 +241,7 @@ def _member(inventory: Inventory, labels: Mapping[str, str], member: Body, own: 
     name = str(member.get("name", ""))
     return Member(
         id=labels[id_],
-        node=known.node if known is not None else node_of(inventory, "", name, urlsplit(str(peer or url)).netloc),
+        node=known.node if known is not None else node_of(inventory, "", name, host_of_url(str(peer or url))),
         raft_addr=clean_line(str(peer), 200),
         status="healthy" if name else NEVER_STARTED,
         voter=not member.get("isLearner"),

@@ -11,6 +11,7 @@ import string
 from collections import Counter
 from pathlib import Path
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.bmc import password_change_verification
 from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeRequiredError
 from plasmatui.bmc.credentials import read_login_secret
@@ -96,7 +97,7 @@ async def complete_plans(
     """Skip nodes whose change would lock others out, or could not be written to the inventory."""
     bmcs, flake = site.inventory().bmcs, site.inventory().flake_directory
     public = flake is not None and _password_directory(order, site).resolve().is_relative_to(flake)
-    accounts = Counter((bmc.address, bmc.port, bmc.username) for bmc in bmcs.values())
+    accounts = Counter((canonical_host(bmc.address), bmc.port, bmc.username) for bmc in bmcs.values())
     found = []
     for plan in plans:
         node, bmc = plan.node, bmcs.get(plan.node)
@@ -110,7 +111,7 @@ async def complete_plans(
                 "Choose another place with --dir."
             )
             found.append(NodePlan(node, skipped=why, error="refused"))
-        elif accounts[bmc.address, bmc.port, bmc.username] > 1:
+        elif accounts[canonical_host(bmc.address), bmc.port, bmc.username] > 1:
             why = (
                 f"{node}: other nodes use the same account of this BMC, and would be locked out. Change the password "
                 "by hand."

@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
+from plasmatui.base.hostnames import short_host_name
 from plasmatui.model.boot import OTHER_SYSTEM, Signal, SignalKind
 from plasmatui.model.identity import is_other_name
 from plasmatui.model.words import Stage
@@ -83,7 +84,7 @@ def _doubt_at_prompt(case: Case, prompt: Signal) -> Doubt | None:
     built = _NAMED_SYSTEM.search(toplevel)
     if built is None:
         return Doubt(cause, evidence, RENAMED_GRACE)
-    has_built_name = built[1].lower().startswith(prompt.host.lower().partition(".")[0] + "-")
+    has_built_name = built[1].lower().startswith(short_host_name(prompt.host) + "-")
     return None if has_built_name else Doubt(cause, evidence, GRACE)
 
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 
+from plasmatui.base.hostnames import host_of_url
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.facts import LOGS, STALLED, Mark, is_boot_client
-from plasmatui.watch.names import Role, host_of, path_of
+from plasmatui.watch.names import Role, path_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, ipxe_errors, last_file
 from plasmatui.watch.rules.ipxe_errors import (
@@ -85,7 +86,8 @@ def _why(case: Case, mark: Mark, file: str, *, untrusted: bool) -> Hit:
         fault = certificate_fault(mark) or "its certificate or the clock is wrong"
         return Hit(f"iPXE does not trust the server of {file} ({code}): {fault}.", lines, remedies.CERTIFICATE)
     if is_name_unknown(mark):
-        return Hit(f"iPXE cannot resolve the name {host_of(file)} ({code}): {name_fault(mark)}.", lines, remedies.NAME)
+        host = host_of_url(file) or file
+        return Hit(f"iPXE cannot resolve the name {host} ({code}): {name_fault(mark)}.", lines, remedies.NAME)
     status = sent[-1].first.status or 0 if sent else 0
     if status >= 500 or http_answer(mark):
         cause = f"The web server answers {file} with an error ({status if status >= 400 else http_answer(mark)})."

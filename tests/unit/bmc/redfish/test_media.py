@@ -31,6 +31,13 @@ def drives(stub: Stub, actions: bool = True, targets: tuple[str, ...] = ("Pxe", 
             stub.on("POST", f"{path}/Actions/{verb}", Reply(204))
 
 
+async def test_the_target_of_a_drive_action_may_be_a_full_url(stub: Stub, make: Make) -> None:
+    path = f"{MEDIA}/Cd/Actions/InsertMedia"
+    drives(stub, Cd={"Actions": {"#VirtualMedia.InsertMedia": {"target": f"https://127.0.0.1:{stub.port}{path}"}}})
+    await make().set_boot_device(FROM_ISO)
+    assert stub.seen("POST", path)
+
+
 async def test_an_image_is_put_in_and_booted(stub: Stub, make: Make) -> None:
     drives(stub, Floppy={"MediaTypes": ["Floppy"]}, Cd={})
     await make().set_boot_device(FROM_ISO)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from typing import Any
 
 import pytest
@@ -325,6 +326,42 @@ async def test_the_bmc_is_restarted_and_not_the_machine(stub: Stub, make: Make) 
     assert [(each.path, each.body) for each in stub.seen("POST") if "Actions" in each.path] == [
         (reset, {"ResetType": "GracefulRestart"})
     ]
+
+
+@pytest.mark.parametrize(
+    ("origin", "reply", "fails"),
+    [
+        ("", Reply(drop=True), False),
+        ("", Reply(hang=True), False),
+        ("", Reply(400), True),
+        ("", Reply(503), True),
+        ("https://bmc.invalid:8443", Reply(204), False),
+    ],
+)
+async def test_a_restart_needs_no_answer_but_may_be_refused(
+    stub: Stub, make: Make, origin: str, reply: Reply, fails: bool
+) -> None:
+    reset = "/redfish/v1/Managers/1/Actions/Manager.Reset"
+    stub.resources["/redfish/v1/Managers/1"] = {"Actions": {"#Manager.Reset": {"target": origin + reset}}}
+    stub.on("POST", reset, reply)
+    controller = make(timeout=1.0)
+    with pytest.raises(BmcError) if fails else contextlib.nullcontext():
+        await controller.restart()
+    assert len(stub.seen("POST", reset)) == 1
+    assert controller.describe("restart").startswith(f"POST {reset} to ")
+
+
+async def test_a_restart_fails_if_the_bmc_is_gone_before_it_is_sent(stub: Stub, make: Make) -> None:
+    stub.on("GET", "/redfish/v1/Managers/1", Reply(drop=True))
+    with pytest.raises(BmcError, match="dropped"):
+        await make().restart()
+
+
+@pytest.mark.parametrize("link", ["@127.0.0.1:{port}/redfish/v1/x", "//127.0.0.1:{port}/redfish/v1/Systems/1"])
+async def test_no_request_takes_its_host_from_a_link(stub: Stub, make: Make, link: str) -> None:
+    http = make()._http
+    with pytest.raises(BmcError, match="is not a path") if link.startswith("@") else contextlib.nullcontext():
+        await http.get(link.format(port=stub.port))
 
 
 @pytest.mark.parametrize(

@@ -572,6 +572,13 @@ async def test_a_redirect_on_the_same_host_is_followed_for_reads(stub: Stub, mak
     assert await make().power() is Power.OFF
 
 
+@pytest.mark.parametrize("place", [f"{SYSTEM}/", "1/", f"https://LOCALHOST:{{port}}{SYSTEM}/"])
+async def test_a_redirect_is_followed_however_it_spells_the_place(stub: Stub, make: Make, place: str) -> None:
+    stub.on("GET", SYSTEM, Reply(308, headers={"Location": place.format(port=stub.port)}))
+    stub.resources[f"{SYSTEM}/"] = stub.system
+    assert await make(address="LocalHost").power() is Power.OFF
+
+
 async def test_a_change_follows_a_redirect_to_the_same_path_with_a_slash(stub: Stub, make: Make) -> None:
     stub.on("POST", RESET, Reply(308, headers={"Location": f"{RESET}/"}))
     stub.on("POST", f"{RESET}/", Reply(204))
