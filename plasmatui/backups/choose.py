@@ -14,6 +14,10 @@ from pathlib import Path
 from plasmatui.backups.manifest import CONFIGURATION, Backup, BackupError, find_backups, read_backup
 
 
+class UnsuitableBackupsError(BackupError):
+    """There are readable backups, but the cluster can be recovered from none of them."""
+
+
 def choose(directory: Path, cluster: str, nodes: Collection[str], voters: Collection[str]) -> Backup:
     """Return the newest backup of a cluster from which these nodes can form a majority of each of its groups.
 
@@ -23,7 +27,7 @@ def choose(directory: Path, cluster: str, nodes: Collection[str], voters: Collec
     Raises:
         BackupError: there is none. The message gives the reason for each backup.
     """
-    reasons = []
+    reasons, error_type = [], BackupError
     for path in reversed(find_backups(directory)):
         try:
             found = read_backup(path)
@@ -34,7 +38,8 @@ def choose(directory: Path, cluster: str, nodes: Collection[str], voters: Collec
         if not why:
             return found
         reasons.append(f"{path}: {why}")
-    raise BackupError("; ".join(reasons[:3]) or f"there is no backup in {directory}")
+        error_type = UnsuitableBackupsError
+    raise error_type("; ".join(reasons[:3]) or f"there is no backup in {directory}")
 
 
 def why_not(backup: Backup, cluster: str, nodes: Collection[str], voters: Collection[str]) -> str:

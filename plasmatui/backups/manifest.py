@@ -13,6 +13,7 @@ files 0600.
 
 from __future__ import annotations
 
+import math
 import os
 import re
 from datetime import UTC, datetime
@@ -136,6 +137,11 @@ class Head(msgspec.Struct, frozen=True):
     secrets: bool
     version: int = VERSION
 
+    @property
+    def began_at(self) -> float:
+        """`begin` in Unix seconds. Raises ValueError if it is not a time."""
+        return datetime.fromisoformat(self.begin).timestamp()
+
 
 prepare_decoding(Part, NodeManifest, Head)
 
@@ -247,6 +253,8 @@ def _check(path: Path, version: int, *names: str) -> None:
 def find_backups(directory: Path) -> tuple[Path, ...]:
     """Return the backup in a directory, or all backups in its subdirectories, oldest first.
 
+    The age is that in their metadata, because a directory can be renamed or copied. Unreadable ones come first.
+
     Raises:
         BackupError: it cannot be read.
     """
@@ -254,9 +262,17 @@ def find_backups(directory: Path) -> tuple[Path, ...]:
         if (directory / HEAD).exists():
             return (directory,)
         # os.path.exists is False for directories that cannot be entered, such as lost+found.
-        return tuple(sorted(path for path in directory.iterdir() if os.path.exists(path / HEAD)))
+        paths = [path for path in directory.iterdir() if os.path.exists(path / HEAD)]
     except OSError as error:
         raise BackupError(f"{directory}: {error.strerror}") from None
+    return tuple(sorted(paths, key=lambda path: (_read_begin(path), path)))
+
+
+def _read_begin(directory: Path) -> float:
+    try:
+        return read_json(directory / HEAD, Head).began_at
+    except (BackupError, ValueError):
+        return -math.inf
 
 
 write_file, synchronise = write_atomic, sync_directory  # released under this module

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -62,7 +61,7 @@ def list_(settings: Settings, directory: Path | None, as_json: bool) -> int:
             continue
         state = "whole" if found.whole else f"partial: {', '.join(found.missing)} missing"
         modes = "live" if found.head.live else "quiesced"
-        begin = units.moment(_begin(found))
+        begin = units.moment(found.head.began_at)
         rows.append((path.name, begin, fold(found.nodes), units.size(found.bytes), f"{state}, {modes}"))
         values.append(_json(found))
     if as_json:
@@ -145,16 +144,12 @@ def _find(directory: Path) -> tuple[Path, ...]:
         raise Failure(USAGE, str(error)) from None
 
 
-def _begin(found: Backup) -> float:
-    return datetime.fromisoformat(found.head.begin).timestamp()
-
-
 def _json(found: Backup) -> dict[str, Any]:
     return {
         "path": found.directory,
         "cluster": found.head.cluster,
         "begin": found.head.begin,
-        "age": int(time.time() - _begin(found)),
+        "age": int(time.time() - found.head.began_at),
         "live": found.head.live,
         "secrets": found.head.secrets,
         "whole": found.whole,

@@ -1,4 +1,4 @@
-"""`plasmatui recover-cluster`: the default node set is the nodes of the newest backup."""
+"""`plasmatui recover-cluster`: the default node set is the nodes of the backup that it will use."""
 
 from __future__ import annotations
 
@@ -6,24 +6,28 @@ from pathlib import Path
 
 import click
 
-from plasmatui.backups.manifest import BackupError, find_backups, read_backup
+from plasmatui.backups.choose import UnsuitableBackupsError, choose
+from plasmatui.backups.manifest import BackupError
 from plasmatui.cli.failure import USAGE, Failure
+from plasmatui.cli.inventories import load_inventory
 from plasmatui.cli.orders.command import order_command
-from plasmatui.cli.sets import fold
+from plasmatui.cli.sets import ALL, fold
 from plasmatui.model.operation import RecoverClusterOrder
 
 
-def _nodes_of_newest(order: RecoverClusterOrder) -> str:
-    if (remote := click.get_current_context().obj.remote) is not None:
+def _nodes_of_backup(order: RecoverClusterOrder) -> str:
+    settings = click.get_current_context().obj
+    if (remote := settings.remote) is not None:
         raise Failure(USAGE, f"the backup is on {remote.host}, so its nodes cannot be read here", "name them (SET)")
-    place = Path(order.backup)
+    inventory = load_inventory(settings)
+    voters = [node.name for node in inventory.nodes.values() if node.voter]
     try:
-        newest = read_backup(find_backups(place)[-1])
-    except (BackupError, IndexError) as error:
-        why = str(error) if isinstance(error, BackupError) else f"there is no backup in {place}"
+        return fold(choose(Path(order.backup), inventory.cluster, inventory.nodes, voters).head.nodes)
+    except UnsuitableBackupsError:
+        return fold(voters) or ALL  # the plan says why each of them is skipped
+    except BackupError as error:
         hint = "run `plasmatui backup list DIR`. If only the engine's user may read DIR, name the nodes (SET)."
-        raise Failure(USAGE, why, hint) from None
-    return fold(newest.head.nodes)
+        raise Failure(USAGE, str(error), hint) from None
 
 
-recover_cluster = order_command(RecoverClusterOrder, nodes=_nodes_of_newest)
+recover_cluster = order_command(RecoverClusterOrder, nodes=_nodes_of_backup)

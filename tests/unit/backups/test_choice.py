@@ -1,9 +1,22 @@
 """Which backup, and which snapshot of it, a lost cluster is recovered from."""
 
+import click
 import pytest
 
 from plasmatui.backups.choose import choose
-from plasmatui.backups.manifest import CONFIGURATION, BackupError, Head, NodeManifest, Part, RaftSeen, write_json
+from plasmatui.backups.manifest import (
+    CONFIGURATION,
+    BackupError,
+    Head,
+    NodeManifest,
+    Part,
+    RaftSeen,
+    find_backups,
+    write_json,
+)
+from plasmatui.cli.orders import restore
+from plasmatui.cli.settings import Settings
+from plasmatui.model.operation import RecoverClusterOrder
 
 WHEN = "2026-11-28T04:30:00+00:00"
 THREE = ("node01", "node02", "node03")
@@ -15,12 +28,12 @@ def part(service, voters=None, suffix=".tar.gz", end=WHEN):
     return Part(service, f"/var/lib/{service}", "", service + suffix, 1, "0" * 64, 1, True, WHEN, end, raft)
 
 
-def store(directory, **nodes):
+def store(directory, begin=WHEN, cluster="prod", **nodes):
     for node, parts in nodes.items():
         (directory / node).mkdir(parents=True)
-        manifest = NodeManifest("prod", node, "control-plane", True, "system-3-link", 1, WHEN, WHEN, False, parts)
+        manifest = NodeManifest(cluster, node, "control-plane", True, "system-3-link", 1, WHEN, WHEN, False, parts)
         write_json(directory / node / "manifest.json", manifest)
-    write_json(directory / "backup.json", Head("prod", directory.name, WHEN, tuple(nodes), False, False))
+    write_json(directory / "backup.json", Head(cluster, directory.name, begin, tuple(nodes), False, False))
 
 
 def chosen(directory):
@@ -37,6 +50,28 @@ def test_newest_backup_that_can_restore_a_majority_is_chosen(tmp_path):
     (tmp_path / "2026-11-04" / "backup.json").write_text("{")
     assert chosen(tmp_path).head.name == "2026-11-02"
     assert chosen(tmp_path / "2026-11-01").head.name == "2026-11-01"
+
+
+def test_age_is_that_of_the_content_and_not_of_the_name(tmp_path):
+    begins = {
+        "z-renamed": "2026-11-01T00:00:00+00:00",
+        "m": "2026-11-02T08:00:00+09:00",
+        "a": "2026-11-02T00:00:00+00:00",
+    }
+    for name, begin in {**begins, "zz-damaged": "soon"}.items():
+        store(tmp_path / name, begin, node01=(ETCD,), node02=(ETCD,))
+    assert [path.name for path in find_backups(tmp_path)] == ["zz-damaged", *begins]
+    assert chosen(tmp_path).head.name == "a"
+
+
+def test_default_nodes_of_a_recovery_are_those_of_the_chosen_backup(tmp_path):
+    inventory, backups = tmp_path / "inventory.yaml", tmp_path / "backups"
+    inventory.write_text("version: 1\ncluster: {name: prod}\nnodes:\n  node[01-03]: {}\n")
+    store(backups / "whole", "2026-11-01T00:00:00+00:00", node01=(ETCD,), node02=(ETCD,))
+    store(backups / "x-one-node", node03=(ETCD,))
+    store(backups / "y-other-cluster", cluster="test", other=(part("etcd", ("other",)),))
+    with click.Context(restore.recover_cluster, obj=Settings(inventory)):
+        assert restore._nodes_of_backup(RecoverClusterOrder(str(backups))) == "node[01-02]"
 
 
 @pytest.mark.parametrize(
