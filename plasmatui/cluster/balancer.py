@@ -34,6 +34,7 @@ class BackendChange:
         accepted: it accepted the change, or has no such backend and so sends it no traffic.
         confirmed: state read back: True: as wanted; False: different; None: it cannot be read.
         uncertain: no answer came, but the change may have taken effect.
+        has_backend: it knows the node.
     """
 
     instance: str
@@ -43,6 +44,7 @@ class BackendChange:
     confirmed: bool | None
     message: str
     uncertain: bool = False
+    has_backend: bool = True
     verified: bool = True
 
     @property
@@ -77,9 +79,9 @@ async def _set_one(clients: ClusterClients, instance: str, backend: str, wanted:
     try:
         answer = await clients.call("POST", instance, SERVICE, path, {"status": wanted})
     except ServiceError as error:
-        if error.status == _NO_BACKEND and wanted == "drain":
+        if error.status == _NO_BACKEND:
             told = f"FiberLB on {instance} knows no backend {backend}"
-            return BackendChange(instance, backend, wanted, True, None, told)
+            return BackendChange(instance, backend, wanted, True, None, told, has_backend=False)
         told = f"FiberLB on {instance}: {error.cause}"
         return BackendChange(instance, backend, wanted, False, None, told, uncertain=error.uncertain)
     state = await read_backend(clients, instance, backend)

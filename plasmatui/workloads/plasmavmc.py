@@ -281,4 +281,6 @@ class FiberLb:
             raise WorkloadError(failed[0], id="balancer", lasting=True, evidence=failed)
         if failed:
             self._warn(f"not every FiberLB accepted it: {failed[0]}")
+        elif wanted == "active" and (without := [change for change in changes if not change.has_backend]):
+            self._warn(f"{without[0].message}, and will send it no traffic")
         return tuple(change.message for change in changes)

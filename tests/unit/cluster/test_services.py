@@ -71,7 +71,7 @@ async def test_a_drain_reaches_every_balancer_and_is_read_back(issuer: Issuer) -
         assert found[1].message == "FiberLB on node02: node02 is active"
         assert "Connection refused" in found[5].message
         active = await set_backend(it.clients, "node02", "active")
-        assert not active[3].accepted  # it will send no traffic there
+        assert (active[3].done, active[3].has_backend, active[5].done) == (True, False, False)
         assert (active[0].confirmed, active[1].confirmed) == (False, True)
 
 
