@@ -22,7 +22,7 @@ _BY_PROBLEM = {
     "role": REFUSED,
     "locked": REFUSED,
     "unknown-node": USAGE,
-    "unknown-operation": USAGE,
+    "no-such-operation": USAGE,
     "inventory": USAGE,
     "too-large": USAGE,
     "cancelled": INTERRUPTED,

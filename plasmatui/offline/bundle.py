@@ -13,6 +13,7 @@ from plasmatui.engine.bundle.evidence import (
     LEAD_TIME_SECONDS,
     collect_operations,
     collect_step_outputs,
+    describe_removed_nodes,
     describe_withheld_parts,
 )
 from plasmatui.engine.bundle.redact import Redactor
@@ -21,6 +22,7 @@ from plasmatui.engine.trace import private_texts
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
+from plasmatui.model.node_entry import Node
 from plasmatui.offline.records import is_readable
 from plasmatui.paths import EnginePaths
 
@@ -39,13 +41,13 @@ async def stored_bundle(
         found = await journal.operations(1, request.operation) if journal else ()
         if not found:
             return None
-        nodes = tuple(row.node for row in found[0].nodes if row.node in inventory.nodes)
+        nodes = tuple(row.node for row in found[0].nodes)
         since = since or found[0].begin - LEAD_TIME_SECONDS
     since = since or time.time() - DEFAULT_SPAN_SECONDS
     known_since = private_texts.load_private_texts(paths.state)
     operations = await collect_operations(journal, nodes, since, known_since) if journal else ()
     content = BundleContent(
-        nodes=tuple(inventory.nodes[node] for node in nodes),
+        nodes=tuple(inventory.nodes.get(node) or Node(node) for node in nodes),
         logs=(),
         consoles=(),
         timelines=(),
@@ -54,6 +56,7 @@ async def stored_bundle(
         prints=tuple([each async for each in collect_step_outputs(StepLogs(paths.operations), operations)]),
         left_out=(
             f"logs, consoles, events and BMCs, which need the engine: {why}",
+            *describe_removed_nodes(nodes, inventory.nodes),
             *describe_withheld_parts(operations, known_since),
         ),
     )

@@ -154,3 +154,15 @@ def test_identity_check_that_cannot_run_is_logged_and_a_working_one_is_not(monke
         operator.run(ReprovisionOrder(), "node02")
         logged = site.cli("ops", "log", "2", "node02").out
         assert logged.count("Could not check which machine the installer runs on: grep is missing") == 1
+
+
+def test_decommission_has_a_bundle_and_an_unknown_operation_is_a_usage_error():
+    with quick_site(nodes=2, on=2, voters=1) as site:
+        site.engine()
+        Operator(site).healthy(2)
+        assert site.cli("decommission", "node02", "-y", "--confirm", "node02").code == 0
+        assert site.cli("bundle", "99", "-o", str(site.directory / "report")).code == 2
+        report = bundle(site, "1")
+        assert "decommission" in (report / "operations.json").read_text()
+        assert "no longer in the inventory" in (report / "bundle.yaml").read_text()
+        assert site.cli("replay", str(report)).code == 0

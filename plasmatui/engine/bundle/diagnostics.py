@@ -40,10 +40,11 @@ async def with_diagnostics(
 ) -> BundleContent:
     nodes = [node.name for node in content.nodes]
     before = keeper.records((*nodes, ""))  # the requests below may push some of them out
-    bmcs = await asyncio.gather(*(_describe_bmc(node, keeper, query) for node in nodes))
+    reachable = [node for node in nodes if node in inventory.nodes]
+    bmcs = await asyncio.gather(*(_describe_bmc(node, keeper, query) for node in reachable))
     records = {id(record): record for record in (*before, *keeper.records(nodes))}
     await keeper.flush()
-    content = replace(content, bmcs=dict(zip(nodes, bmcs, strict=True)))
+    content = replace(content, bmcs=dict(zip(reachable, bmcs, strict=True)))
     recent = map(to_masked_exchange, records.values())
     return await asyncio.to_thread(
         with_stored_diagnostics, content, since, inventory, keeper.paths, keeper.user_commands_known_since, recent

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Container, Iterable
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -29,6 +29,7 @@ from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.journal.journal import Journal
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import OperationRecord
 from plasmatui.watch.lines.filter import LineFilter
 from plasmatui.watch.lines.store import Order, StoredLine
@@ -74,7 +75,7 @@ class EvidenceCollector:
     async def collect(self, nodes: tuple[str, ...], since: float) -> BundleContent:
         """Collect the evidence about `nodes` since a time (Unix seconds, 0: a day ago)."""
         since = since or time.time() - DEFAULT_SPAN_SECONDS
-        left_out: list[str] = []
+        left_out = list(describe_removed_nodes(nodes, self._store.nodes))
         logs = [
             await _collect_log(feed, nodes, since, self._boot_watch, left_out)
             for feed in self._boot_watch.log_feeds.feeds
@@ -93,7 +94,7 @@ class EvidenceCollector:
                 left_out.append(f"{node}: events before the last {MAX_EVENTS}")
         operations = await collect_operations(self._journal, nodes, since, self._trace.user_commands_known_since)
         content = BundleContent(
-            tuple(self._store.nodes[node] for node in nodes),
+            tuple(self._store.nodes.get(node) or Node(node) for node in nodes),
             tuple(log for log in logs if log.lines),
             tuple(consoles),
             tuple(timelines),
@@ -130,6 +131,15 @@ async def collect_operations(
                 rows = tuple(map(without_command_arguments, rows))
             found.append(replace(record, nodes=rows, size=len(rows), tally=None))
     return tuple(found)
+
+
+def describe_removed_nodes(nodes: tuple[str, ...], known: Container[str]) -> tuple[str, ...]:
+    """Describe what is missing of nodes that have left the inventory, for the bundle's `left_out` list."""
+    return tuple(
+        f"{node}: its addresses, BMC and console, because it is no longer in the inventory"
+        for node in nodes
+        if node not in known
+    )
 
 
 def describe_withheld_parts(operations: tuple[OperationRecord, ...], known_since: float) -> tuple[str, ...]:

@@ -115,15 +115,16 @@ class BootWatchRequests:
 
     async def _make_bundle(self, session: Session, _: int, body: wire.MakeBundle) -> wire.ReplyBody:
         names, since = body.nodes, body.since
+        if unknown := [node for node in names if node not in self._store.nodes]:
+            raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
         if body.operation:
             record = next(iter(await self._journal.operations(1, body.operation)), None)
             if record is None:
                 raise ProblemError("no-such-operation", f"there is no operation {body.operation}")
-            names = names or tuple(each.node for each in record.nodes if each.node in self._store.nodes)
+            names = names or tuple(each.node for each in record.nodes)  # also those that it has removed
             since = since or record.begin - LEAD_TIME_SECONDS
-        unknown = [node for node in names if node not in self._store.nodes]
-        if unknown or not names:
-            raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
+        if not names:
+            raise ProblemError("unknown-node", "a bundle needs at least one node")
         directory = Path(body.directory)
         if not directory.is_absolute():
             raise ProblemError("refused", f"{body.directory}: give an absolute path")
