@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import time
+from collections import Counter
 
 from plasmatui import units
 from plasmatui.cli.engine_link import Watcher
@@ -115,15 +116,15 @@ def interrupted(number: int, taken_back: tuple[str, ...] = ()) -> Failure:
 
 
 def progress(record: OperationRecord) -> str:
-    """Return one line: elapsed time, number of done, failed and held nodes, time left, and phase and step of a
-    working one. Changing parts come first, because the terminal may be narrow."""
-    ended = [node for node in record.nodes if node.state.ended]
-    failed = sum(node.state is not OperationState.DONE for node in ended)
+    """Return one line: elapsed time, number of nodes in each state, time left, and phase and step of a working
+    one. Changing parts come first, because the terminal may be narrow."""
+    by_state = Counter(node.state for node in record.nodes)
     running = [node for node in record.nodes if displayed_state(node) is OperationState.RUNNING]
     held = [node for node in record.nodes if node.state is OperationState.HELD]
-    counts = [f"{len(ended) - failed} of {len(record.nodes)} done"]
-    if failed:
-        counts.append(f"{failed} failed")
+    counts = [f"{by_state[OperationState.DONE]} of {len(record.nodes)} done"]
+    for state in (OperationState.FAILED, OperationState.CANCELLED):
+        if by_state[state]:
+            counts.append(f"{by_state[state]} {state}")
     if held or record.held:
         counts.append(f"{len(held)} HELD" if held else "HELD")
     if len(running) > 1:

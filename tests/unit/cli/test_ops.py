@@ -81,6 +81,12 @@ def test_progress_line_begins_with_what_moves(monkeypatch: pytest.MonkeyPatch) -
     assert line == "operation 1, 12s: 0 of 3 done, 1 HELD, 2 running, node01 12s (usually 1m30s): 43%  formatting"
 
 
+def test_progress_line_does_not_count_cancelled_nodes_as_failed() -> None:
+    states = (OperationState.DONE, OperationState.FAILED, OperationState.CANCELLED, OperationState.CANCELLED)
+    record = provisioning(*(NodeRecord(f"node0{number}", state) for number, state in enumerate(states)))
+    assert "1 of 4 done, 1 failed, 2 cancelled" in following.progress(record)
+
+
 def test_list_shows_operations_on_other_hosts(cli: Cli, engine: Served) -> None:
     cli("power", "on", "node01", "--yes")
     assert "others" not in cli("ops", "list", "--json").json
