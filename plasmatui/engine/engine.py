@@ -91,7 +91,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
 from plasmatui.model.rows import KEPT_OPERATIONS
 from plasmatui.model.words import Lifecycle, Power
-from plasmatui.operations.runner.node_in_use import SERVICE_COUNT_KEY_PREFIX, times_entered_service
+from plasmatui.operations.runner.node_in_use import set_times_entered_service, times_entered_service
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError
@@ -662,7 +662,7 @@ class Engine:
     def _on_lifecycle_changed(self, node: str, payload: LifecycleChanged) -> None:
         self._previous_engine.save_lifecycle(node, payload)
         if self._has_restored_state and payload.lifecycle is Lifecycle.ACTIVE:
-            self._memory.put(SERVICE_COUNT_KEY_PREFIX + node, b"%d" % (times_entered_service(node, self._memory) + 1))
+            set_times_entered_service(node, times_entered_service(node, self._memory) + 1, self._memory)
         if self._has_restored_state and not self._shared_facts.is_applying_remote_fact:
             self._coordinator.facts.tell(f"lifecycle/{node}", msgspec.msgpack.encode(payload))
 

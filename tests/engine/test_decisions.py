@@ -14,7 +14,8 @@ from plasmatui.engine.operations.failed_operations import _without_superseded_no
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.node import BmcState, NodeState, PowerState
 from plasmatui.model.operation import NodeRecord, UpdateOrder
-from plasmatui.model.words import BmcStatus, OperationState, Power
+from plasmatui.model.step import Effect, StepRecord
+from plasmatui.model.words import BmcStatus, OperationState, Power, StepResult
 
 RUNNING = NodeState("n1", PowerState(Power.ON), bmc=BmcState(BmcStatus.UP))
 
@@ -95,3 +96,16 @@ def test_restart_of_a_bmc_holds_back_only_alerts_about_that_bmc(finding, is_cert
 def test_sensors_are_not_read_while_an_operation_restarts_the_node_or_its_bmc(is_disrupted):
     watch = Mock(_store=SimpleNamespace(states={"n1": RUNNING}), _is_disrupted=lambda _: is_disrupted)
     assert HardwareMonitor._is_running_steadily(watch, "n1") == (not is_disrupted)
+
+
+@pytest.mark.parametrize(
+    ("disturbed", "effect", "is_kept"),
+    [(("n1",), Effect.LOOKS, True), (("n1",), Effect.HARMLESS, False), ((), Effect.LOOKS, False)],
+)
+def test_failure_that_has_disrupted_a_node_outlasts_one_that_has_only_read_it(disturbed, effect, is_kept):
+    failure = FailedOperation(
+        7, "update", "update", 1.0, (NodeRecord("n1", OperationState.FAILED),), disturbed=disturbed
+    )
+    step = StepRecord("step", "", "", 2.0, result=StepResult.FAILED, effect=effect)
+    later = SimpleNamespace(order=UpdateOrder(), nodes=(NodeRecord("n1", OperationState.FAILED, (step,)),))
+    assert bool(_without_superseded_nodes(failure, later, {}).nodes) is is_kept

@@ -102,6 +102,24 @@ async def test_power_off_is_forgotten_when_the_node_is_on_again_or_an_operation_
     assert site["n1"].expected is Expected.SERVING
 
 
+@pytest.mark.parametrize("order", [POWER_OFF, PowerOrder(PowerAction.CYCLE), BootOrder(), UpdateOrder()])
+@pytest.mark.parametrize("effect", [Effect.LOOKS, Effect.POWERS_ON, Effect.STOPS_MACHINE])
+async def test_refused_operation_leaves_all_requests_alone(site, order, effect):
+    def refuse():
+        site.row(order, "running", effect, result=None)
+        site.row(order, "failed", effect, result=StepResult.FAILED)
+
+    site.observe(facts=login())
+    site.row(UpdateOrder(next_boot=True), "done", Effect.HARMLESS)
+    site.row(BootOrder(), "done")
+    refuse()
+    assert site.observe(stage=IN_INSTALLER).expected is Expected.RESCUE
+    site.row(POWER_OFF, "done")
+    refuse()
+    assert site.observe(power=OFF).expected is Expected.OFF
+    assert site["n1"].is_staged
+
+
 @pytest.mark.parametrize(
     ("order", "state", "expected"),
     [

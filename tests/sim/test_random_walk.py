@@ -1,4 +1,5 @@
-"""Whatever is typed, nothing crashes or sticks, and no machine is disturbed beyond its confirmed plan.
+"""Whatever is typed, nothing crashes or sticks, and no machine is disturbed beyond its confirmed plan. An
+operation that has changed nothing changes nothing that the engine remembers.
 
 PLASMATUI_WALK=100-199 walks these seeds, with 40 steps each. `pytest -s` shows every command.
 """
@@ -10,10 +11,15 @@ import time
 
 import pytest
 
+from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.fleet_controller import FleetController
+from plasmatui.engine.health import expected_state
 from plasmatui.model import retries
 from plasmatui.model.operation import ServiceHistory
 from plasmatui.operations.drain import drain
 from plasmatui.operations.runner import operation_run, plan_assumptions
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from tests.support.walk.typist import all_commands
 from tests.support.walk.walker import walker
 
@@ -64,3 +70,32 @@ def test_the_walk_finds_a_retry_that_keeps_its_drain_for_too_long(monkeypatch):
         walk.type("ops", "retry", "1", "--confirm", "node05", "--detach")
         time.sleep(30)
         assert list(walk.judge.found) == ["decommission and erase cuts the power of an active node"]
+
+
+def test_refused_power_commands_change_nothing_that_is_remembered(monkeypatch):
+    async def refuse(*_):
+        raise BmcError("rejected", "the BMC refuses")
+
+    with walker(3, on=5, voters=1) as walk:
+        walk.type("power", "off", "node05", "--yes")
+        walk.type("power", "cycle", "node[04-05]", "--yes")
+        time.sleep(120)
+        monkeypatch.setattr(FleetController, "request_power_action", refuse)
+        for line in ("power on node05", "power reset node03", "power off node03"):
+            assert walk.type(*line.split(), "--yes")[0] == 1
+        assert not walk.judge.found
+        monkeypatch.setattr(expected_state, "has_disrupted_machine", lambda row: bool(row.steps))
+        walk.type("power", "on", "node05", "--yes")
+        assert list(walk.judge.found) == ["power on has changed nothing, but `off` in the memory"]
+
+
+def test_reboot_that_is_refused_at_its_first_step_changes_nothing_that_is_remembered(monkeypatch):
+    async def refuse(*_, **__):
+        raise NodeFailedError("refused", "the guard refuses")
+
+    with walker(1, on=5, voters=3) as walk, monkeypatch.context() as patch:
+        time.sleep(60)
+        patch.setattr(NodeWork, "run_change_step", refuse)
+        walk.type("reboot", "node03", "--yes")
+        assert "the guard refuses" in walk.terminal.operations()[1].nodes[0].message
+        assert not walk.judge.found

@@ -25,7 +25,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.order import traits_of
-from plasmatui.model.step import Effect, Phase, PhaseState
+from plasmatui.model.step import Effect, Phase, PhaseState, StepRecord
 from plasmatui.model.words import INSTALLED, Lifecycle, OperationState, Power, PowerAction, StepResult
 from plasmatui.operations.update.known_generations import load_known_generations
 
@@ -57,6 +57,20 @@ _LIFECYCLES_WITHOUT_SYSTEM: Final = frozenset((Lifecycle.READY, Lifecycle.RESCUE
 def disrupts_machine(row: NodeRecord) -> bool:
     """Whether an operation has begun to change a node's system or its power."""
     return not _MACHINE_DISRUPTING_EFFECTS.isdisjoint(_effects_of_begun_steps(row))
+
+
+def has_disrupted_machine(row: NodeRecord) -> bool:
+    """Whether an operation has changed a node's system or its power, or may have. Unlike `disrupts_machine`, this is
+    false while a command may still be refused, and after it was."""
+    return any(_has_taken_effect(step, row) for step in row.steps if step.effect in _MACHINE_DISRUPTING_EFFECTS)
+
+
+def _has_taken_effect(step: StepRecord, row: NodeRecord) -> bool:
+    if step.result is None:
+        return row.state.ended
+    if step.result is StepResult.FAILED:  # an activation or a wipe can fail half-way, but a power command cannot
+        return step.effect in (Effect.INTERRUPTS, Effect.DESTROYS)
+    return step.result is not StepResult.SKIPPED
 
 
 def _effects_of_begun_steps(row: NodeRecord) -> set[Effect]:
@@ -176,31 +190,25 @@ class Expectations:
     def _on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
         order = record.order
         has_failed = row.state.ended and row.state is not OperationState.DONE
-        if isinstance(order, PowerOrder) and (row.steps or row.state is OperationState.DONE):
-            switches_off = order.action in (PowerAction.OFF, PowerAction.SOFT) and not _was_refused(row)
+        has_disrupted = has_disrupted_machine(row)
+        if isinstance(order, PowerOrder) and (has_disrupted or row.state is OperationState.DONE):
+            switches_off = order.action in (PowerAction.OFF, PowerAction.SOFT)
             self._memory.put(SWITCHED_OFF_KEY_PREFIX + row.node, _REQUESTED if switches_off else _NOT_REQUESTED)
-        elif disrupts_machine(row):
+        elif has_disrupted:
             self._clear_request(SWITCHED_OFF_KEY_PREFIX, row.node)
-        if disrupts_machine(row):
+        if has_disrupted:
             begins_rescue = isinstance(order, BootOrder) and not order.disk and not has_failed
             self._memory.put(RESCUE_KEY_PREFIX + row.node, _REQUESTED if begins_rescue else _NOT_REQUESTED)
         state = self._store.states.get(row.node)
         if state is not None and isinstance(order, UpdateOrder | RollbackOrder):
             if order.next_boot and row.state is OperationState.DONE:
                 self._memory.put(STAGED_KEY_PREFIX + row.node, _encoded_boot_id(state))
-            elif disrupts_machine(row) and self._memory.get(STAGED_KEY_PREFIX + row.node):
+            elif has_disrupted and self._memory.get(STAGED_KEY_PREFIX + row.node):
                 self._memory.put(STAGED_KEY_PREFIX + row.node, b"")
         if state is not None and isinstance(order, RebootOrder) and order.run and disrupts_machine(row):
             self._memory.put(REBOOT_COMMAND_KEY_PREFIX + row.node, _encoded_reboot_command_state(row, state))
         if state is not None:
             self.publish(state)
-
-
-def _was_refused(row: NodeRecord) -> bool:
-    """Whether a power operation ended unsuccessfully without delivering its command. False if only the result is
-    unknown, because that command may still take effect."""
-    was_sent = any(step.effect.changes and step.result is not StepResult.FAILED for step in row.steps)
-    return row.state.ended and row.state is not OperationState.DONE and not was_sent
 
 
 def _encoded_reboot_command_state(row: NodeRecord, state: NodeState) -> bytes:

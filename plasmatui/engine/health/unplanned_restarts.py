@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui import units
-from plasmatui.engine.health.expected_state import disrupts_machine
+from plasmatui.engine.health.expected_state import disrupts_machine, has_disrupted_machine
 from plasmatui.engine.health.restart_causes import PreviousBootEndEvidence, bmc_events_between_boots, find_final_panic
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
@@ -108,6 +108,7 @@ class RestartMonitor:
         self._memory = memory
         self._panic_causes: dict[str, str] = {}
         self._up_nodes: set[str] = set()
+        self._newly_excused_nodes: set[str] = set()  # by their running operation
         self._crashed_nodes: set[str] = set()  # their kernel has panicked after a good boot, and during no operation
         self._journal_checks_requested: set[str] = set()
         self._journal_problems: dict[str, str] = {}
@@ -124,8 +125,16 @@ class RestartMonitor:
         self._memory.put(RESTARTS_KEY_PREFIX + node, msgspec.msgpack.encode(record))
 
     def _on_node_record_changed(self, _: OperationRecord, row: NodeRecord) -> None:
-        if disrupts_machine(row):
-            self._save(row.node, replace(self._load(row.node), is_explained=True))
+        """Excuse the node's next restart as soon as an operation may cause one, unless its command is refused."""
+        if not disrupts_machine(row):
+            return
+        record = self._load(row.node)
+        if not record.is_explained:
+            self._newly_excused_nodes.add(row.node)
+        is_taken_back = row.state.ended and row.node in self._newly_excused_nodes and not has_disrupted_machine(row)
+        self._save(row.node, replace(record, is_explained=not is_taken_back))
+        if row.state.ended:
+            self._newly_excused_nodes.discard(row.node)
 
     def note_state(self, state: NodeState) -> None:
         """Record the kernel panics and outages that a node's state shows between two logins, to explain a later

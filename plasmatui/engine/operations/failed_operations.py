@@ -18,7 +18,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder, order_words
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.step import Phase, PhaseState
-from plasmatui.model.words import OperationState
+from plasmatui.model.words import OperationState, StepResult
 
 JOURNAL_KEY = "failed-operations"
 MAX_FAILED_OPERATIONS = 50
@@ -109,16 +109,24 @@ def _matters_after_skipped_reboot(failure: FailedOperation, state: NodeState | N
     return failure.kind != "reboot" or failure.runs_command or is_out_of_service
 
 
+def _can_supersede(row: NodeRecord, failure: FailedOperation) -> bool:
+    """Whether a later operation got far enough on a node to replace `failure`. One that has only read the node replaces
+    no failure that has disrupted it, because the node is still as that failure left it."""
+    if row.state is not OperationState.FAILED:
+        return row.state is OperationState.DONE
+    has_changed = any(step.effect.changes and step.result is not StepResult.SKIPPED for step in row.steps)
+    return has_changed or (bool(row.steps) and not failure.has_disturbed(row.node))
+
+
 def _without_superseded_nodes(
     failure: FailedOperation, later: OperationRecord, states: Mapping[str, NodeState]
 ) -> FailedOperation:
-    """Return `failure` without the nodes on which the `later` operation supersedes it. A refused operation supersedes
-    nothing."""
+    """Return `failure` without the nodes on which the `later` operation supersedes it."""
     kind, argv = _kind_name_of(later), order_words(later.order)
     over = {
         row.node
         for row in later.nodes
-        if (row.state is OperationState.DONE or (row.state is OperationState.FAILED and row.steps))
+        if _can_supersede(row, failure)
         and failure.is_superseded_on(
             row.node, kind, argv, succeeded=row.state is OperationState.DONE, runs_command=_runs_command(later)
         )

@@ -30,6 +30,7 @@ from plasmatui.operations.drain.drain import (
     transfer_etcd_leadership,
 )
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.node_in_use import set_times_entered_service, times_entered_service
 from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE
@@ -290,7 +291,7 @@ async def take_out_for_maintenance(
         asks_if_drain_fails: if an optional drain fails, ask the operator whether the node's work may be cut off.
     """
     found, drained = work.site.state(work.node), was_drained_by_user(work.node, work.site)
-    resumed = bool(work.history.unreached_steps())
+    resumed, served = bool(work.history.unreached_steps()), times_entered_service(work.node, work.site.memory)
     flags = (CORDONED_FLAG, DRAINED_FLAG) if drained else (CORDONED_FLAG,) if order.drain else ()
     work.record_event(
         LifecycleChanged(lifecycle, (CORDONED_FLAG, DRAINING_FLAG) if _was_draining(work.node, work.site) else flags)
@@ -322,6 +323,9 @@ async def take_out_for_maintenance(
                         found.lifecycle, tuple(each for each in (CORDONED_FLAG, DRAINED_FLAG) if each in found.flags)
                     )
                 )
+                # The node has not entered service anew. If that were counted, the retry of an earlier, failed
+                # installation would wipe it again.
+                set_times_entered_service(work.node, served, work.site.memory)
         except NodeFailedError as error:
             if not isinstance(failure, NodeFailedError):
                 raise

@@ -256,6 +256,10 @@ def times_entered_service(node: str, memory: KeyValueStore) -> int:
     return int(memory.get(SERVICE_COUNT_KEY_PREFIX + node) or 0)
 
 
+def set_times_entered_service(node: str, times: int, memory: KeyValueStore) -> None:
+    memory.put(SERVICE_COUNT_KEY_PREFIX + node, b"%d" % times)
+
+
 def service_history(node: str, use: NodeUsageSnapshot, site: SiteAccess) -> ServiceHistory:
     """Return whether a node is installed and in service now, and how many times it has entered service."""
     state = site.state(node)

@@ -16,6 +16,7 @@ from plasmatui.model.words import Lifecycle
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.sim.machine.machine import Machine
+from tests.support.walk.remembered import RememberedFacts
 
 EXIT_CODES = {0, 1, 2, 3, 4, 5, 130}
 DRAINS = (Effect.MOVES_WORK, Effect.STOPS_SERVICE)
@@ -43,6 +44,7 @@ class Judge:
         self._terminal = terminal
         self.found, self.plans, self._lifecycles = {}, {}, {}
         self._confirmed, self._orders, self._met = None, Counter(), defaultdict(set)
+        self._remembered = RememberedFacts(patch, self.fail)
         before(patch, cli_order, "confirm", lambda plan, _: setattr(self, "_confirmed", plan))
         begin = Runner._create_operation
         patch.setattr(
@@ -74,6 +76,7 @@ class Judge:
         """A number is given again if the engine was killed before its journal had the operation."""
         self.plans[record.number] = self._confirmed
         for row in record.nodes:
+            self._remembered.forget(record.number, row.node)
             self._met.pop((record.number, row.node), None)
             self._lifecycles.pop((record.number, row.node), None)
         return record
