@@ -26,6 +26,7 @@ from plasmatui.nix.tools import (
     MIN_NIX_VERSION,
     MIN_NIX_VERSION_FOR_NIXPKGS,
     OutputError,
+    describe_version,
     find_tool,
     nix_environment,
     parse_version,
@@ -130,10 +131,11 @@ async def check_tools(context: CheckContext) -> CheckResult:
             return CheckResult(OK)
         try:
             _, out, _ = await run_program((path, "--version"), VERSION_QUERY_TIMEOUT, tool_path(inventory))
-            version = parse_version(out.decode("utf-8", "replace"))
+            answer = out.decode("utf-8", "replace")
+            version = parse_version(answer)
         except (OSError, OutputError) as error:  # TimeoutError is an OSError
             return CheckResult(UNKNOWN, f"{path} reports no version: {clean_line(str(error), 80)}", "nix --version")
-        versions.append(f"nix {'.'.join(map(str, version))}")
+        versions.append(describe_version(answer))
         if version < parse_version(MIN_NIX_VERSION):
             return CheckResult(FAILED, f"{versions[0]} is too old", INSTALL_HINTS["nix"])
         if version < parse_version(MIN_NIX_VERSION_FOR_NIXPKGS):

@@ -30,6 +30,9 @@ INSTALL_HINTS: Final = {
 
 Version = tuple[int, ...]
 
+_LIX_FORK_VERSION: Final = (2, 18)
+"""The nix from which Lix was forked. Lix counts from 2.90, but lacks what later versions of nix have added."""
+
 
 class OutputError(ValueError):
     """The output of a program is not of the expected form. Raise it from the parser's error, which gives the reason."""
@@ -88,13 +91,26 @@ def find_tool(name: str, inventory: Inventory, environ: Mapping[str, str] | None
 
 
 def parse_version(text: str) -> Version:
-    """Return the version from the output of `--version`, such as `nix (Nix) 2.34.8` or `nix (Determinate Nix 3.1)
-    2.30.1`.
+    """Return the version of nix whose features a program has, from the output of its `--version`.
 
     Raises:
         OutputError: it contains no version.
     """
-    found = re.findall(r"(?<![\w.])(\d+(?:\.\d+)+)", text.strip().partition("\n")[0])
-    if not found:
+    name, version = _parse_name_and_version(text)
+    return _LIX_FORK_VERSION if name == "Lix" else version
+
+
+def describe_version(text: str) -> str:
+    """Return `nix 2.34.8` or `Lix 2.95.3` for the output of `--version`. Raises OutputError."""
+    name, version = _parse_name_and_version(text)
+    return f"{name} {'.'.join(map(str, version))}"
+
+
+def _parse_name_and_version(text: str) -> tuple[str, Version]:
+    """Parse `nix (Nix) 2.34.8`, `nix (Determinate Nix 3.1) 2.30.1` or `nix (Lix, like Nix) 2.95.3`."""
+    first_line = text.strip().partition("\n")[0]
+    numbers = re.findall(r"(?<![\w.])(\d+(?:\.\d+)+)", first_line)
+    if not numbers:
         raise OutputError("a version", text)
-    return tuple(int(part) for part in found[-1].split("."))
+    name = "Lix" if "(Lix" in first_line else "nix"
+    return name, tuple(int(part) for part in numbers[-1].split("."))

@@ -16,7 +16,15 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix.flake import FEATURE_ARGUMENTS
-from plasmatui.nix.tools import INSTALL_HINTS, MIN_NIX_VERSION, MIN_NIX_VERSION_FOR_NIXPKGS, tool_path
+from plasmatui.nix.tools import (
+    INSTALL_HINTS,
+    MIN_NIX_VERSION,
+    MIN_NIX_VERSION_FOR_NIXPKGS,
+    OutputError,
+    Version,
+    parse_version,
+    tool_path,
+)
 from plasmatui.paths import state_root
 from plasmatui.setup.host import output_of, version_in
 from plasmatui.setup.services import service_path, user_name
@@ -64,7 +72,7 @@ def plan_nix(inventory: Inventory) -> NixPlan | None:
     path = os.pathsep.join((tools_directory(), tool_path(inventory), service_path()))
     programs, packages, downloads = list[str](), list[str](), list[tuple[str, ...]]()
     if nix := shutil.which("nix", path=path):
-        version = version_in((output_of(nix, "--version") or "").rpartition(")")[2])
+        version = _installed_version(nix)
     else:
         nix, version = "nix", _version_in_apt(_PACKAGE)
         packages.append(_PACKAGE)
@@ -107,6 +115,13 @@ def _nix_group() -> grp.struct_group | None:
         return grp.getgrnam(_GROUP)
     except KeyError:
         return None
+
+
+def _installed_version(nix: str) -> Version:
+    try:
+        return parse_version(output_of(nix, "--version") or "")
+    except OutputError:
+        return ()
 
 
 def _version_in_apt(package: str) -> tuple[int, ...]:

@@ -15,7 +15,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
 from plasmatui.nix.flake import BuildResult, FlakeMetadata
 from plasmatui.nix.install_configuration import parse_configuration
-from plasmatui.nix.tools import OutputError, find_tool, parse_version, tool_path
+from plasmatui.nix.tools import OutputError, describe_version, find_tool, parse_version, tool_path
 from tests.unit.nix import recorded
 
 HASH = "0" * 32
@@ -91,15 +91,16 @@ def test_anything_else_is_an_output_error(data: bytes) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "version"),
+    ("text", "version", "name"),
     [
-        ("nix (Nix) 2.34.8", (2, 34, 8)),
-        ("nix (Nix) 2.26.3pre2025", (2, 26, 3)),
-        ("nix (Determinate Nix 3.1.0) 2.28.1", (2, 28, 1)),
+        ("nix (Nix) 2.34.8", (2, 34, 8), "nix 2.34.8"),
+        ("nix (Nix) 2.26.3pre2025", (2, 26, 3), "nix 2.26.3"),
+        ("nix (Determinate Nix 3.1.0) 2.28.1", (2, 28, 1), "nix 2.28.1"),
+        ("nix (Lix, like Nix) 2.95.3\nSystem type: x86_64-linux\n", (2, 18), "Lix 2.95.3"),
     ],
 )
-def test_versions(text: str, version: tuple[int, ...]) -> None:
-    assert parse_version(text) == version
+def test_versions(text: str, version: tuple[int, ...], name: str) -> None:
+    assert (parse_version(text), describe_version(text)) == (version, name)
 
 
 def test_no_version() -> None:
