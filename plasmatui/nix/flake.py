@@ -239,6 +239,13 @@ def metadata_argv(nix: str, flake: str) -> tuple[str, ...]:
     return (nix, *FEATURE_ARGUMENTS, "flake", "metadata", "--json", flake, "--option", "lazy-trees", "false")
 
 
+def prefetch_argv(nix: str, flake: str) -> tuple[str, ...]:
+    """Copy a flake to the store. From nix 2.35 on, `metadata_argv` only names the path that the copy would have."""
+    # This command would download the global registry, which a resolved reference does not need. nix takes a missing
+    # file for an empty registry.
+    return (nix, *FEATURE_ARGUMENTS, "flake", "prefetch", flake, "--option", "flake-registry", "/nonexistent")
+
+
 class FlakeMetadata(msgspec.Struct, frozen=True):
     """Revision and state of the flake.
 
@@ -286,6 +293,11 @@ def parse_locked_flake(output: bytes) -> LockedFlake:
     reference = f"path:{state.path}?{urlencode(query, safe='/', quote_via=quote)}".removesuffix("?")
     dirty = state.dirty or locked.get("type") in ("git", "hg")  # nix before 2.17 only leaves the revision out
     return LockedFlake(reference, state.revision, dirty, state.path, directory)
+
+
+def parse_url(output: bytes) -> str:
+    """Return the reference that nix has fetched, from the output of `metadata_argv`. Raises OutputError."""
+    return decode_json(output, _MetadataJson, "the metadata of a flake").url
 
 
 class _MetadataJson(msgspec.Struct):

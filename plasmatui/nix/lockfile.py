@@ -55,6 +55,17 @@ def read_lock(path: Path) -> bytes:
         return b""
 
 
+def read_stored_lock(flake: LockedFlake) -> bytes:
+    """Return the lock file in the store's copy of a flake, or empty bytes if that copy has none.
+
+    Raises:
+        OSError: also if the copy itself is missing.
+    """
+    if not Path(flake.path).is_dir():
+        raise FileNotFoundError(f"nix's copy of the flake is missing: {flake.path}")
+    return read_lock(stored_lock_path(flake))
+
+
 def digest(lock: bytes) -> str:
     return hashlib.sha256(lock).hexdigest()
 
@@ -87,7 +98,7 @@ def unlocked_inputs(flake: LockedFlake, metadata: bytes) -> tuple[str, ...]:
     that revision. Nix never locks a local input with uncommitted changes, and reads it again at each evaluation. Raises
     OutputError, OSError."""
     used = bytes(decode_json(metadata, _Metadata, "the metadata of a flake").locks)
-    return tuple(each.name for each in input_changes(read_lock(stored_lock_path(flake)), used) if each.new.revision)
+    return tuple(each.name for each in input_changes(read_stored_lock(flake), used) if each.new.revision)
 
 
 def input_changes(old: bytes, new: bytes) -> tuple[InputChange, ...]:

@@ -9,9 +9,11 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import UpdateOrder
+from plasmatui.nix import dirty_git_checkouts
+from plasmatui.nix.tools import parse_version
 from plasmatui.operations.runner.flake_locking import lock_flake_for_order
 from tests.lab.test_renew_lock import commit, version_in
-from tests.support.realnix import private_nix
+from tests.support.realnix import imitate_nix_2_35, private_nix
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix")]
 
@@ -44,12 +46,11 @@ async def lock(tmp_path, reference):
     return order.flake
 
 
-@pytest.mark.parametrize("kind", ["plain", "subdirectory", "shallow", "worktree", "submodule"])
+@pytest.mark.parametrize("kind", ["plain", "subdirectory", "shallow", "worktree", "submodule", "nix 2.35"])
 async def test_uncommitted_edit_is_locked_with_all_that_git_tells_the_flake(tmp_path, monkeypatch, kind):
     private_nix(tmp_path, monkeypatch)
     origin, top = tmp_path / "origin", tmp_path / "f"
     commit(origin, "flake.nix", FLAKE)
-    (origin / "os").mkdir()
     commit(origin, "os/flake.nix", FLAKE)
     commit(origin, ".gitignore", "flake.nix")
     if kind == "worktree":
@@ -62,13 +63,68 @@ async def test_uncommitted_edit_is_locked_with_all_that_git_tells_the_flake(tmp_
     reference = {"subdirectory": str(top / "os"), "submodule": f"git+file://{top}?submodules=1"}.get(kind, str(top))
     (top / ".gitignore").write_text("flake.nix\nedited")
     (top / "untracked").write_text("a secret")
-    plain, status = version_in(reference), git(top, "status", "--porcelain")
+    status = git(top, "status", "--porcelain")
+    if kind == "nix 2.35":
+        imitate_nix_2_35(tmp_path, monkeypatch)
 
     flake = await lock(tmp_path, reference)
+    plain = version_in(reference)
     assert git(top, "status", "--porcelain") == status
     assert flake == await lock(tmp_path, reference)
     (top / ".gitignore").write_text("an edit during the rollout")
     assert version_in(flake.reference) == plain != version_in(reference)
+
+
+def has_self_submodules():
+    return parse_version(subprocess.run(("nix", "--version"), capture_output=True, text=True).stdout) >= (2, 27)
+
+
+async def test_edited_flake_keeps_its_revision_and_its_nested_submodules(tmp_path, monkeypatch):
+    private_nix(tmp_path, monkeypatch)
+    inner, outer, top = tmp_path / "inner", tmp_path / "outer", tmp_path / "f"
+    asks_itself = has_self_submodules()
+    text = FLAKE.replace("version =", 'version = builtins.readFile (self + "/lib/my secrets/in/key") +')
+    commit(inner, "key", "nested")
+    commit(outer, "README", "")
+    commit(top, "flake.nix", text.replace("{", "{ inputs.self.submodules = true;", 1) if asks_itself else text)
+    for parent, child, path in ((outer, inner, "in"), (top, outer, "lib/my secrets")):
+        git(parent, "submodule", "add", child, path)
+        git(parent, "commit", "-m", "submodule")
+    git(top, "submodule", "update", "--init", "--recursive")
+    (top / "lib/my secrets/in/key").write_text("edited")
+    with (top / "flake.nix").open("a") as file:
+        file.write("# an edit")
+    reference = str(top) if asks_itself else f"git+file://{top}?submodules=1"
+
+    flake = await lock(tmp_path, reference)
+    assert version_in(flake.reference) == version_in(reference)
+
+    (checkout,) = (tmp_path / "jobs/checkouts").iterdir()  # an installation adds files, and makes the checkout again
+    assert await dirty_git_checkouts.make_checkout(checkout, top, flake.revision)
+    assert version_in(flake.reference) == version_in(reference)
+
+
+async def test_submodule_that_points_out_of_the_checkout_is_left_alone(tmp_path):
+    commit(tmp_path / "f", "flake.nix", FLAKE)
+    copy, outside = tmp_path / "copy", tmp_path / "outside"
+    copy.mkdir()
+    outside.mkdir()
+    (copy / "link").symlink_to(outside)
+    paths = enumerate(("../outside", outside, "link", ".", "absent"))
+    (copy / ".gitmodules").write_text("".join(f'[submodule "{name}"]\npath = {path}\n' for name, path in paths))
+    assert await dirty_git_checkouts.make_checkout(copy, tmp_path / "f", git(tmp_path / "f", "rev-parse", "@").decode())
+    assert list(outside.iterdir()) == []
+
+
+async def test_commit_is_locked_if_the_store_is_kept_in_another_directory(tmp_path, monkeypatch):
+    private_nix(tmp_path, monkeypatch)
+    monkeypatch.setenv("NIX_REMOTE", f"local?real={tmp_path}/elsewhere")
+    commit(tmp_path / "dep", "flake.nix", FLAKE)
+    text = f'{{ inputs.dep.url = "git+file://{tmp_path}/dep"; outputs = _: {{ version = ""; }}; }}'
+    commit(tmp_path / "f", "flake.nix", text)
+    version_in(tmp_path / "f")  # it writes the lock
+    commit(tmp_path / "f", "README", "")
+    assert git(tmp_path / "f", "rev-parse", "@").decode().strip() in (await lock(tmp_path, "./f")).reference
 
 
 async def test_checkout_that_no_plan_has_used_for_weeks_is_removed(tmp_path, monkeypatch):

@@ -13,13 +13,13 @@ from plasmatui.nix.flake import FEATURE_ARGUMENTS
 from plasmatui.operations.runner.flake_locking import lock_flake_for_order
 from plasmatui.operations.update import flake_lock_update
 from plasmatui.pxe.render.quoting import GENERATED
-from tests.support.realnix import private_nix
+from tests.support.realnix import imitate_nix_2_35, private_nix
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix")]
 
 
 def commit(directory, name, text):
-    directory.mkdir(exist_ok=True)
+    (directory / name).parent.mkdir(parents=True, exist_ok=True)
     (directory / name).write_text(text)
     git = ("git", "-C", directory, "-c", "user.name=test", "-c", "user.email=test@example.com")
     for words in (("init", "-qb", "master"), ("add", "."), ("commit", "-qm", "next", "--date=2020-01-01T12:00")):
@@ -31,18 +31,23 @@ def version_in(reference):
     return subprocess.run(argv, check=True, capture_output=True, text=True).stdout
 
 
-@pytest.fixture(params=["generated", "own, in git"])
+@pytest.fixture(params=["generated", "in git", "in a subdirectory", "in git, with nix 2.35"])
 def site(tmp_path, monkeypatch, request):
     private_nix(tmp_path, monkeypatch)
     commit(tmp_path / "nixpkgs", "version", "old")
     text = f"""{{ inputs.nixpkgs = {{ url = "git+file://{tmp_path}/nixpkgs"; flake = false; }};
         outputs = {{ self, nixpkgs }}: {{ version = builtins.readFile "${{nixpkgs}}/version"; }}; }}"""
-    (tmp_path / "f").mkdir()
+    directory = "f/os" if request.param == "in a subdirectory" else "f"
     if request.param == "generated":
+        (tmp_path / "f").mkdir()
         (tmp_path / "f/flake.nix").write_text(f"# {GENERATED}\n{text}")
     else:
-        commit(tmp_path / "f", "flake.nix", text)
-    (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: c}\nflake: ./f\nnodes: {n1: {}}\n")
+        commit(tmp_path / "f", tmp_path / directory / "flake.nix", text)
+    if "2.35" in request.param:
+        imitate_nix_2_35(tmp_path, monkeypatch)
+    (tmp_path / "inventory.yaml").write_text(
+        f"version: 1\ncluster: {{name: c}}\nflake: ./{directory}\nnodes: {{n1: {{}}}}\n"
+    )
     inventory = load(tmp_path / "inventory.yaml")
     memory = SimpleNamespace(put=lambda *_: None)
     return SimpleNamespace(
@@ -51,6 +56,7 @@ def site(tmp_path, monkeypatch, request):
         latest_inventory=None,
         read_only=False,
         memory=memory,
+        directory=tmp_path / directory,
         generated=request.param == "generated",
         jobs_dir=tmp_path / "jobs",
         flake_write_lock=asyncio.Lock(),
@@ -64,7 +70,7 @@ async def plan(site, **options):
 
 
 async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_written(site, tmp_path):
-    lock = tmp_path / "f/flake.lock"
+    lock = site.directory / "flake.lock"
     await plan(site)
     assert "no input is newer nixpkgs is still from 2020-01-01" in (await plan(site, renew_lock=True))[1]
     old = lock.read_bytes()
@@ -84,27 +90,50 @@ async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_
     assert version_in((await plan(site))[0].flake.reference) == "new"
 
 
-async def test_first_lock_needs_no_advice_and_a_read_only_plan_does_not_write_it(site, tmp_path):
+async def test_first_lock_needs_no_advice_and_a_read_only_plan_does_not_write_it(site):
     for site.read_only in (True, False):
         order, note = await lock_flake_for_order(UpdateOrder(), ("n1",), site)
         assert (note, version_in(order.flake.reference)) == ("", "old")
-        assert (tmp_path / "f/flake.lock").exists() is not site.read_only
+        assert (site.directory / "flake.lock").exists() is not site.read_only
+
+
+async def test_first_lock_of_an_edited_flake_needs_no_advice(site):
+    with (site.directory / "flake.nix").open("a") as file:
+        file.write("# an edit")
+    order, note = await lock_flake_for_order(UpdateOrder(), ("n1",), site)
+    assert (note, version_in(order.flake.reference)) == ("", "old")
+
+
+async def test_input_with_uncommitted_changes_is_reported_unless_nix_locks_it(site, tmp_path):
+    await plan(site)
+    (tmp_path / "nixpkgs/version").write_text("edited")
+    renewed, _ = await plan(site, renew_lock=True)
+    lock = site.directory / "flake.lock"
+    lock.unlink()
+    _, note = await lock_flake_for_order(UpdateOrder(), ("n1",), site)
+
+    problem = flake_lock_update.why_lock_not_renewed(renewed)
+    if lock.exists():  # nix 2.8 and Lix pin such an input by its content
+        assert (note, problem, version_in(renewed.flake.reference)) == ("", "", "edited")
+    else:
+        assert "input nixpkgs. Commit the changes" in note
+        assert "input nixpkgs. Commit the changes" in problem
 
 
 async def test_next_release_is_named_in_flake_nix(site, tmp_path, monkeypatch):
     await plan(site)
     commit(tmp_path / "next", "version", "next")
-    main = tmp_path / "f/flake.nix"
+    main = site.directory / "flake.nix"
     main.write_text(main.read_text().replace('/nixpkgs"', '/next"'))
     monkeypatch.setattr(flake_lock_update, "time", SimpleNamespace(time=lambda: 1578000000))  # a day after the commit
     order, notes = await plan(site, renew_lock=True)
     assert (version_in(order.flake.reference), "security" in notes) == ("next", False)
 
 
-async def test_flake_elsewhere_is_not_renewed(site, tmp_path, monkeypatch):
+async def test_flake_elsewhere_is_not_renewed(site, monkeypatch):
     await plan(site)
     inventory = site.inventory()
-    monkeypatch.setattr("plasmatui.nix.flake.flake_reference", lambda _: str(tmp_path / "f"))
+    monkeypatch.setattr("plasmatui.nix.flake.flake_reference", lambda _: str(site.directory))
     site.inventory = lambda: dataclasses.replace(inventory, flake="github:example/fleet")
     assert "Run `nix flake update` where" in flake_lock_update.why_lock_not_renewed(
         (await plan(site, renew_lock=True))[0]

@@ -2,9 +2,19 @@
 
 from __future__ import annotations
 
+import os
+import shutil
 from pathlib import Path
 
 import pytest
+
+_WITHOUT_COPIES = """#!/bin/sh
+case " $* " in
+*" path:"*) ;;
+*" metadata "*) export NIX_REMOTE="local?real={scratch}/store&state={scratch}/state" ;;
+esac
+exec {nix} "$@"
+"""
 
 
 def private_nix(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -15,6 +25,15 @@ def private_nix(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NIX_CONF_DIR", str(tmp_path / "nix"))
     monkeypatch.setenv("NIX_REMOTE", "local")
     monkeypatch.setenv("NIX_CONFIG", f"substituters =\nbuild-users-group =\nflake-registry = {tmp_path}/registry.json")
+
+
+def imitate_nix_2_35(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let `nix flake metadata` leave no copy of a git repository in the store, as in 2.35, which Debian lacks."""
+    wrapper = tmp_path / "nix-2.35/nix"
+    wrapper.parent.mkdir()
+    wrapper.write_text(_WITHOUT_COPIES.format(scratch=wrapper.parent, nix=shutil.which("nix")))
+    wrapper.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{wrapper.parent}{os.pathsep}{os.environ['PATH']}")
 
 
 def write_flake(directory: Path, outputs: str) -> Path:

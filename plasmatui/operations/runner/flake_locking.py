@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import dataclasses
 import hashlib
 import os
 import shutil
 import tempfile
-from collections.abc import Callable, Mapping
-from functools import partial
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote
@@ -34,6 +32,8 @@ _FIELDS_IN_LOCK_KEY: Final = ("reference", "revision", "dirty", "path", "directo
 
 _CHECKOUT_MARKER_FILE: Final = ".git/plasmatui"
 """The file that marks a finished checkout."""
+
+_NO_WRITE_OPTION: Final = "--no-write-lock-file"
 
 LOCK_TIMEOUT: Final = 600.0
 """Seconds for copying the flake to the store, and for fetching inputs that its lock file lacks."""
@@ -162,21 +162,48 @@ def _issued_lock_key(flake: LockedFlake, site: SiteAccess) -> str:
     return ISSUED_LOCK_KEY_PREFIX + hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
-async def _read_flake_metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
-    """Run `nix flake metadata`, which copies the flake to the store and completes its lock file, and return the result.
-    Raises ValueError with nix's reason."""
-    from plasmatui.nix import flake, local_programs, lockfile
-    from plasmatui.nix.failures import explain_failure
-    from plasmatui.nix.tools import find_tool, nix_environment
+async def _lock_reference(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
+    """Complete a flake's lock file, and copy the flake to the store. Raises ValueError with nix's reason, OSError."""
+    found = await _read_flake_metadata(reference, inventory, *options)
+    # When nix has just written the lock file, it describes the flake from before: since 2.26 for a clean repository,
+    # and since 2.29 for any flake. Only an input that is unlocked the second time has uncommitted changes.
+    may_be_outdated = bool(found.unlocked) or not await _has_copy(found)
+    if may_be_outdated and _NO_WRITE_OPTION not in options:
+        return await _read_flake_metadata(reference, inventory, *options)
+    return found
 
-    argv = (*flake.metadata_argv(str(find_tool("nix", inventory)), reference), *options)
+
+async def _read_flake_metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
+    """Return what `nix flake metadata` says, and copy the flake to the store. Raises ValueError, OSError."""
+    from plasmatui.nix import flake, lockfile
+    from plasmatui.nix.tools import find_tool
+
+    nix = str(find_tool("nix", inventory))
+    metadata = await _run_nix((*flake.metadata_argv(nix, reference), *options), inventory)
+    found = flake.parse_locked_flake(metadata)
+    if not await _has_copy(found):
+        await _run_nix(flake.prefetch_argv(nix, flake.parse_url(metadata)), inventory)
+    if not await _has_copy(found):  # the flake has changed since, or nix keeps its store in another directory
+        return found
+    return msgspec.structs.replace(found, unlocked=await asyncio.to_thread(lockfile.unlocked_inputs, found, metadata))
+
+
+async def _has_copy(flake: LockedFlake) -> bool:
+    return await asyncio.to_thread(os.path.isdir, flake.path)
+
+
+async def _run_nix(argv: Sequence[str], inventory: Inventory) -> bytes:
+    """Return nix's output. Raises ValueError with its reason."""
+    from plasmatui.nix import local_programs
+    from plasmatui.nix.failures import explain_failure
+    from plasmatui.nix.tools import nix_environment
+
     messages = bytearray()
     ran = await local_programs.run_local(argv, nix_environment(inventory), messages.extend)
     if ran.code != 0:
         failure = explain_failure(ran.code, bytes(messages))
         raise ValueError(f"{failure.message}. {failure.remedy}" if failure.remedy else failure.message)
-    found = flake.parse_locked_flake(ran.out)
-    return msgspec.structs.replace(found, unlocked=await asyncio.to_thread(lockfile.unlocked_inputs, found, ran.out))
+    return ran.out
 
 
 async def _lock_flake(site: SiteAccess) -> LockedFlake:
@@ -189,9 +216,7 @@ async def _lock_flake(site: SiteAccess) -> LockedFlake:
     if site.show_plan_progress is not None:
         site.show_plan_progress("locking the flake")
     async with asyncio.timeout(LOCK_TIMEOUT):
-        found = await _read_flake_metadata(reference, inventory, *(["--no-write-lock-file"] if site.read_only else []))
-        if found.unlocked and not site.read_only:  # nix 2.26 describes a clean repository without the lock it wrote
-            found = await _read_flake_metadata(reference, inventory)
+        found = await _lock_reference(reference, inventory, *([_NO_WRITE_OPTION] if site.read_only else []))
         if found.dirty and not found.revision and inventory.flake_directory is not None:  # nix before 2.17
             head = ("git", "-C", str(inventory.flake_directory), "rev-parse", "--verify", "--quiet", "HEAD")
             revision = (
@@ -225,16 +250,24 @@ async def turn_into_git_checkout(copy: Path, flake: LockedFlake, inventory: Inve
     nix accepts the checkout."""
     from plasmatui.nix import dirty_git_checkouts
 
+    if not await _make_checkout(copy, flake, inventory):
+        return False
+    try:
+        await _read_flake_metadata(flake_reference_to(copy, flake, "git+file://"), inventory)
+    except ValueError:
+        await asyncio.to_thread(dirty_git_checkouts.remove_repositories, copy)
+        return False
+    (copy / _CHECKOUT_MARKER_FILE).touch()
+    return True
+
+
+async def _make_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
+    from plasmatui.nix import dirty_git_checkouts
+
     original = inventory.flake_directory
     if not flake.revision or original is None:
         return False
-    with contextlib.suppress(ValueError):
-        if await dirty_git_checkouts.make_checkout(copy, original, flake.revision):
-            await _read_flake_metadata(flake_reference_to(copy, flake, "git+file://"), inventory)
-            (copy / _CHECKOUT_MARKER_FILE).touch()
-            return True
-    shutil.rmtree(copy / ".git", ignore_errors=True)
-    return False
+    return await dirty_git_checkouts.make_checkout(copy, original, flake.revision)
 
 
 def _with_nixpkgs_date_and_origin(flake: LockedFlake) -> LockedFlake:
@@ -243,12 +276,11 @@ def _with_nixpkgs_date_and_origin(flake: LockedFlake) -> LockedFlake:
     from plasmatui.flake.deployed import was_rendered
     from plasmatui.nix import lockfile
 
-    lock = lockfile.stored_lock_path(flake)
     try:
-        date = lockfile.pinned_inputs(lockfile.read_lock(lock)).get("nixpkgs", Pin()).date
+        date = lockfile.pinned_inputs(lockfile.read_stored_lock(flake)).get("nixpkgs", Pin()).date
     except (OSError, ValueError):
         return flake
-    return msgspec.structs.replace(flake, generated=was_rendered(lock.parent), packages_date=date)
+    return msgspec.structs.replace(flake, generated=was_rendered(Path(flake.path, flake.directory)), packages_date=date)
 
 
 async def _with_renewed_lock(flake: LockedFlake, site: SiteAccess) -> LockedFlake:
@@ -270,12 +302,12 @@ async def _with_renewed_lock(flake: LockedFlake, site: SiteAccess) -> LockedFlak
             )
         if site.show_plan_progress is not None:
             site.show_plan_progress("fetching the newest inputs of the flake")
-        old = lockfile.read_lock(lockfile.stored_lock_path(flake))
+        old = lockfile.read_stored_lock(flake)
         # Without --refresh, nix trusts what it fetched within an hour.
-        new = await _lock_copy(partial(_copy_without_lock_file, flake), inventory, "--refresh")
+        new = await _lock_copy(flake, {lockfile.LOCK_FILE_NAME: None}, inventory, "--refresh")
         if new.unlocked:
             raise ValueError(_describe_unlocked_inputs(new))
-        changes = lockfile.input_changes(old, lockfile.read_lock(lockfile.stored_lock_path(new)))
+        changes = lockfile.input_changes(old, lockfile.read_stored_lock(new))
     except (OSError, ValueError) as error:
         return msgspec.structs.replace(
             flake, renewal=Renewal(problem=str(error) or f"timed out after {LOCK_TIMEOUT:g} s")
@@ -287,24 +319,24 @@ async def _with_renewed_lock(flake: LockedFlake, site: SiteAccess) -> LockedFlak
 
 async def _copy_with_files(flake: LockedFlake, files: Mapping[str, str], inventory: Inventory) -> LockedFlake:
     """Return a locked copy of `flake` in which `files` are added or replaced."""
-    new = await _lock_copy(partial(copy_flake, flake, Path(flake.path), files=files), inventory)
+    new = await _lock_copy(flake, files, inventory)
     return msgspec.structs.replace(
         flake, reference=new.reference, path=new.path, dirty=bool(flake.revision), unlocked=new.unlocked
     )
 
 
-async def _lock_copy(make: Callable[[Path], str], inventory: Inventory, *options: str) -> LockedFlake:
-    """Lock a copy of a flake. `make` writes it into a directory, and returns a reference to it."""
+async def _lock_copy(
+    flake: LockedFlake, files: Mapping[str, str | None], inventory: Inventory, *options: str
+) -> LockedFlake:
+    """Lock a copy of `flake` that has `files`, as in `copy_flake`."""
     with tempfile.TemporaryDirectory(prefix="plasmatui-lock-") as temporary:
-        copy = await asyncio.to_thread(make, Path(temporary, "source"))
+        copy = Path(temporary, "source")
+        reference = await asyncio.to_thread(copy_flake, flake, Path(flake.path), copy, files)
         async with asyncio.timeout(LOCK_TIMEOUT):
-            return await _read_flake_metadata(copy, inventory, *options)
-
-
-def _copy_without_lock_file(flake: LockedFlake, target: Path) -> str:
-    from plasmatui.nix import lockfile
-
-    return copy_flake(flake, Path(flake.path), target, {lockfile.LOCK_FILE_NAME: None})
+            # nix 2.8 finds a flake in a subdirectory only through git.
+            if flake.directory and await _make_checkout(copy, flake, inventory):
+                reference = flake_reference_to(copy, flake, "git+file://")
+            return await _lock_reference(reference, inventory, *options)
 
 
 def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[str, str | None]) -> str:
