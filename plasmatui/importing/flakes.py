@@ -10,7 +10,7 @@ import asyncio
 import ipaddress
 import re
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
@@ -29,6 +29,7 @@ from plasmatui.nix.netboot_images import NETBOOT_PREFIX
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 from plasmatui.remote.connection_opener import ConnectionOpener
 from plasmatui.remote.target import Role, SshTarget, split_host
+from plasmatui.trace import private
 
 T = TypeVar("T")
 
@@ -61,6 +62,12 @@ _SSH_OPTIONS: Final = {
     "-p": "port", "-l": "user", "-i": "key", "-J": "jump",
     "port": "port", "user": "user", "identityfile": "key", "proxyjump": "jump",
 }  # fmt: skip
+_IMPURE_ERROR_RE: Final = re.compile(r"in pure eval|on unlocked flake reference|'current(?:System|Time)' missing")
+"""What nix says of a flake that it evaluates only with `--impure`."""
+_IMPURE_ADVICE: Final = (
+    "it needs --impure: set `policy.nix_options` in an inventory, and import with --into. "
+    "See: plasmatui help nixos impure"
+)
 
 
 @dataclass(frozen=True)
@@ -96,7 +103,8 @@ def read_flake(reference: str, notes: Notes, progress: Callable[[str], None]) ->
     try:
         return asyncio.run(_Reader(inventory, notes, progress).machines())
     except CommandError as error:
-        raise UnreadableError(f"{reference}: {error.message}") from None
+        advice = f"; {_IMPURE_ADVICE}" if _IMPURE_ERROR_RE.search(error.message) else ""
+        raise UnreadableError(f"{reference}: {error.message}{advice}") from None
 
 
 def read_hive(path: Path, name: str, notes: Notes, progress: Callable[[str], None]) -> list[Machine]:
@@ -123,6 +131,7 @@ class _Reader:
         self._progress = progress
         self._source = flake.flake_reference(inventory) if inventory.flake else ""
         self._file = flake.default_nix_file(inventory)
+        self._nix_options = private.nix_options(notes.nix_options)
 
     async def machines(self) -> list[Machine]:
         names = await self._names()
@@ -165,12 +174,12 @@ class _Reader:
         self._progress(f"evaluating {self._source}")
         finder = ConfigurationFinder(str(find_tool("nix", self._inventory)), nix_environment(self._inventory))
         holders = (_CONFIGURATIONS, _HIVE, _OLD_HIVE, _DEPLOY, *_CLANS)
-        names = {each: await finder.list_names(self._at(*each)) for each in holders}
+        names = {each: await finder.list_names(self._with_options(self._at(*each))) for each in holders}
         if not any(names.values()):
             found = next(iter(finder.errors.values()), "it has no nixosConfigurations, colmenaHive or deploy.nodes")
             raise CommandError("command-failed", found)
         for at, error in finder.errors.items():
-            self._notes.ask(str(at), f"it does not evaluate, and is skipped: {error}")
+            self._note_skipped(self._at(*at.attribute), error)
         listed = (f"{len(found)} in {'.'.join(holder)}" for holder, found in names.items() if found)
         self._notes.took(f"{self._source}: evaluated by nix: {', '.join(listed)}")
         return {holder: self._usable(found, self._source) for holder, found in names.items()}
@@ -178,7 +187,12 @@ class _Reader:
     def _at(self, *attribute: str) -> ConfigurationLocation:
         return ConfigurationLocation(self._file or self._source, attribute, bool(self._file))
 
+    def _with_options(self, at: ConfigurationLocation) -> ConfigurationLocation:
+        """Add the user's options for nix. Locations in notes go without them, since they may be secret."""
+        return replace(at, nix_options=self._nix_options)
+
     async def _evaluate(self, at: ConfigurationLocation, function: str) -> bytes:
+        at = self._with_options(at)
         return await evaluate(
             self._inventory, at, lambda nix, at: flake.eval_apply_argv(nix, at, function, below=""), self._progress
         )
@@ -194,8 +208,13 @@ class _Reader:
         try:
             return await self._options(at, options, select)
         except (CommandError, OutputError) as error:
-            self._notes.ask(str(at), f"it does not evaluate, and is skipped: {_reason(error)}")
+            self._note_skipped(at, _reason(error))
         return None
+
+    def _note_skipped(self, at: ConfigurationLocation, error: str) -> None:
+        self._notes.ask(str(at), f"it does not evaluate, and is skipped: {error}")
+        if _IMPURE_ERROR_RE.search(error):
+            self._notes.ask(self._source, _IMPURE_ADVICE)
 
     async def _clan_targets(self, holder: tuple[str, ...]) -> dict[str, Any]:
         option = "*.deploy.targetHost"

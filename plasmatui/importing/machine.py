@@ -105,6 +105,7 @@ class Notes:
         groups: members of groups that lists name instead of a machine.
         later: entries that can only be read when all files are known.
         chosen: the user's column for a role. form, sheets: the user's format, and sheets of workbooks.
+        nix_options: the user's arguments for nix, such as `--impure`.
         seen: the addresses in each file. explained: those that a note covers without naming them.
         passwords: those that look like addresses, and so must not be named.
         asides: places at which something other than a machine begins. scans: files that list all hosts of a network.
@@ -119,6 +120,7 @@ class Notes:
     used: set[str] = field(default_factory=set)
     form: str = ""
     sheets: tuple[str, ...] = ()
+    nix_options: tuple[str, ...] = ()
     seen: dict[str, list[Seen]] = field(default_factory=dict)
     explained: set[str] = field(default_factory=set)
     passwords: set[str] = field(default_factory=set)

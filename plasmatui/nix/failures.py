@@ -303,7 +303,8 @@ def _failure_from_rule(end: OutputTail, at: int, rule: Rule, found: re.Match[str
         reason = end.lines[at][found.end() :].partition(": ")[2] or (
             "" if why is None else _text_without_prefix(end, why)
         )
-        message += f": {reason}" if reason else ""
+        if reason and not message.endswith(reason):
+            message += f": {reason}"
     places = _select_evidence(end, at, more)
     failure = Failure(rule.id, message, tuple(end.lines[each] for each in places), remedy, places)
     return _with_guessed_cause(end, failure) if rule.vague or rule.log else failure

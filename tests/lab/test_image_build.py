@@ -98,7 +98,7 @@ def test_real_builds_are_deployed_and_verified(
     assert worker["ok"], worker
     assert worker["image"]["init"].endswith("-nixos-system-netboot-worker-25.11/init")
     assert os.path.exists(worker["image"]["init"])
-    assert "ended with code 3" in broken["error"]["message"]
+    assert "code 3" in broken["error"]["message"]
     assert "no such module" in Path(broken["log"]).read_text()
     code, out = told("deploy", "worker", "--json")
     assert code == 0, out

@@ -8,7 +8,9 @@ import sys
 import pytest
 import yaml
 
+from plasmatui.cli.failure import USAGE
 from plasmatui.inventory.loader import load
+from tests.support import manual
 from tests.support.realnix import private_nix, write_flake
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix", "ssh")]
@@ -239,3 +241,29 @@ def test_flake_file_that_does_not_evaluate_is_read_as_text(imported):
     code, nodes, notes = imported('deploy.nodes.a.hostname = "192.0.2.1"; b = unbound;', name="f/flake.nix")
     assert (code, list(nodes)) == (0, ["a"])
     assert "unbound" in notes
+
+
+@pytest.mark.parametrize(
+    "outputs",
+    [
+        "nixosConfigurations.web1 = system (import HARDWARE);",
+        "nixosConfigurations = builtins.seq builtins.currentSystem { web1 = system (import HARDWARE); };",
+    ],
+)
+def test_impure_flake_is_read_with_the_options_of_the_inventory(imported, tmp_path, outputs):
+    (tmp_path / "hardware.nix").write_text('{ networking = { hostName = "web1"; domain = "example.org"; }; }')
+    outputs = outputs.replace("HARDWARE", f"{tmp_path}/hardware.nix")
+    code, _, notes = imported(outputs)
+    assert code == USAGE
+    assert "plasmatui help nixos impure" in notes
+
+    (recipe,) = manual.files("nixos", "Import an impure flake")
+    secret = "--impure, --option, access-tokens, example.org=hunter2"
+    (tmp_path / "inventory.yaml").write_text(recipe.replace("~/fleet", "~/f").replace("--impure", secret))
+    (command,) = manual.commands("nixos", "Import an impure flake")
+    broken = 'colmenaHive.nodes.broken = throw "typo";'
+    _, _, notes = imported(f"{outputs} {broken}", *command.split()[3:])
+    assert load(tmp_path / "inventory.yaml").ssh_entries["web1"].address == "web1.example.org"
+    assert "typo" in notes
+    assert "--impure" not in notes
+    assert "hunter2" not in notes

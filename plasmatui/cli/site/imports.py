@@ -75,6 +75,7 @@ def import_(
             f"--format: found {form!r}, expected one of these names, or a word from one of them: {known}"
         )
     notes = Notes(chosen=dict(_choice(column, ROLES) for column in columns), form=form, sheets=sheets)
+    notes.nix_options = _nix_options_of(into) if into else ()
     try:
         found = machines_of_files(files, notes, lambda text: note(clean(text)))
     except UnreadableError as error:
@@ -95,6 +96,16 @@ def import_(
     else:
         put_into(into, machines, notes, write_it=write_it, secrets=directory)
     return SOME_FAILED if notes.open else DONE
+
+
+def _nix_options_of(path: Path) -> tuple[str, ...]:
+    from plasmatui.inventory.inventory import InventoryError
+    from plasmatui.inventory.loader import load
+
+    try:
+        return load(path).policy.nix_options
+    except InventoryError:
+        return ()  # `put_into` reports it
 
 
 def put_into(path: Path, machines: list[Machine], notes: Notes, *, write_it: bool, secrets: Path | None = None) -> None:

@@ -62,6 +62,15 @@ rules:
     example: 'error: A definition for option `services.openssh.enable'' is not of type `boolean''.'
 
   - id: build-failed
+    match:
+      - '(?P<why>attribute ''current(?:System|Time)'' missing)'
+      - 'error: (?P<refusal>in pure evaluation mode, .+|.+ is not allowed in pure evaluation mode|cannot call ''getFlake'' on unlocked flake reference ''[^'']+'')'
+    follow: '^\s*at '
+    cause: 'the configuration needs impure evaluation: {why}{refusal}'
+    remedy: 'Pin the value in the flake, or allow it: `policy.nix_options: [--impure]` in the inventory.'
+    example: 'error: attribute ''currentSystem'' missing'
+
+  - id: build-failed
     match: '(?:error: |^)(?P<why>(?:attribute ''[^'']+'' missing|undefined variable ''[^'']+''|syntax error, .+|infinite recursion encountered|assertion ''.+'' failed|cannot coerce .+|value is .+ while .+ was expected|expected .+ but found .+|module .+ does not look like a module|.*called (?:with|without) .*argument.*|stack overflow.*|.*max-call-depth.*|''[^'']+'' (?:was|has been|is) (?:removed|renamed|deprecated)\b.*))'
     follow: ^\s*at |Did you mean
     cause: 'the configuration cannot be evaluated: {why}'
@@ -71,7 +80,9 @@ rules:
   - id: build-failed
     match: (?P<why>cannot look up '<[^']+>' in pure eval\w* mode|access to absolute path '[^']+' is forbidden in pure eval\w* mode|the path '[^']+' does not exist in pure eval\w* mode)
     cause: 'the configuration reads a file outside the flake: {why}'
-    remedy: Add the file to the flake's directory and run `git add` for it, or use a flake input.
+    remedy: >-
+      Add the file to the flake's directory and run `git add` for it, or use a flake input. Or allow it:
+      `policy.nix_options: [--impure]` in the inventory.
     example: 'error: cannot look up ''<nixpkgs>'' in pure evaluation mode (use ''--impure'' to override)'
 
   - id: build-failed

@@ -46,6 +46,29 @@ def test_recorded_failures_of_nix(version: str) -> None:
     assert explain_failure(1, recorded.nix(version, "/lab/nonexist")).id == "install-flake-missing"
 
 
+@pytest.mark.parametrize(("log", "end"), [("", ""), ("\n       > gcc: error: boom", ": gcc: error: boom")])
+def test_reason_of_a_failed_build_is_given_once(log: str, end: str) -> None:
+    reason = "Reason: builder failed with exit code 1."
+    failure = explain_failure(1, f"error: Cannot build '/nix/store/abc-x.drv'.\n       {reason}{log}")
+    assert failure.message == f"abc-x.drv cannot be built: {reason}{end}"
+
+
+@pytest.mark.parametrize(
+    ("error", "is_impure"),
+    [
+        ("access to absolute path '/etc/nixos/hw.nix' is forbidden in pure evaluation mode (use '--impure')", True),
+        ("access to absolute path '/etc/nixos/hw.nix' is forbidden in pure eval mode (use '--impure')", True),
+        ("attribute 'currentSystem' missing", True),
+        ("in pure evaluation mode, 'fetchTarball' requires a 'sha256' argument", True),
+        ("'builtins.storePath' is not allowed in pure evaluation mode", True),
+        ("cannot call 'getFlake' on unlocked flake reference 'nixpkgs', at f.nix:1:2 (use --impure)", True),
+        ("attribute 'currentSystems' missing", False),
+    ],
+)
+def test_impure_configuration_is_pointed_to_the_inventory(error: str, is_impure: bool) -> None:
+    assert ("`policy.nix_options: [--impure]`" in explain_failure(1, f"error: {error}").remedy) is is_impure
+
+
 @pytest.mark.parametrize("version", ["2.26.3", "2.34.8"])
 def test_the_json_of_nix_gives_the_same_answer_as_its_text(version: str) -> None:
     text, records = recorded.nix(version, "#bad --no-link\n"), recorded.nix(version, "#bad --no-link --log-format")
