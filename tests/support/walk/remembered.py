@@ -74,7 +74,9 @@ class RememberedFacts:
         if not has_changed_nothing(row):
             return
         for key, (first, last) in writes.items():
-            if _meaning_of(first) != _meaning_of(last):
+            # The quorum guard reads the raft groups, and so sees that other voters have gone down.
+            is_of_other_voter = key.startswith("out:") and key != f"out:{row.node}"
+            if _meaning_of(first) != _meaning_of(last) and not is_of_other_voter:
                 kind = f"{record.order.brief()} has changed nothing, but `{key.partition(':')[0]}` in the memory"
                 self._fail(kind, f"{record.number} {row.node}: {first!r} became {last!r}; {row.message}")
 
