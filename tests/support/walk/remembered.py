@@ -39,7 +39,7 @@ class RememberedFacts:
     def __init__(self, patch, fail):
         self._fail, self._reacting_to = fail, None
         self._writes = defaultdict(dict)  # by operation and node: each key's first and last value
-        put, update_row = Memory.put, Store.update_row
+        put, recall, update_row = Memory.put, Memory.recall, Store.update_row
 
         def noting_put(memory, key, value):
             if (writer := self._writer()) is not None and not key.startswith(OBSERVED + WRITTEN_AHEAD):
@@ -56,6 +56,11 @@ class RememberedFacts:
             if row.state.ended:
                 self._judge(store.operations.header(number), row)
 
+        async def forgetting_recall(memory):
+            self._writes.clear()  # a new engine: the rows need not show the steps that the last one had begun
+            await recall(memory)
+
+        patch.setattr(Memory, "recall", forgetting_recall)
         patch.setattr(Memory, "put", noting_put)
         patch.setattr(Store, "update_row", judging_update_row)
 
