@@ -62,7 +62,8 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         self.stylesheet.set_variables(self.get_css_variables())
         self._link_task: asyncio.Task[None] | None = None
         self.task_errors: list[BaseException] = []
-        self._crashes = CrashTracker(log=self._show_task_crash)
+        self._last_crash_file = ""
+        self._crashes = CrashTracker(self._show_crashing_tasks, self._save_task_crash)
         self._crashes.install()
         self._held_toasts = HeldToasts()
         self.crash_lines: tuple[str, ...] = ()
@@ -135,10 +136,16 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         else:
             self._held_toasts.hold(self.toasts)
 
-    def _show_task_crash(self, what: str, error: BaseException) -> None:
+    def _save_task_crash(self, what: str, error: BaseException) -> None:
         self.task_errors.append(error)
-        text = f"The task `{what}` has crashed ({type(error).__name__}), and is being retried"
-        self.notify(f"{text}; {crash.saved(error, what)}", severity="error", timeout=15, markup=False)
+        self._last_crash_file = crash.saved(error, what)
+
+    def _show_crashing_tasks(self, _: BackgroundJob) -> None:
+        notices = (
+            f"The screen's task `{job.name}` has crashed with {error}, and is being retried; {self._last_crash_file}"
+            for job, error in self._crashes.crashing.items()
+        )
+        self.context.store.set_own_notices(tuple(dict.fromkeys(notices)))
 
     def survives(self, error: Exception) -> bool:
         """An error in a view ends only that view."""

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from plasmatui.base.background import RECOVERY_SECONDS
 from plasmatui.ui.health.view import HealthView
 from plasmatui.ui.nodes.view import NodesView
 from plasmatui.ui.screens.main import MainScreen
@@ -72,7 +73,9 @@ async def test_crashed_task_is_shown_and_started_again(cockpit, name) -> None:
         await ui.press("c")
         await ui.settle(lambda: name in supervised_tasks())
         supervised_tasks()[name].cancel()
-        await ui.settle(lambda: any(f"`{name}` has crashed" in toast for toast in ui.toasts()))
+        await ui.settle(
+            lambda: any(f"`{name.removesuffix(' of node01')}` has crashed" in toast for toast in ui.toasts())
+        )
         await asyncio.sleep(3)
         assert name in supervised_tasks()
         ui.world.say("node01", b"still shown\r\n")
@@ -86,7 +89,10 @@ async def test_crashing_clock_is_shown_once_and_the_screen_stays(cockpit) -> Non
             patch.setattr(MainScreen, "_tick", broken)
             await asyncio.sleep(5)
         (notice,) = ui.context.notices
-        assert "`clock` has crashed (IndexError)" in notice.text
+        assert "`clock` has crashed with IndexError" in notice.text
         assert "crash file: " in notice.text
         assert "hunter2" not in notice.text
+        assert "1 notice" in ui.text()
+        await asyncio.sleep(RECOVERY_SECONDS + 1)
+        assert "1 notice" not in ui.text()
         ui.app.task_errors.clear()

@@ -125,7 +125,8 @@ class Store(msgspec.Struct, eq=False):
     operations: dict[int, OperationRecord] = field(default_factory=dict)
     events: deque[EventLine] = field(default_factory=lambda: deque(maxlen=EVENTS_KEPT))
     audit: deque[AuditLine] = field(default_factory=lambda: deque(maxlen=AUDIT_KEPT))
-    notices: tuple[str, ...] = ()
+    _engine_notices: tuple[str, ...] = ()
+    _own_notices: tuple[str, ...] = ()
     sources: dict[str, SourceState] = field(default_factory=dict)
     unknown: tuple[UnknownClient, ...] = ()
     services: dict[str, NodeServices] = field(default_factory=dict)
@@ -163,10 +164,20 @@ class Store(msgspec.Struct, eq=False):
         if watcher in self._watchers:
             self._watchers.remove(watcher)
 
+    @property
+    def notices(self) -> tuple[str, ...]:
+        """The standing warnings about the inventory, the engine and this screen."""
+        return self._engine_notices + self._own_notices
+
+    def set_own_notices(self, notices: tuple[str, ...]) -> None:
+        if notices != self._own_notices:
+            self._own_notices = notices
+            self._tell(frozenset(), frozenset((Topic.NOTICES,)))
+
     def greet(self, welcome: wire.Welcome) -> None:
         """Record a new connection. Old data stays until the snapshot arrives."""
         self.welcome = welcome
-        self.notices = welcome.notices
+        self._engine_notices = welcome.notices
         if not self.nodes:
             self._set_nodes(welcome.nodes)
         self._tell(frozenset(self.nodes), frozenset((Topic.LINK, Topic.NOTICES, Topic.NODES)))
@@ -212,7 +223,7 @@ class Store(msgspec.Struct, eq=False):
         self.operations = {record.number: record for record in snapshot.operations}
         self.events = deque(sorted(snapshot.events, key=lambda line: line.number), maxlen=EVENTS_KEPT)
         if snapshot.notices:
-            self.notices = snapshot.notices
+            self._engine_notices = snapshot.notices
         self.sources = {source.name: source for source in snapshot.sources}
         self.unknown = snapshot.unknown
         self.clients, self.failed, self.pending = snapshot.clients, snapshot.failed, snapshot.pending
@@ -250,7 +261,7 @@ class Store(msgspec.Struct, eq=False):
             self.audit.extend(changes.audit)
             topics.add(Topic.AUDIT)
         if changes.standing is not None:
-            self.notices = changes.standing
+            self._engine_notices = changes.standing
             topics.add(Topic.NOTICES)
         if changes.sources:
             self.sources |= {source.name: source for source in changes.sources}
