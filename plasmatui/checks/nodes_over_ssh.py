@@ -41,7 +41,7 @@ async def _read_system(context: CheckContext, node: str) -> ClockAndStoreSpace |
     try:
         host = context.hosts().system(node)
         # Connect first, so that connecting does not delay the clock's answer.
-        await host.run(["true"], timeout=COMMAND_TIMEOUT)
+        await host.require_working_shell()
         begin = time.time()
         ran = await host.run(["date", "+%s.%N"], timeout=COMMAND_TIMEOUT)
         end = time.time()

@@ -47,6 +47,8 @@ class Defect(StrEnum):
 
     KEY_REFUSED = "key-refused"
     HOST_KEY_CHANGED = "host-key-changed"
+    NO_COMMAND_RUNS = "no-command-runs"
+    LOGIN_WAITS = "login-waits"
     NO_INPUT_POWER = "no-input-power"
     DISK_GONE = "disk-gone"
     """The disk of a file system is no longer there."""

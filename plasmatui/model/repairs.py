@@ -334,6 +334,8 @@ PROVEN_SYSTEM_FAILS: Final = replace(
 FOR_LOGIN: Final = {
     Defect.KEY_REFUSED: "Log in on its console and add the public key to authorized_keys, or correct `ssh.key`.",
     Defect.HOST_KEY_CHANGED: "Check on its console whether it was reinstalled, or another machine has its address.",
+    Defect.NO_COMMAND_RUNS: "On its console, check the login user's shell, password expiry and any forced command.",
+    Defect.LOGIN_WAITS: "Approve the login when you are asked, or give plasmatui a key that needs no approval.",
 }
 """What to do for `Cause.LOGIN` if sshd answers, so that the network is not at fault."""
 

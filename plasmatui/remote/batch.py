@@ -16,6 +16,7 @@ from plasmatui.remote.inconclusive_results import (
     has_unexplained_failure,
     retry_while_inconclusive,
 )
+from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.text import last_lines
 from plasmatui.trace import traced
@@ -77,13 +78,19 @@ async def run_batch(
         + ("; test $s = 0 || exit 0" if isinstance(argv, StopIfFails) else "")
         for argv in programs
     )
-    command = BatchScript(("sh", "-c", script))
+    command = BatchScript(("sh", "-c", f"echo {end}; {script}"))
     command.marker, command.programs = end, programs
     begun = len(programs)
     try:
         with sent.listening(None):  # the audit gets the programs, not the script around them
-            ran = await host.run(command, timeout=timeout, sudo=sudo, check=True)
-        parts = re.split(rf"\n{end} (\d{{1,3}})\n".encode(), ran.out)
+            ran = await host.run(command, timeout=timeout, sudo=sudo)
+        _greeting, has_begun, output = ran.out.partition(f"{end}\n".encode())
+        if not has_begun:
+            begun = 0
+            raise CommandNotRunError(host.node, ran)
+        if ran.status != 0:
+            raise CommandFailedError(host.node, command, ran.status, last_lines(output + ran.err))
+        parts = re.split(rf"\n{end} (\d{{1,3}})\n".encode(), output)
         outputs = list(zip(parts[1::2], parts[::2], strict=False))
         begun = len(outputs)
     finally:

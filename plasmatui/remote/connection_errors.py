@@ -9,9 +9,13 @@ import asyncssh
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.parts import Defect
+from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.text import clean_line
 
 _CHECK_SSHD_HINT = "Check that sshd runs there and can be reached"
+
+MAX_BANNER_CHARACTERS = 300
+"""How much of a banner's end is quoted. A legal notice comes first, and what the user must do comes last."""
 
 
 class ConnectFailure(enum.StrEnum):
@@ -21,6 +25,7 @@ class ConnectFailure(enum.StrEnum):
     UNREACHABLE = "unreachable"  # no route, no answer to ARP
     SILENT = "silent"  # nothing came in time
     DROPPED = "dropped"  # sshd ended the connection before the login
+    WAITING = "waiting"  # sshd answers, but the login waits for a person
     DENIED = "denied"  # the login was refused
     HOST_KEY = "host-key"  # another host key than the one that is trusted
     UNKNOWN_KEY = "unknown-key"  # no host key is trusted
@@ -28,6 +33,13 @@ class ConnectFailure(enum.StrEnum):
     NAME = "name"  # the name cannot be resolved
     JUMP = "jump"  # the host in between cannot be reached
     PROTOCOL = "protocol"  # what answers speaks no SSH that we understand
+
+
+_DEFECT_BY_FAILURE = {
+    ConnectFailure.DENIED: Defect.KEY_REFUSED,
+    ConnectFailure.HOST_KEY: Defect.HOST_KEY_CHANGED,
+    ConnectFailure.WAITING: Defect.LOGIN_WAITS,
+}
 
 
 class ConnectError(CommandError):
@@ -52,11 +64,36 @@ class AgentGoneError(ConnectError):
 
 
 def login_defect(error: CommandError) -> Defect | None:
-    """Return the node defect that a failed login indicates (key refused, host key changed), or None. A missing SSH
-    agent is a fault of this host, not of the node."""
+    """Return the defect that a failed login indicates, or None.
+
+    A missing SSH agent is a fault of this host, not of the node.
+    """
+    if isinstance(error, CommandNotRunError):
+        return Defect.NO_COMMAND_RUNS
     if not isinstance(error, ConnectError) or isinstance(error, AgentGoneError):
         return None
-    return {ConnectFailure.DENIED: Defect.KEY_REFUSED, ConnectFailure.HOST_KEY: Defect.HOST_KEY_CHANGED}.get(error.why)
+    return _DEFECT_BY_FAILURE.get(error.why)
+
+
+def is_locked_out(error: CommandError) -> bool:
+    """Whether a login has failed for a reason that a restart of the node would not remove."""
+    return error.lasting or isinstance(error, AgentGoneError) or login_defect(error) is not None
+
+
+def explain_unfinished_login(where: str, timeout: float, banner: str, *, waits_for_agent: bool) -> ConnectError:
+    """Return the error for a login that timed out after sshd had answered, or while the SSH agent was being asked.
+
+    Args:
+        banner: what the server has sent to be shown. Tailscale SSH puts the URL there at which to approve the login.
+    """
+    unfinished = f"the login did not finish within {timeout:g} s"
+    if waits_for_agent:
+        remedy = "Touch the security key, or approve the agent's prompt, when it asks"
+        return _make_connect_error(where, f"{unfinished}: the SSH agent is waiting", ConnectFailure.WAITING, remedy)
+    quoted = clean_line(" ".join(banner.split())).replace("`", "'")
+    text = f'{unfinished}. The server says: "{quoted}"' if quoted else f"sshd answers, but {unfinished}"
+    # Without a link, nobody is being asked. sshd also stops here if the disk with authorized_keys hangs.
+    return _make_connect_error(where, text, ConnectFailure.WAITING if "https://" in quoted else ConnectFailure.SILENT)
 
 
 def explain_connect_error(error: Exception, where: str, login: str, timeout: float) -> ConnectError:

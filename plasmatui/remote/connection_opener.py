@@ -8,6 +8,7 @@ import contextlib
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, Final
@@ -29,13 +30,14 @@ from plasmatui.remote.connection_errors import (
     ConnectFailure,
     explain_connect_error,
     explain_proxy_failure,
+    explain_unfinished_login,
 )
 from plasmatui.remote.console_fingerprints import Fingerprint
 from plasmatui.remote.host_key_check import HostKeyChecker, is_host_key_error
 from plasmatui.remote.host_key_policy import HostKeyPolicy, KnownKeysOnly
 from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.remote.jump_hosts import JumpHost, JumpHostControlMasters, SshCommandLine
-from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
+from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts, removal_command
 from plasmatui.remote.ssh_config import SshConfig
 from plasmatui.remote.ssh_target_completion import TargetResolver
 from plasmatui.remote.target import NoAddressError, Role, SshTarget
@@ -293,8 +295,9 @@ class ConnectionOpener:
     ) -> tuple[asyncssh.SSHClientConnection, asyncssh.SSHKey]:
         checker.on_connection_lost = transport.kill_proxy
         options = _algorithm_options(target, checker)
+        agent = login_keys.agent_of(target)
         try:
-            async with asyncio.timeout(self._connect_timeout), login_keys.open_login_keys(target) as keys:
+            async with asyncio.timeout(self._connect_timeout), login_keys.open_login_keys(target, agent) as keys:
                 connection = await asyncssh.connect(
                     target.address,
                     target.port,
@@ -319,9 +322,14 @@ class ConnectionOpener:
             if ended and checker.may_lack_common_algorithm:
                 text = "sshd ended the connection; it may have no key of a type that HostKeyAlgorithms allows"
                 raise ConnectError("ssh-refused", f"ssh to {target}: {text}", ConnectFailure.DROPPED) from error
-            agent = login_keys.agent_socket_of(target)
-            if isinstance(error, asyncssh.PermissionDenied) and agent and not target.key and not agents.answers(agent):
-                raise AgentGoneError(str(target), agent) from error
+            waits_for_agent = agent is not None and agent.is_waiting
+            if isinstance(error, TimeoutError) and (waits_for_agent or checker.has_seen_host_key):
+                raise explain_unfinished_login(
+                    str(target), self._connect_timeout, checker.banner, waits_for_agent=waits_for_agent
+                ) from error
+            path = login_keys.agent_socket_of(target)
+            if isinstance(error, asyncssh.PermissionDenied) and path and not target.key and not agents.answers(path):
+                raise AgentGoneError(str(target), path) from error
             raise explain_connect_error(
                 error, str(target), login_keys.describe_login(target), self._connect_timeout
             ) from error
@@ -407,6 +415,10 @@ class ConnectionOpener:
             target, trust, [asyncssh.import_public_key(key) for key in installed] or system[0], system[1:]
         )
         checker.known_hosts_name = name.lower()
+        if installed and self._host_keys is not None:
+            checker.removal_command = partial(self._host_keys.removal_command, target.host_key_name)
+        else:
+            checker.removal_command = partial(removal_command, files, (name, peer), names.get(name))
         checker.runs_installer = target.role is Role.SYSTEM and self._runs_installer(target.node)
         # ssh does not check a loopback address either: there it may be a tunnel to any host.
         if target.settings.host_key_rules.check_ip and peer and not installed and not ip_address(peer).is_loopback:

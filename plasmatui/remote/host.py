@@ -27,6 +27,7 @@ from plasmatui.remote.connection_opener import ConnectionOpener, Route, is_conne
 from plasmatui.remote.fence import STALE_TOKEN_MESSAGE, STALE_TOKEN_STATUS, wrap_in_fence
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy
 from plasmatui.remote.inconclusive_results import retry_while_inconclusive
+from plasmatui.remote.login_shell import CommandNotRunError, ShellGreetingError
 from plasmatui.remote.output_stream import OutputRelay, OutputSink
 from plasmatui.remote.shared_connection import SharedConnection
 from plasmatui.remote.ssh_wrapper import write_wrapper
@@ -109,7 +110,7 @@ class Host:
     async def write_ssh_wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
         """Connect, then write an `ssh` wrapper script into `directory`, so that nix and nixos-anywhere use the same
         route and host key (`write_wrapper`). Raises the same errors as `run`."""
-        await retry_while_inconclusive(self.read_boot_id)
+        await self.require_working_shell()
         assert self._route is not None
         self._opener.replace_dead_ssh_agent()
         await asyncio.to_thread(write_wrapper, directory, self._route, path, later_port)
@@ -278,19 +279,21 @@ class Host:
         """Return the kernel's id of the current boot. A changed id proves that the machine has rebooted.
 
         Raises:
+            CommandNotRunError, ShellGreetingError: the login shell is at fault.
             CommandError: as `run`.
         """
-        done = await self.run(["cat", BOOT_ID], timeout=timeout, sudo=False, check=True)
-        found = decode(done.out).strip()
-        if (noise := _UUID_RE.sub("", found).strip()) and noise != found:
-            raise CommandError(
-                "command-failed",
-                f"{self.node}: the login shell of {self._target.user} prints {clean_line(noise, 60)!r}, which breaks "
-                "commands and copies. Let its startup files, such as ~/.bashrc, print only in interactive shells",
-            )
-        if not _UUID_RE.fullmatch(found):
-            raise CommandError("command-failed", f"{self.node}: found {clean_line(found, 60)!r} in {BOOT_ID}")
-        return found
+        done = await self.run(["cat", BOOT_ID], timeout=timeout, sudo=False)
+        output = decode(done.out).strip()
+        if not _UUID_RE.search(output):
+            raise CommandNotRunError(self.node, done)
+        if greeting := _UUID_RE.sub("", output).strip():
+            raise ShellGreetingError(self.node, self._target.user, greeting)
+        return output
+
+    async def require_working_shell(self) -> None:
+        """Check that the login shell runs a command, and adds nothing to its output. Call this before parsing the
+        output of `run`, which would take a greeting for the program's answer. Raises as `read_boot_id`."""
+        await retry_while_inconclusive(self.read_boot_id)
 
     async def connection(self) -> asyncssh.SSHClientConnection:
         """Return the shared connection, for a forwarded port. Raises as `run`."""

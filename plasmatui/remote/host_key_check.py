@@ -8,7 +8,7 @@ from typing import Any, Final
 import asyncssh
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
-from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.connection_errors import MAX_BANNER_CHARACTERS, ConnectError, ConnectFailure
 from plasmatui.remote.console_fingerprints import Fingerprint
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
 from plasmatui.remote.host_key_settings import PresentedHostKey, why_forbidden
@@ -58,6 +58,8 @@ class HostKeyChecker(asyncssh.SSHClient):
         runs_installer: the machine is known to run an installer in place of the system that is wanted.
         on_connection_lost: called when the connection has ended.
         keepalive_timed_out: the connection has ended because the host stopped answering keepalives.
+        removal_command: returns the shell command that removes the known key, or "" if no file has it.
+        banner: the end of the text that the server has sent during the login; untrusted.
     """
 
     def __init__(
@@ -73,6 +75,8 @@ class HostKeyChecker(asyncssh.SSHClient):
         self.on_connection_lost: Callable[[], None] = lambda: None
         self.keepalive_timed_out = False
         self.runs_installer = False
+        self.removal_command: Callable[[], str] = lambda: ""
+        self.banner = ""
         self._target = target
         self._trust = trust
         self._presented_key: asyncssh.SSHKey | None = None
@@ -95,6 +99,13 @@ class HostKeyChecker(asyncssh.SSHClient):
             return self._validate(blob, lambda: check(blob, *more, **named))
 
         setattr(conn, _ASYNCSSH_VALIDATE_METHOD, validate)
+
+    def auth_banner_received(self, msg: str, lang: str) -> None:
+        self.banner = f"{self.banner}\n{msg}"[-MAX_BANNER_CHARACTERS:]
+
+    @property
+    def has_seen_host_key(self) -> bool:
+        return self._presented_key is not None
 
     def connection_lost(self, exc: Exception | None) -> None:
         # asyncssh has one exception for this and for a closed socket.
@@ -203,11 +214,9 @@ class HostKeyChecker(asyncssh.SSHClient):
                 "is not the known one. An installer has a new key at every boot, so it must print the fingerprint on "
                 f"the serial console, or {_ACCEPT_NEW_HINT}"
             )
-        return (
-            "is not the known one. Either the node was reinstalled, or the connection is intercepted. Compare the "
-            "fingerprint on its console, then run: ssh-keygen -R "
-            f"'{self._target.settings.host_key_alias or self._target.known_hosts_address}'"
-        )
+        text = "is not the known one. Either the node was reinstalled, or the connection is intercepted"
+        command = self.removal_command()
+        return f"{text}. If its console shows this fingerprint, run: {command}" if command else text
 
     def _how_to_trust_key(self) -> str:
         target = self._target

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, shown
+from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.text import last_lines
 
 T = TypeVar("T")
@@ -56,6 +57,11 @@ def multi_query_argv(*questions: str) -> tuple[str, ...]:
     return ("sh", "-c", "; echo --; ".join(marked))
 
 
+def has_script_run(ran: Completed) -> bool:
+    """Whether the result of a script that separates its outputs with `--` lines has such a line."""
+    return _BEGIN_MARKER.encode() in (*ran.out.splitlines(), *ran.err.splitlines())
+
+
 def script_errors_of(ran: Completed) -> str:
     """Return the standard error of a `multi_query_argv` command as one line, without the marker lines."""
     return " ".join(
@@ -66,6 +72,8 @@ def script_errors_of(ran: Completed) -> str:
 def is_inconclusive_error(error: CommandError) -> bool:
     """Whether `error` is inconclusive and worth a retry: the connection was lost, or the command failed without an
     explanation."""
+    if isinstance(error, CommandNotRunError):
+        return error.is_unexplained
     silent = isinstance(error, CommandFailedError) and failed_without_reason(
         Completed(1, err="\n".join(error.lines).encode())
     )

@@ -18,6 +18,7 @@ import asyncio
 import contextlib
 import logging
 import re
+import shlex
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -81,6 +82,15 @@ class HostKeyFile:
             CommandError: id "ssh-refused": a file cannot be read.
         """
         return self._current_entries().get(name, _KeyEntry()).keys
+
+    def removal_command(self, name: str) -> str:
+        """Return the shell command that makes us forget the keys of a system. Raises as `keys_of`.
+
+        An edit of the site's file outranks the engine's copy, which matters only if the site's file lacks the keys.
+        """
+        is_in_site_file = bool(self._site_file_entries().get(name, _KeyEntry()).keys)
+        file = site_known_hosts(self.inventory.path) if self.inventory and is_in_site_file else self.path
+        return shlex.join(("ssh-keygen", "-R", name, "-f", str(file)))
 
     def names_with_keys(self) -> frozenset[str]:
         """Return the systems that have keys. Raises as `keys_of`."""

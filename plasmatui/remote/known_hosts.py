@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -21,6 +22,22 @@ def default_known_hosts(ssh: Ssh) -> tuple[Path, ...]:
     """Return the host-key files of the system, the user and the inventory."""
     site = (Path(os.path.expanduser(ssh.known_hosts)),) if ssh.known_hosts else ()
     return Path("/etc/ssh/ssh_known_hosts"), Path(os.path.expanduser("~/.ssh/known_hosts")), *site
+
+
+def removal_command(files: Sequence[Path], hosts: Sequence[str], port: int | None) -> str:
+    """Return the shell command that removes the keys of `hosts` from those `files` that have one, or "".
+
+    An entry without a port counts only if none has the `port`, as in ssh(1).
+    """
+    plain = [host for host in dict.fromkeys(hosts) if host]
+    keys_by_file = {file: KnownHosts([file]).read() for file in files}
+    for names in ([f"[{host}]:{port}" for host in plain if port], plain):
+        listed = [
+            (name, file) for file, keys in keys_by_file.items() for name in names if keys.match(name, "", None)[0]
+        ]
+        if listed:
+            return "; ".join(shlex.join(("ssh-keygen", "-R", name, "-f", str(file))) for name, file in listed)
+    return ""
 
 
 class KnownHosts:

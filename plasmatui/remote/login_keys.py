@@ -9,12 +9,13 @@ import contextlib
 import copy
 import functools
 import os
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import asyncssh
+from asyncssh.sk import sk_available
 
 from plasmatui.base.files import stamp_of
 from plasmatui.paths import agents
@@ -29,8 +30,9 @@ _DEFAULT_KEY_FILES: Final = ("id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", 
 
 @dataclass(frozen=True)
 class _IdentityFile:
-    """An SSH identity file. If it is a public key or has a passphrase, it serves only to select the matching key in the
-    agent.
+    """An SSH identity file.
+
+    A public key, a key with a passphrase and the handle of a security key serve only to select the agent's key.
 
     Attributes:
         public_blob: b"" if it cannot be read. problem: why there is no private key.
@@ -40,6 +42,37 @@ class _IdentityFile:
     private_key: asyncssh.SSHKey | None
     public_blob: bytes
     problem: str
+
+
+class LoginAgent(asyncssh.SSHAgentClient):
+    """The SSH agent of one login.
+
+    Attributes:
+        is_waiting: a request has no answer yet, as when the agent asks for a touch or an approval.
+    """
+
+    is_waiting = False
+
+    async def get_keys(self, *args: Any, **options: Any) -> Sequence[asyncssh.SSHKeyPair]:
+        return await self._await_answer(super().get_keys(*args, **options))
+
+    async def sign(self, *args: Any, **options: Any) -> bytes:
+        return await self._await_answer(super().sign(*args, **options))
+
+    async def _await_answer(self, request: Awaitable[T]) -> T:
+        self.is_waiting = True  # it stays set if the login's timeout cancels the request
+        try:
+            answer = await request
+        except (OSError, ValueError):
+            self.is_waiting = False
+            raise
+        self.is_waiting = False
+        return answer
+
+
+def agent_of(target: SshTarget) -> LoginAgent | None:
+    """Return a client for the target's SSH agent, if it has one. It connects at its first request."""
+    return LoginAgent(path) if (path := agent_socket_of(target)) else None
 
 
 def agent_socket_of(target: SshTarget) -> str:
@@ -71,14 +104,13 @@ def check_inventory_key(target: SshTarget) -> None:
 
 
 @contextlib.asynccontextmanager
-async def open_login_keys(target: SshTarget) -> AsyncIterator[list[asyncssh.SSHKeyPair]]:
+async def open_login_keys(target: SshTarget, agent: LoginAgent | None) -> AsyncIterator[list[asyncssh.SSHKeyPair]]:
     """Yield the key pairs to offer, in order. The connection to the SSH agent stays open until the block ends, so that
     its keys can sign.
 
     Raises:
         ConnectError: the key that the inventory names cannot be used.
     """
-    agent = asyncssh.SSHAgentClient(path) if (path := agent_socket_of(target)) else None
     try:
         held: Sequence[asyncssh.SSHKeyPair] = ()
         if agent is not None:
@@ -97,7 +129,8 @@ def _keys_in_offer_order(target: SshTarget, agent_keys: dict[bytes, asyncssh.SSH
     if target.key and identities[0].private_key is None and identities[0].public_blob not in agent_keys:
         raise _unusable_key_error(target, identities[0])
     files = {each.public_blob: asyncssh.load_keypairs([each.private_key])[0] for each in identities if each.private_key}
-    usable = agent_keys | files
+    # A key file signs without a prompt. A security key is plugged in where its agent runs, which may be a laptop.
+    usable = agent_keys | files | {blob: pair for blob, pair in agent_keys.items() if _is_security_key(pair)}
     pairs = []
     for path in (*target.settings.certificate_files, *(f"{each.file}-cert.pub" for each in identities)):
         if isinstance(certificate := _read_cached(asyncssh.read_certificate, path), str):
@@ -126,10 +159,17 @@ def _identity_files_of(target: SshTarget) -> list[_IdentityFile]:
 
 def _load_identity_file(file: str) -> _IdentityFile:
     private = _read_cached(asyncssh.read_private_key, file)
+    if not isinstance(private, str) and _is_security_key(private) and not sk_available:
+        return _IdentityFile(file, None, private.public_data, "it is only the handle of a security key")
     if not isinstance(private, str):
         return _IdentityFile(file, private, private.public_data, "")
     found = (_read_cached(asyncssh.read_public_key, path) for path in (file, f"{file}.pub"))
     return _IdentityFile(file, None, next((key.public_data for key in found if not isinstance(key, str)), b""), private)
+
+
+def _is_security_key(key: asyncssh.SSHKey | asyncssh.SSHKeyPair) -> bool:
+    """Whether it is a FIDO key (OpenSSH's PROTOCOL.u2f)."""
+    return key.algorithm.startswith(b"sk-")
 
 
 def _read_cached(reader: Callable[[str], T], path: str) -> T | str:

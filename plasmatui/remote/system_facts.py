@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import BOOT_ID, Identity, SystemFacts, SystemKind
 from plasmatui.paths import lock
-from plasmatui.remote.inconclusive_results import multi_query_argv, retry_while_inconclusive, script_errors_of
+from plasmatui.remote.inconclusive_results import has_script_run, multi_query_argv, script_errors_of
+from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
@@ -86,12 +87,14 @@ async def read_facts(host: Host, *, require_quiet_shell: bool = False) -> tuple[
         _HOSTS_REFUSING_SUDO.add(host)
         return await read_facts(host, require_quiet_shell=require_quiet_shell)
     if require_quiet_shell and ran.out and not ran.out.startswith(BOOT_ID.encode()):
-        await retry_while_inconclusive(host.read_boot_id)  # its error names that cause
+        await host.require_working_shell()
     return facts_from_result(host.node, ran)
 
 
 def facts_from_result(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
     """Return the identity and the system from the result of `FACTS_ARGV`."""
+    if not has_script_run(ran):
+        raise CommandNotRunError(node, ran)
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
         shown = clean_line(script_errors_of(ran) or output, 120)

@@ -29,7 +29,8 @@ async def traced_program(
             if collected is not None:
                 record.answered(record.status, collected.out, collected.err)
         if batch and collected and record.status == 0:
-            record.is_redundant = batch.marker.encode() in collected.out  # `run_batch` records each program
+            has_result = f"\n{batch.marker} ".encode() in collected.out
+            record.is_redundant = has_result  # `run_batch` records each program
 
 
 @lru_cache(maxsize=32)

@@ -12,7 +12,13 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
-from plasmatui.remote.inconclusive_results import SYSTEMD_UNAVAILABLE_RE, NoAnswerError, retry_while_inconclusive
+from plasmatui.remote.inconclusive_results import (
+    SYSTEMD_UNAVAILABLE_RE,
+    NoAnswerError,
+    has_script_run,
+    retry_while_inconclusive,
+)
+from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -186,6 +192,8 @@ async def read_units(host: Host, wanted: Iterable[str], timeout: float) -> Units
 
     async def attempt() -> UnitsSnapshot:
         ran = await host.run(argv, timeout=timeout)
+        if not has_script_run(ran):
+            raise CommandNotRunError(host.node, ran)
         # A missing part would read as "no unit has failed".
         _, failed, shown, _ = (part.strip() for part in _split_sections(ran.out))
         missing = not ran.err.strip() and not (failed and (shown or ran.status == 0))
@@ -276,7 +284,8 @@ def parse_units(output: bytes) -> UnitsSnapshot:
             any(trigger.endswith(".timer") for trigger in values.get("TriggeredBy", "").split()),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
-    booting = state.strip() in (b"initializing", b"starting")
+    state = state.strip().rpartition(b"\n")[2]  # the login shell may have printed a greeting
+    booting = state in (b"initializing", b"starting")
     seconds = _UPTIME_RE.match(uptime.strip())
-    stopping = state.strip() == b"stopping"
+    stopping = state == b"stopping"
     return UnitsSnapshot(booting, parse_failed_units(failed), loaded, stopping, float(seconds[0]) if seconds else 0.0)

@@ -47,6 +47,8 @@ _WORD_BY_PART_FINDING: Final = {
 _TEXT_BY_DEFECT: Final = {
     Defect.KEY_REFUSED: "SSH key refused",
     Defect.HOST_KEY_CHANGED: "SSH host key changed",
+    Defect.NO_COMMAND_RUNS: "SSH runs no command",
+    Defect.LOGIN_WAITS: "SSH login waits",
     Defect.NO_INPUT_POWER: "has no input power",
     Defect.DISK_GONE: "disk gone",
 }

@@ -308,8 +308,9 @@ def _damage_counts(body: object) -> Iterator[tuple[str, int]]:
 
 def _decode_json(output: bytes) -> dict[str, Any]:
     with contextlib.suppress(msgspec.DecodeError, RecursionError):
-        # A disk's firmware chooses the bytes of its model and serial number.
-        return msgspec.json.decode(output.decode(errors="replace"), type=dict[str, Any])
+        text = output.decode(errors="replace")  # a disk's firmware chooses the bytes of its model and serial number
+        _greeting, brace, rest = text.partition("{")  # of the login shell
+        return msgspec.json.decode(brace + rest, type=dict[str, Any])
     return {}
 
 

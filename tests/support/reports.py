@@ -57,7 +57,7 @@ class ReportedHost:
         return done
 
     def _batch(self, script: BatchScript) -> Completed:
-        out = err = b""
+        out, err = f"{script.marker}\n".encode(), b""
         for argv in script.programs:
             done = self._answer(argv)
             out += done.out + f"\n{script.marker} {done.status}\n".encode()

@@ -404,7 +404,7 @@ class SystemMonitor:
         leave the connection open."""
         await self._import_lazy_modules()
         from plasmatui.operations.disk_unlock.unattended_unlock import initrd_asks_for_passphrase
-        from plasmatui.remote.connection_errors import ConnectError, ConnectFailure, login_defect
+        from plasmatui.remote.connection_errors import ConnectError, ConnectFailure, is_locked_out, login_defect
 
         was_connected = node in self._open_connections and self._open_connections[node].is_connected
         try:
@@ -416,12 +416,10 @@ class SystemMonitor:
                 and error.why in (ConnectFailure.SILENT, ConnectFailure.UNREACHABLE)
             ):
                 self._unreachable_nodes.note_connection_died(node)  # its keepalives would have shown that in a moment
-            refused = error.lasting or (isinstance(error, ConnectError) and error.why is ConnectFailure.DENIED)
             hangs = error.id == "ssh-timeout" and not isinstance(error, ConnectError)
             defect = login_defect(error)
-            # The next step says how to repair a refused key.
-            message = error.fault if defect is Defect.KEY_REFUSED else error.message
-            problem = "it accepts a login, but its programs hang" if hangs else clean_line(message, 300)
+            message = error.message if defect is None else error.fault  # the next step says how to repair a defect
+            problem = "it accepts a login, but its programs hang" if hangs else clean_line(message, 600)
             is_closed = isinstance(error, ConnectError) and error.why is ConnectFailure.REFUSED
             system = NodeSystem(node, time.time(), problem=problem)
             is_in_initrd = node in self._store.nodes and await initrd_asks_for_passphrase(
@@ -429,7 +427,7 @@ class SystemMonitor:
             )
             return _CheckResult(
                 system,
-                is_login_refused=refused,
+                is_login_refused=is_locked_out(error),
                 is_port_closed=is_closed,
                 is_in_initrd=is_in_initrd,
                 login_defect=defect,
@@ -516,6 +514,8 @@ class SystemMonitor:
         self._unreachable_nodes.update_findings(state)
         if not refused:  # by default, fail2ban bans a host after five refusals in ten minutes
             self._periodic_checks.check_within(state.name, UNREACHABLE_CHECK_INTERVAL)
+        elif defect is Defect.NO_COMMAND_RUNS:  # sshd counts that login as a success
+            self._periodic_checks.check_within(state.name, FAULTY_CHECK_INTERVAL)
 
     async def _connect_and_read(self, node: str, *, keep_connected: bool) -> _CheckResult:
         self._change_probes.stop(node)

@@ -58,6 +58,7 @@ async def read_node_data(host: Host, services: Sequence[Service]) -> NodeData:
         NodeFailedError: "data-missing": a service has no data directory there.
         CommandError: the node cannot be queried.
     """
+    await host.require_working_shell()
     has = await host.run(("sh", "-c", "command -v zstd"), timeout=COMMAND_TIMEOUT)
     codec = "zstd" if has.status == 0 and shutil.which("zstd") else "gzip"
     link = await host.run(("readlink", SYSTEM_PROFILE), timeout=COMMAND_TIMEOUT)

@@ -164,6 +164,7 @@ async def _check_targets(
     work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents: dict[str, Contents]
 ) -> list[RestoreTarget]:
     host = system_host(work)
+    await host.require_working_shell()
     targets = []
     for _, part in parts:
         service = service_of(part, work.site)

@@ -52,6 +52,7 @@ async def read_authorized_keys(host: Host) -> tuple[str, str]:
         NodeFailedError: "ssh-refused": the file is a link, so another program manages it.
         CommandError: as `Host.run`.
     """
+    await host.require_working_shell()
     place = await host.run(("sh", "-c", _PRINT_PATH_SCRIPT), timeout=COMMAND_TIMEOUT, sudo=False, check=True)
     path = place.out.decode(errors="replace").strip()
     if not path.startswith("/"):

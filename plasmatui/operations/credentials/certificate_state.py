@@ -78,6 +78,7 @@ async def read_certificate_state(
         CommandError: the node cannot be queried.
     """
     host = site.hosts().system(node)
+    await host.require_working_shell()
     key, certificate = await read_ownership(host, files.key), await read_ownership(host, files.certificate)
     current = await read_certificate(host, files.certificate)
     if current is None:

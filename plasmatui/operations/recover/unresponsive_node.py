@@ -23,7 +23,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.timeouts import POWER_CYCLE_TIMEOUT
-from plasmatui.remote.inconclusive_results import retry_while_inconclusive
+from plasmatui.remote.login_shell import ShellGreetingError
 
 MAX_SELF_TEST_SECONDS: Final = 900.0
 """Seconds without any sign of life after which a machine is no longer assumed to be in its power-on self-test. Servers
@@ -41,7 +41,7 @@ class Liveness(Enum):
 
     ACCEPTS_LOGIN = "answers"
     LOCKED_OUT = "locked"
-    """sshd refuses our login, or the connection fails on our side. A restart of the node would fix neither."""
+    """sshd refuses our login or runs no command, or the connection fails on our side. A restart would not help."""
 
     RUNS_WITHOUT_SSH = "runs"
     """One of the node's services answers, but SSH does not."""
@@ -66,13 +66,15 @@ class LivenessReading:
 async def read_liveness(node: str, site: SiteAccess) -> LivenessReading:
     """Find out how responsive a node is, from SSH, its services, its BMC and the timeline of its last boot."""
     from plasmatui.cluster.health import HealthChecks
-    from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+    from plasmatui.remote.connection_errors import ConnectError, ConnectFailure, is_locked_out
 
     try:
-        await retry_while_inconclusive(site.hosts().system(node).read_boot_id)
+        await site.hosts().system(node).require_working_shell()
+    except ShellGreetingError:
+        return LivenessReading(Liveness.ACCEPTS_LOGIN)
     except CommandError as error:
         silent = (ConnectFailure.REFUSED, ConnectFailure.UNREACHABLE, ConnectFailure.SILENT, ConnectFailure.DROPPED)
-        if error.lasting or (isinstance(error, ConnectError) and error.why not in silent):
+        if is_locked_out(error) or (isinstance(error, ConnectError) and error.why not in silent):
             return LivenessReading(Liveness.LOCKED_OUT, error.message)
         is_refused = isinstance(error, ConnectError) and error.why is ConnectFailure.REFUSED
     else:

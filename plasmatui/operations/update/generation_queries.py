@@ -109,7 +109,7 @@ async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
         CommandError: the node cannot be queried.
         NodeFailedError: it does not run NixOS, or its answer cannot be parsed.
     """
-    facts = _require_nixos(node, (await read_facts(host))[1])
+    facts = _require_nixos(node, (await read_facts(host, require_quiet_shell=True))[1])
     try:
         listed = await run_with_retries(host, generations.LIST_GENERATIONS_ARGV, timeout=QUERY_TIMEOUT, sudo=False)
         if listed.status == 0:

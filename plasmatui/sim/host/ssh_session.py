@@ -112,6 +112,16 @@ class _Session(asyncssh.SSHServerProcess[bytes]):
 
     async def _serve(self, process: asyncssh.SSHServerProcess[bytes]) -> None:
         self._host.used = True
+        if (
+            "ssh-nologin" in self._host.faults and self._host.system is not None
+        ):  # nologin(8) of util-linux, on standard output
+            process.stdout.write(b"This account is currently not available.\n")
+            process.exit(1)
+            return
+        if (
+            "shell-greeting" in self._host.faults and self._host.system is not None
+        ):  # bash reads ~/.bashrc whenever sshd starts it
+            process.stdout.write(f"Welcome to {self._host.hostname}\n".encode())
         work = self._typed(process) if process.command is None else self._command(process, process.command)
         # A command without a terminal continues if its connection breaks.
         self._running = self._host.spawn(work, "ssh")

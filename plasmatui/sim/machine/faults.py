@@ -89,6 +89,8 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("networkd-fails", "in the installer, networkd does not start with the new system's files"),
         FaultKind("ssh-refused", "sshd does not listen"),
         FaultKind("ssh-denied", "sshd does not accept the rack's key"),
+        FaultKind("ssh-nologin", "sshd accepts the key, but the login shell is nologin and runs no command"),
+        FaultKind("shell-greeting", "~/.bashrc prints a greeting, also before a command"),
         FaultKind("ssh-hostkey-changed", "sshd shows another host key than the one it should have"),
         FaultKind("sudo-refused", "sudo wants a password (users other than root)"),
         FaultKind("not-an-installer", "the installer does not identify as one: no VARIANT_ID"),

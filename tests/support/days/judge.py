@@ -13,6 +13,7 @@ SAMPLE = 5.0
 DEADLINES = {
     Harm.OUTAGE: 1200.0,
     Harm.CUT_OFF: 1200.0,
+    Harm.NO_COMMANDS: 920.0,
     Harm.SERVICE: 300.0,
     Harm.CHECK: 300.0,
     Harm.WORKLOAD: 360.0,
@@ -29,6 +30,7 @@ DEADLINES = {
 
 _OF_SERVICES = {"service-silent", "service-unhealthy"}
 ALERTS = {
+    Harm.NO_COMMANDS: {"login-lost"},
     Harm.SERVICE: {*_OF_SERVICES, "unit-failed"},
     Harm.CHECK: _OF_SERVICES,
     Harm.WORKLOAD: _OF_SERVICES,
@@ -135,6 +137,8 @@ class Judge:
             return node not in site.shape.without_bmc and can_be_read
         if node in self.away:
             return False
+        if harm is Harm.NO_COMMANDS:
+            return harms.isdisjoint((Harm.OUTAGE, Harm.CUT_OFF))
         if harm is Harm.CUT_OFF:
             return Harm.OUTAGE not in harms
         if harm is Harm.WORKLOAD:  # the cluster itself must answer

@@ -20,6 +20,7 @@ UPGRADE = f"touch {HALF_DONE} && sleep 5 && test ! -e {OBSTACLE} && rm {HALF_DON
 class Harm(Enum):
     OUTAGE = "does not run its system"
     CUT_OFF = "cannot be reached"
+    NO_COMMANDS = "accepts a login, but runs no command"
     SERVICE = "has a service that does not run"
     CHECK = "has a service that fails its health check"
     WORKLOAD = "does no work for its cluster"
@@ -35,6 +36,7 @@ class Harm(Enum):
 
 FAULTS = {
     Harm.CUT_OFF: "network-down",
+    Harm.NO_COMMANDS: "ssh-nologin",
     Harm.MIRROR: "mirror-degraded",
     Harm.POWER_SUPPLY: "supply-failed",
     Harm.BMC: "bmc-dead",

@@ -73,7 +73,7 @@ async def test_a_lost_connection_is_said_and_opened_again(sshd: Sshd) -> None:
 async def test_a_changed_host_key_is_never_accepted(sshd: Sshd) -> None:
     known = sshd.known_hosts(asyncssh.generate_private_key("ssh-ed25519"))
     connections = Connections(Ssh("root", str(sshd.directory / "id")), known_hosts=[known])
-    with pytest.raises(CommandError, match=f"ssh-keygen -R '\\[127.0.0.1\\]:{sshd.port}'") as caught:
+    with pytest.raises(CommandError, match=f"ssh-keygen -R '\\[127.0.0.1\\]:{sshd.port}' -f /") as caught:
         await connections.commands_for(sshd.host).run(["true"])
     assert (caught.value.id, caught.value.lasting) == ("ssh-hostkey-changed", True)
     sshd.known_hosts()  # the operator mends the file
