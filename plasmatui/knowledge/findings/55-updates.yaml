@@ -17,7 +17,7 @@ findings:
     remedy: >-
       If another activation is running, wait for it to finish. If a NixOS pre-switch check failed, correct what it
       reports. Then run the command again.
-    seen: switch-to-configuration cannot take its lock, or one of its pre-switch checks fails.
+    seen: systemd-run starts no unit, switch-to-configuration cannot take its lock, or a pre-switch check fails.
     example:
       - 'node04: another activation is running on the node; nothing was changed on it'
 

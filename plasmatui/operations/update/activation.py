@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import signal
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.model.command import CommandError, Completed
+from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.nix import generations, switch_outcome, trial_commands
 from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.generations import parse_unit_state, remove_unit_argv, unit_state_argv
@@ -147,11 +148,28 @@ async def start_activation(
     if not results:
         return ActivationResult(switch_outcome.DBUS_CHANGED_OUTCOME)
     if len(results) == len(launch):  # the unit exists if an earlier engine's activation still runs
-        await wait_for_activation(work, unit, unreachable_timeout=unreachable_timeout)
-        await _run_on_node(work, (launch[0], MustSucceed(launch[1])))
+        earlier = await wait_for_activation(work, unit, unreachable_timeout=unreachable_timeout)
+        with report_refused_unit(work, launch[1]) if earlier is None else contextlib.nullcontext():
+            await _run_on_node(work, (launch[0], MustSucceed(launch[1])))
     return await wait_for_activation(
         work, unit, after, unreachable_timeout=unreachable_timeout, known=results[len(launch) :]
     )
+
+
+@contextlib.contextmanager
+def report_refused_unit(work: NodeWork, systemd_run: Sequence[str]) -> Iterator[None]:
+    """Raise `ACTIVATION_REFUSED_ERROR` if the command `systemd_run` says in the block that it has started no unit.
+
+    A lost answer is another error, and passes through: the unit may have started.
+    """
+    try:
+        yield
+    except CommandFailedError as error:
+        if error.argv != tuple(systemd_run) or not error.lines:
+            raise
+        text = f"{work.node}: the activation could not start: {error.lines[-1]}"
+        remedy = "Check that the node's /run has free space, and that no garbage collection is running there."
+        raise NodeFailedError(ACTIVATION_REFUSED_ERROR, text, remedy=remedy) from error
 
 
 def _argvs_to_follow_unit(unit: str, after: Argvs) -> Argvs:

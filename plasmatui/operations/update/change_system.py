@@ -75,6 +75,9 @@ from plasmatui.remote.batch import MustSucceed
 from plasmatui.remote.retrying import run_with_retries
 
 _NODE_CHANGING_STEPS = ("arm", "boot-once", "switch")
+_ACTIVATING_STEPS = ("test", "boot-once", "switch")
+"""The steps that run `switch-to-configuration` of the new system."""
+
 _STILL_ON_TRIAL_TEXT = "it will run the new system until its next boot. Run the command again to make it permanent"
 
 
@@ -361,7 +364,8 @@ async def _handle_failed_change(work: NodeWork, change: SystemChange, error: Nod
         work.update_record(after="not known")
         text = f"{error.message} Once unlocked, it will run the new system until its next boot"
         return LeftOutOfServiceError(error.id, text, remedy=error.remedy)
-    if error.id == ACTIVATION_REFUSED_ERROR:
+    has_tried_activation = any(map(work.history.started_at, _ACTIVATING_STEPS))
+    if error.id == ACTIVATION_REFUSED_ERROR or (error.id != "refused" and not has_tried_activation):
         return await _undo_preparations(work, change, error)
     if error.id != "refused":
         return await roll_back_automatically(work, change, error)
@@ -391,8 +395,10 @@ async def _handle_failed_change(work: NodeWork, change: SystemChange, error: Nod
 
 
 async def _undo_preparations(work: NodeWork, change: SystemChange, error: NodeFailedError) -> NodeFailedError:
-    """Disarm the rollback timer and restore the system profile after a refused activation, and return the error to
-    report. No other activation is tried, because the same lock or check would refuse it."""
+    """Disarm the rollback timer and restore the profile after an activation that never began. Return the error.
+
+    No other activation is tried, because the same lock, check or lack of space would refuse it.
+    """
     old = change.old
     try:
         if work.history.started_at("arm"):

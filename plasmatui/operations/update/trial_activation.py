@@ -21,6 +21,7 @@ from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.activation import (
     ActivationResult,
+    report_refused_unit,
     require_success_before_gate,
     start_activation,
     wait_for_activation,
@@ -202,7 +203,8 @@ async def _arm_rollback_timer(work: NodeWork, change: SystemChange) -> None:
         change.method.confirm_seconds,
         change.system_to_run,
     )
-    await _remove_rollback_units(work, MustSucceed(argv))
+    with report_refused_unit(work, argv):
+        await _remove_rollback_units(work, MustSucceed(argv))
 
 
 async def _activate_on_trial(work: NodeWork, change: SystemChange, outcomes: list[SwitchOutcome], begin: float) -> None:

@@ -133,6 +133,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("weak-inhibitor", "the same with the mode block-weak, which does not stop root; seconds", 0.0),
         FaultKind("package-manager", "apt and dpkg hold their locks; seconds, or 0 until it is cleared", 0.0),
         FaultKind("harmless-locks", "kubelet delays a shutdown, a program blocks sleep, and apt updates its lists"),
+        FaultKind("run-full", "/run is full, so systemd cannot write a transient unit"),
         FaultKind("boot-full", "there is no space for a boot entry; an update reports it, but does not fail"),
         FaultKind("boot-small", "/boot has room for few kernels, and writing more fails; how many", 1.0),
         FaultKind("switch-fails", "an activation fails; its exit code: 1, 2, 4 or 100", 4.0),

@@ -40,7 +40,16 @@ BUSY = ("inhibitor", "weak-inhibitor", "package-manager")
 
 OF_POOLS = {name for name in CATALOGUE if name.startswith(("zfs-", "lvm-"))}
 OF_LOGIN_SHELLS = ("ssh-nologin", "shell-greeting")
-NOT_AT_RANDOM = {"long-fsck", "thermal-trip", "lid-open", *OF_LOGIN_SHELLS, *BUSY, "networkd-fails", *OF_POOLS}
+NOT_AT_RANDOM = {
+    "long-fsck",
+    "thermal-trip",
+    "lid-open",
+    "run-full",
+    *OF_LOGIN_SHELLS,
+    *BUSY,
+    "networkd-fails",
+    *OF_POOLS,
+}
 """The last concerns only `install --kexec`. The others have stories of their own."""
 
 LASTING = (

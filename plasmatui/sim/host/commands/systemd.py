@@ -273,6 +273,9 @@ async def systemd_run(call: Call, run: Callable[[Call], Awaitable[int]]) -> int:
         )
     if not argv:
         return call.fail("Command line to execute required.")
+    if "run-full" in call.host.faults:
+        kind = "timer" if "on-active" in options else "service"
+        return call.fail(f"Failed to start transient {kind} unit: No space left on device")
     oneshot = options.get("service-type") == "oneshot"
     stays = any(part.lower() == "remainafterexit=yes" for part in options.each("p"))
     seconds = _seconds(options["on-active"]) if "on-active" in options else None
