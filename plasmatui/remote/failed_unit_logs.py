@@ -13,12 +13,15 @@ import msgspec
 from plasmatui.model.answers import Journal
 from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, journal_filter_for_unit_exits
 from plasmatui.remote.unit_journal import MAX_LINES, JournalReader, displayable_line
+from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 MAX_ENTRIES_SEARCHED: Final = 200
 """Number of journal entries to search for the failed run's messages. The unit's next run may have added many."""
+
+EVIDENCE_LINES: Final = 3
 
 LATE_OUTPUT_SECONDS: Final = 1
 """Seconds by which journald may record a program's last output after systemd's message about its end."""
@@ -71,6 +74,21 @@ async def read_failed_unit_logs(host: Host, units: Sequence[str], lines: int) ->
         messages = _last_messages(await _read_failure_entries(reader, unit), lines // len(shown))
         found += [displayable_line(prefix + message) for message in messages]
     return Journal(shown, tuple(found), reader.problem)
+
+
+async def read_unit_evidence(host: Host, unit: str, *, has_failed: bool) -> list[str]:
+    """Return the few journal lines that say what is wrong with a unit. Raises `CommandError`.
+
+    Those of a unit that `has_failed` come from its failed run. One that runs, but is unhealthy, has only its latest.
+    """
+    if has_failed:
+        lines: Sequence[str] = (await read_failed_unit_logs(host, (unit,), EVIDENCE_LINES)).lines
+    else:
+        lines = _last_messages(
+            await _read_entries(JournalReader(host), EVIDENCE_LINES, (f"--unit={unit}",)), EVIDENCE_LINES
+        )
+    # systemd's own lines begin with the unit's name.
+    return [clean_line(line.removeprefix(f"{unit}: "), 200) for line in lines]
 
 
 async def _read_failure_entries(reader: JournalReader, unit: str) -> list[_JournalEntry]:

@@ -11,6 +11,7 @@ from functools import partial
 import pytest
 
 from plasmatui.model import wire
+from plasmatui.model.command import CommandError
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import (
     DrainOrder,
@@ -22,6 +23,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
+from plasmatui.nix import trial_commands
 from plasmatui.nix.trial_commands import ARM_DELAY
 from plasmatui.operations.recover import recover
 from plasmatui.operations.rollback import automatic_rollback
@@ -119,7 +121,8 @@ def test_broken_system_does_not_pass_the_gate(rack, node, flaw, options, says):
     assert record.state is FAILED, told(record)
     assert says in record.nodes[0].message
     assert "; unit extra.service" not in record.nodes[0].message
-    assert record.nodes[0].evidence[0].startswith("extra.service: ")
+    assert "extra.service: ERROR: unknown column price_cents" in record.nodes[0].evidence
+    assert "Failed with result" not in " ".join(record.nodes[0].evidence)
     assert says not in " ".join(record.nodes[0].evidence)
     assert "healthy again" in record.nodes[0].message
     assert system.current is system.generations[system.chosen].build is was
@@ -337,3 +340,40 @@ def test_keep_going_updates_the_others_behind_a_new_canary(rack, operator):
     assert (node_of(record, first).error, node_of(record, second).state) == ("build-failed", DONE), told(record)
     gate = step_of(node_of(record, second), "see-health")
     assert gate.end - gate.begin >= 4
+
+
+@pytest.mark.parametrize("refused", ["timer", "trial", "boot entry"])
+def test_update_whose_activation_never_began_rejects_nothing_and_rolls_nothing_back(rack, node, monkeypatch, refused):
+    system, options = system_of(rack, node), {"reboot": RebootRule.INSTEAD} if refused == "boot entry" else {}
+    before = system.current, system.profile, list(marks(rack, node).values()).count("rejected")
+    faults, activate_argv = rack.rack.rack.machines[node].faults, trial_commands.activate_argv
+    if refused == "timer":
+        rack.rack.fault(node, "run-full")
+    else:
+        monkeypatch.setattr(
+            trial_commands, "activate_argv", lambda *to: (faults.set("run-full"), activate_argv(*to))[1]
+        )
+    (row,) = update(rack, node, **options).nodes
+    assert row.error == "activation-refused", row.message
+    assert "could not start: Failed to start transient" in row.message
+    assert "go-back" not in [step.id for step in row.steps]
+    assert (system.current, system.profile, list(marks(rack, node).values()).count("rejected")) == before
+    assert not [unit.name for unit in system.units.all() if unit.name.startswith("plasmatui-")]
+    assert not Operator(rack).states()[node].flags
+
+
+@pytest.mark.parametrize(("lost", "rolls_back"), [("_arm_rollback_timer", False), ("start_activation", True)])
+def test_lost_answer_rolls_back_only_if_the_activation_may_have_begun(rack, node, monkeypatch, lost, rolls_back):
+    usual, old = getattr(trial_activation, lost), system_of(rack, node).current
+
+    async def lose_answer(*arguments, **options):
+        await usual(*arguments, **options)
+        raise CommandError("ssh-lost", "the connection was lost")
+
+    monkeypatch.setattr(trial_activation, lost, lose_answer)
+    (row,) = update(rack, node).nodes
+    assert (row.error, "go-back" in [step.id for step in row.steps]) == ("ssh-lost", rolls_back)
+    assert system_of(rack, node).current == old
+    assert not [
+        unit.name for unit in system_of(rack, node).units.all() if unit.name.endswith(".timer") and unit.transient
+    ]

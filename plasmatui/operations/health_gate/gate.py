@@ -35,6 +35,7 @@ from plasmatui.operations.runner.errors import MAX_EVIDENCE_LINES, NodeFailedErr
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.failed_unit_logs import read_unit_evidence
 from plasmatui.remote.unit_crash_detection import (
     find_crash_loops,
     read_run_outcomes,
@@ -42,7 +43,7 @@ from plasmatui.remote.unit_crash_detection import (
     without_portless_gettys,
 )
 from plasmatui.remote.unit_restart_rate import RestartRateTracker
-from plasmatui.remote.units import UnitsSnapshot, read_units
+from plasmatui.remote.units import Unit, UnitsSnapshot, read_units
 from plasmatui.storage.expected_storage import Holdings, expected_storage, lost, units_of_optional_storage
 from plasmatui.storage.presence import is_pool_import_unit, read_mounts_without_disk, read_presence
 from plasmatui.text import clean_line
@@ -266,6 +267,7 @@ async def wait_for_healthy_node(
     begin = healthy_since = loop.time()
     deadline, passed, restarts = begin + settle, 0, _RestartTracker(work, before)
     settled: UnitsSnapshot | None = None
+    units = UnitsSnapshot()
     read_at, stays = begin, soak
     subject_due = begin + UNITS_READ_INTERVAL
     if work.history.was_started_earlier(work.record.steps[-1].id):
@@ -277,7 +279,8 @@ async def wait_for_healthy_node(
         settled, read_at = None, read_at if known else now
         try:
             sample = await read_health_sample(work.node, work.site, known)
-            found = [*judge(sample, before), *await restarts.find_restart_loops(sample.units)]
+            units = sample.units
+            found = [*judge(sample, before), *await restarts.find_restart_loops(units)]
             # A reset or another switch ends the wait at once. It mostly shows as a problem, now or in the last sample,
             # but a node without services may restart unseen between two readings of its units.
             had_problem = not passed and healthy_since != begin
@@ -315,7 +318,8 @@ async def wait_for_healthy_node(
                 if any(is_pool_import_unit(each.subject) for each in found):
                     found = [*await _find_confirmed_lost_storage(work, before, sample.units), *found]
                 raise UnhealthyError(
-                    await _gate_failure_error(work, found, offers_ignore=offers_ignore), GateFaults.from_problems(found)
+                    await _gate_failure_error(work, found, units, offers_ignore=offers_ignore),
+                    GateFaults.from_problems(found),
                 )
         elif stays:
             watched = loop.time() - healthy_since
@@ -384,27 +388,35 @@ async def _run_user_checks(work: NodeWork) -> str:
     return clean_line(f"{private.quote('the check `', check)}` {ended}", 300)
 
 
-async def _gate_failure_error(work: NodeWork, found: list[HealthProblem], *, offers_ignore: bool) -> NodeFailedError:
-    """Return the error for a failed health gate, with the last journal lines of the first faulty service or unit. The
-    evidence does not repeat the message, so that views have room for those lines."""
+def _is_down(unit: Unit | None) -> bool:
+    return unit is not None and (unit.active_state == "failed" or unit.is_restarting_after_crash)
+
+
+async def _gate_failure_error(
+    work: NodeWork, found: list[HealthProblem], units: UnitsSnapshot, *, offers_ignore: bool
+) -> NodeFailedError:
+    """Return the error for a failed health gate, with the journal lines of the first faulty service or unit.
+
+    They are read now, because a rollback removes or restarts that unit. The evidence does not repeat the message, so
+    that views have room for those lines.
+    """
     by_subject: dict[str, str] = {}
     for each in found:
         by_subject.setdefault(each.subject or each.text, each.text)
     texts = list(by_subject.values())
     summary = f"{work.node}: {'; '.join(texts[:3])}"
     journal: list[str] = []
-    if subject := next((each.subject for each in found if each.subject), ""):
+    if (culprit := next((each for each in found if each.subject), None)) is not None:
+        subject = culprit.subject
         service = work.site.inventory().services.get(subject)
         unit = service.unit_name if service is not None else subject
         # Ignoring the unit would not bring its storage back.
         if service is None and offers_ignore and found[0].id != STORAGE_MISSING:
             summary += f". {ignore_unit_advice(unit)}"
-        argv = ("journalctl", f"--unit={unit}", "--lines=3", "--output=cat", "--no-pager")
         with contextlib.suppress(CommandError):
-            output = (await system_host(work).run(argv, timeout=QUERY_TIMEOUT)).out.decode(errors="replace")
-            # systemd's own lines begin with the unit's name.
-            lines = (line.removeprefix(f"{unit}: ") for line in output.splitlines()[-3:])
-            journal = [private.quote(f"{subject}: ", clean_line(line, 200)) for line in lines]
+            has_failed = culprit.id == "activation-failed" or _is_down(units.get(unit))
+            lines = await read_unit_evidence(system_host(work), unit, has_failed=has_failed)
+            journal = [private.quote(f"{subject}: ", line) for line in lines]
     return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:MAX_EVIDENCE_LINES])
 
 

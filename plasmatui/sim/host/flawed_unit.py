@@ -25,6 +25,7 @@ async def _run(host: Host, unit: Unit, flaw: str) -> None:
         unit.waiting, unit.result = flaw == "crash-loop", "exit-code" if flaw == "crash-loop" else "success"
         units.set_state(NAME, UnitState.ACTIVATING if flaw in ("crash-loop", "slow-failure") else UnitState.ACTIVE)
         await host.clock.sleep(5.0 if flaw == "crash-loop" else host.faults.number(f"update-{flaw}"))
+        host.journal.write(NAME, "ERROR: unknown column price_cents", priority=6, identifier="extra")
         if not flaw.endswith("loop") and units.find(NAME) is unit:
             units.fail(NAME)
             return
