@@ -36,9 +36,9 @@ _README = """\
 This is a plasmatui bundle. Review it before you share it.
 
 Withheld:
-- Known credentials, and text that looks like one, are replaced by stars.
+- Known credentials, and text that looks like one, are replaced by stars. So is the user part of a URL.
 - Of the commands that you have configured or typed (power programs, hooks, actions, checks,
-  wrappers, --run), only the program's name is included, and none of their output.
+  --run), only the program's name is included, and none of their output. A wrapper loses its arguments.
 - Secret values of nix_options and of BIOS settings, and the journal lines that an error quotes.
 - In the trace: accepted logins, password changes, standard input, files and journals.
 
@@ -46,6 +46,8 @@ These can still be private, and may hold a secret that plasmatui does not know:
 - Host and user names, IP and MAC addresses, serial numbers, paths and URLs.
 - Console output, and the logs of the boot servers.
 - Notes, the reasons for locks, and the help texts of actions.
+- The output of a wrapper, and the last error of a ProxyCommand.
+- The other values of nix_options, such as that of --argstr.
 - Kernel parameters, and the command lines of transient units and of inhibitors.
 - What nix and a node's activation have printed, which may quote your configuration and a
   failed unit's journal.

@@ -21,17 +21,21 @@ _SECRET_NAME_PATTERN = (
     rb"(?:password|passwd|passphrase|passcode|secret|token|api[_-]?key|access[_-]?key|private[_-]?key|credentials?"
     rb"|signature|psk|pwd|bearer)"
 )
+_QUOTES_PATTERN = rb"[\\\"']{0,8}"
+"""A quotation mark, also as JSON or a shell escapes it. Text that is cut off cannot be decoded before it is masked."""
+
 _SECRET_PATTERNS = tuple(
     re.compile(pattern, re.IGNORECASE)
     for pattern in (
         # What follows a question for a password, up to the end of the line: typed, or echoed.
         rb"((?:password|passphrase|passcode)\b[^\r\n:=\"?&]{0,120}:[ \t]*)([^\r\n\"]+)",
         rb"((?:authorization|cookie)[\"']?\s*[:=]\s*[\"']?)([^\r\n]+)",
-        rb"(" + _SECRET_NAME_PATTERN + rb"[\"']?\s*[:=]\s*[\"']?(?:bearer |basic )?)((?:(?!\.\.\.)[^\s\"',;&]){3,})",
+        rb"(%s%s\s*[:=]\s*%s(?:bearer |basic )?)((?:(?!\.\.\.|\\+\")[^\s\"',;&]){3,})"
+        % (_SECRET_NAME_PATTERN, _QUOTES_PATTERN, _QUOTES_PATTERN),
         rb"([?&;](?:key|sig|auth|code|session|sid|jwt|pass|pw|p)=)((?:(?!\.\.\.)[^\s\"'&;])+)",
         rb"(\bbearer +)([a-z0-9._~+/=-]{8,})",
-        rb"(://[^\s/:@]*:)([^\s/]{1,400})(?=@)",
-        rb"(://)([a-z0-9_-]{20,})(?=@)",
+        # The whole user part of a URL, since the token may stand in the place of the user's name.
+        rb"(://)([^\s/:@\"'?#]{0,400}:[^\s/]{0,400}|[^\s/:@\"'?#]{1,400})(?=@)",
     )
 ) + tuple(
     re.compile(rb"()(" + pattern + rb")")

@@ -23,6 +23,9 @@ recognised."""
 _JSON_PROPERTY_RE: Final = re.compile(r'("([^"\\]{1,80})"\s*:\s*\[?\s*")((?:[^"\\]|\\.)+)')
 """Matches the name and the string value of a property, in JSON that is damaged or truncated."""
 
+_JSON_LINE_RE: Final = re.compile(r"^(?:@nix )?\{.*\}$", re.MULTILINE)
+_COLOUR_RE: Final = re.compile(r"\x1b\[[\d;]{0,40}m")
+
 _PATTERN_ONLY_REDACTOR: Final = Redactor(None)
 
 
@@ -69,7 +72,7 @@ def mask_exchange(exchange: Exchange, redactor: Redactor) -> Exchange:
         request=_mask_text(exchange.request, redactor),
         body=_mask_json_or_text(exchange.body, redactor),
         output=mask_output(exchange.output, redactor),
-        errors=_mask_text(exchange.errors, redactor),
+        errors=_mask_lines(exchange.errors, redactor),
         headers={name: _mask_text(value, redactor) for name, value in exchange.headers.items()},
         problem=_mask_text(exchange.problem, redactor),
         request_headers={name: _mask_text(value, redactor) for name, value in exchange.request_headers.items()},
@@ -90,6 +93,14 @@ def _mask_text(text: str, redactor: Redactor) -> str:
     return text and redactor.redact_text(masking.mask(withhold(valid)))
 
 
+def _mask_coloured_text(text: str, redactor: Redactor) -> str:
+    """Mask text, and drop its colours if they stand between a secret and its name, as in nix's messages."""
+    plain = _COLOUR_RE.sub("", text)
+    if plain != text and (masked := _mask_text(plain, redactor)) != plain:
+        return masked
+    return _mask_text(text, redactor)
+
+
 def _mask_hex_dump(text: str, redactor: Redactor) -> str:
     known = masking.mask(bytes.fromhex(text).decode(errors="surrogateescape"))
     return redactor.redact_bytes(known.encode(errors="surrogateescape")).hex(" ")
@@ -97,12 +108,31 @@ def _mask_hex_dump(text: str, redactor: Redactor) -> str:
 
 def _mask_json_or_text(text: str, redactor: Redactor) -> str:
     if not text.lstrip().startswith(("{", "[")):
-        return _mask_text(text, redactor)
+        return _mask_lines(text, redactor)
     try:
         value = json.loads(text, strict=False)
         return masking.mask(json.dumps(_mask_json_value(value, redactor, is_secret=False), ensure_ascii=False))
     except (ValueError, RecursionError):
-        return _mask_text(_JSON_PROPERTY_RE.sub(_mask_property_match, text), redactor)
+        return _mask_lines(_JSON_PROPERTY_RE.sub(_mask_property_match, text), redactor)
+
+
+def _mask_lines(text: str, redactor: Redactor) -> str:
+    """Mask text in which a line may be a JSON object, as in the logs of nix and journalctl.
+
+    The strings of such a line are masked before they are escaped, because escapes would hide a secret from the search.
+    """
+    text = _JSON_LINE_RE.sub(lambda line: _mask_json_line(line[0], redactor), text)
+    return _mask_text(text, redactor)  # as a whole, because a private key spans lines
+
+
+def _mask_json_line(line: str, redactor: Redactor) -> str:
+    prefix, brace, rest = line.partition("{")
+    try:
+        value = json.loads(brace + rest, strict=False)
+        masked = _mask_json_value(value, redactor, is_secret=False)
+    except (ValueError, RecursionError):
+        return line
+    return line if masked == value else prefix + json.dumps(masked, ensure_ascii=False, separators=(",", ":"))
 
 
 def _mask_property_match(found: re.Match[str]) -> str:
@@ -111,7 +141,7 @@ def _mask_property_match(found: re.Match[str]) -> str:
 
 def _mask_json_value(value: object, redactor: Redactor, *, is_secret: bool) -> object:
     if isinstance(value, str):
-        return masking.STARS if is_secret and value else _mask_text(value, redactor)
+        return masking.STARS if is_secret and value else _mask_coloured_text(value, redactor)
     if isinstance(value, list):
         return [_mask_json_value(each, redactor, is_secret=is_secret) for each in value]
     if isinstance(value, dict):

@@ -7,12 +7,13 @@ import logging
 import pytest
 
 from plasmatui.base import masking
+from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.bundle.stacks import collect_stack_traces
 from plasmatui.engine.trace.buffer import ExchangeBuffer, estimate_bytes
-from plasmatui.engine.trace.masking import to_masked_exchange
+from plasmatui.engine.trace.masking import mask_exchange, to_masked_exchange
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.model.access import role_of_request
-from plasmatui.model.exchange import AskTrace, FollowTrace
+from plasmatui.model.exchange import AskTrace, Exchange, FollowTrace
 from plasmatui.model.words import Role
 from plasmatui.nix.disks.disks import LSBLK_ARGV
 from plasmatui.nix.hardware import READ_HARDWARE_ARGV
@@ -160,3 +161,27 @@ def test_logged_stack_has_the_type_and_not_the_message(tmp_path):
 
 def test_only_an_admin_reads_the_trace():
     assert role_of_request(FollowTrace()) is role_of_request(AskTrace(1)) is Role.ADMIN
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        '3|   password = "Zq7c41e09b";',
+        '3|   psk = \x1b[35;1m"Zq7c41e09b"\x1b[0m;',
+        "3|   token\t=\t''Zq7c41e09b'';",
+        "-----BEGIN OPENSSH PRIVATE KEY-----\nZq7c41e09b\n-----END OPENSSH PRIVATE KEY-----",
+        "unable to download 'https://Zq7c41e09b:x-oauth-basic@example.org/a'",
+    ],
+)
+@pytest.mark.parametrize("prefix", ["@nix ", ""])
+def test_json_log_hides_what_the_plain_log_hides_and_stays_json(message, prefix):
+    events = [{"msg": f"error: noSuchThing\n{message}"}, *({"msg": line} for line in message.splitlines())]
+    harmless = prefix + '{"action": "msg", "msg": "the \\"password\\" option is\\u0020unset"}'
+    log = "\n".join((*(prefix + json.dumps(each) for each in events), harmless))
+    masked = mask_exchange(Exchange(0.0, 0.0, "n1", "local", "nix eval", output=log, errors=log), Redactor(None))
+    for text in (masked.output, masked.errors):
+        assert "Zq7c41e09b" not in text
+        assert "noSuchThing" in text
+        if "PRIVATE KEY" not in message:  # whose line is masked up to its end
+            assert all(json.loads(line.removeprefix(prefix)) for line in text.splitlines())
+        assert text.endswith(harmless)
