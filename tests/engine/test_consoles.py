@@ -150,6 +150,17 @@ async def test_always_means_all(tmp_path: Path) -> None:
     await rig.hub.close()
 
 
+@pytest.mark.parametrize(
+    ("keys", "is_typing"), [(b"\r", False), (b"\r\n\r", False), (b"root\r", True), (b"r", True), (b" ", True)]
+)
+async def test_enter_alone_is_not_typing(rig: Rig, keys, is_typing) -> None:
+    rig.hub.start_typing("a", ANNA, steal=False)
+    rig.hub.write("a", 1, keys)
+    rig.hub.write("a", 1, b"\r")
+    assert (rig.state().typist is not None) == is_typing
+    assert rig.keeper.written == [("a", keys), ("a", b"\r")]
+
+
 async def test_one_pen(rig: Rig) -> None:
     hub = rig.hub
     with pytest.raises(ProblemError, match="press i before typing") as nobody:

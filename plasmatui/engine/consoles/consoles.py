@@ -322,7 +322,8 @@ class ConsoleHub:
     def write(self, node: str, client: int, data: bytes) -> None:
         """Send bytes to the machine. They are never logged, because they may be a password."""
         line = self._require_writer(node, client)
-        self._note_keystroke(node, line)
+        if data.strip(b"\r\n"):  # people who only watch press Enter, to see whether the console works
+            self._note_keystroke(node, line)
         self._require_console_connections().write(node, data)
         line.unaudited_bytes += len(data)
         if line.audit_timer is None:
