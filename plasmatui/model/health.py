@@ -51,6 +51,10 @@ class ServiceState(msgspec.Struct, frozen=True):
         return self.status is Health.FAILED or (self.askable and self.finding == "service-silent")
 
 
+MAX_CLOCK_SKEW: Final = 5.0
+"""Tolerated clock difference of a node in seconds."""
+
+
 class NodeServices(msgspec.Struct, frozen=True):
     """The services of a node in the order of its profile. Empty if it no longer runs any.
 
@@ -66,6 +70,11 @@ class NodeServices(msgspec.Struct, frozen=True):
     def ends(self) -> float:
         """Unix seconds when the node's first certificate expires, 0 if none is known."""
         return min((each.ends for each in self.services if each.ends), default=0.0)
+
+    @property
+    def has_clock_skew(self) -> bool:
+        """Whether the answers of the services show that the node's clock is wrong."""
+        return abs(self.skew or 0.0) > MAX_CLOCK_SKEW
 
     def service(self, name: str) -> ServiceState | None:
         return next((each for each in self.services if each.service == name), None)
@@ -348,6 +357,7 @@ IN_INSTALLER: Final = "in-installer"
 RESTARTED: Final = "restarted"
 KEEPS_RESTARTING: Final = "keeps-restarting"
 GENERATION_DRIFT: Final = "generation-drift"
+CLOCK_SKEW: Final = "clock-skew"
 MISSED_UPDATE: Final = "missed-update"
 STORAGE_MISSING: Final = "storage-missing"
 STORAGE_NOT_MOUNTED: Final = "storage-not-mounted"

@@ -34,9 +34,6 @@ SORT_KEY_BY_HEALTH = {Health.FAILED: 0, Health.DEGRADED: 1, Health.UNKNOWN: 2, H
 CERTIFICATE_WARNING_SECONDS = 30 * 86400.0
 """A certificate that expires within this number of seconds is shown as a warning."""
 
-MAX_CLOCK_SKEW = 5.0
-"""Tolerated clock difference in seconds."""
-
 MAX_USAGE_LINES = 10
 """Maximum number of nodes whose resource usage `health --systems` lists, the busiest first."""
 
@@ -105,7 +102,7 @@ def clock_skew_and_role(services: NodeServices) -> tuple[str, str]:
     """Return the node's clock skew as text, or "ok" if it is small, and the colour role for that text."""
     if services.skew is None:
         return "-", "muted"
-    if abs(services.skew) <= MAX_CLOCK_SKEW:
+    if not services.has_clock_skew:
         return "ok", "muted"
     return f"{'+' if services.skew > 0 else '-'}{units.age(abs(services.skew))}", "warning"
 

@@ -4,13 +4,14 @@ import pytest
 
 from plasmatui.engine.health.clock_skew import NodeClocks, parse_offset
 from plasmatui.model.event import FindingRaised
+from plasmatui.model.health import NodeServices
 
 NOW = 1_800_000_000.0
 
 
 class Store:
     def __init__(self, skew_of_services=None):
-        self.services = {} if skew_of_services is None else {"n1": type("Services", (), {"skew": skew_of_services})}
+        self.services = {} if skew_of_services is None else {"n1": NodeServices("n1", skew=skew_of_services)}
         self.states = {"n1": type("State", (), {"bmc": type("Bmc", (), {"finding": ""})})}
         self.warning = None
 

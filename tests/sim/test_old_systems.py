@@ -8,6 +8,7 @@ from plasmatui.cli.orders import plans
 from tests.support.days.meanwhile import output_of
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
+from tests.support.quicksite import quick_site
 from tests.support.updates import release
 
 PLAIN = Shape()
@@ -95,6 +96,31 @@ def test_node_has_missed_nothing_if_no_other_was_changed_or_it_was_not_named(cas
 def test_wrong_clock_is_noticed_without_services():
     with scene_of(PLAIN) as scene:
         scene.fault("clock-skew=300")
-        assert "its clock is about" in output_of(scene.type("health NODE --systems"))
+        for line in ("health NODE --systems", "health"):
+            ran = scene.type(line)
+            assert (ran.code, "its clock is about" in output_of(ran)) == (0, True)
+        assert scene.site.json("health")["nodes"][scene.node]["ok"]
         scene.clear("clock-skew")
-        assert scene.type("health NODE --systems").code == 0
+        assert "its clock" not in output_of(scene.type("health NODE --systems"))
+
+
+@pytest.mark.parametrize(("shape", "fault"), [(Shape(has_voters=True), "clock-skew=300"), (PLAIN, "unit-failed")])
+def test_failed_unit_and_a_wrong_clock_that_a_service_shows_change_the_exit_code(shape, fault):
+    with scene_of(shape) as scene:
+        scene.fault(fault)
+        scene.story.wait(60)
+        assert scene.type("health NODE --systems").code != 0
+
+
+def test_node_that_is_installed_after_an_update_has_missed_nothing():
+    with quick_site(nodes=2, on=1, voters=1, speed=60.0) as site:
+        site.inventory.write_text(
+            re.sub(r"(?m)^(profiles|services):\n(  .*\n)+|^    profile:.*\n", "", site.inventory.read_text())
+        )
+        site.engine()
+        site.consoles_open(2)
+        release(site, 1)
+        assert site.cli("update", "@all", "-y", "--soak", "1").code == 3
+        assert site.cli("provision", "node02", "--confirm", "node02").code == 0
+        found = site.cli("health", "node02", "--systems", "--json").json()["nodes"]["node02"]["findings"]
+        assert "missed-update" not in [each["id"] for each in found]

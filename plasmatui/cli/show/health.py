@@ -23,6 +23,7 @@ from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_
 from plasmatui.model import wire
 from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.health import (
+    CLOCK_SKEW,
     MISSED_UPDATE,
     ON_PURPOSE,
     POWER_LOST,
@@ -136,7 +137,10 @@ class _Seen(Watcher):
         state = self.states[name]
         if not self.whole:
             return ()
-        findings = (each for each in judge(state).findings if each.id != MISSED_UPDATE)  # the node works
+        # The node works, so these are only shown. A wrong clock counts where services depend on it, and report it.
+        is_clock_counted = name in self.services and self.services[name].has_clock_skew
+        only_shown = (MISSED_UPDATE,) if is_clock_counted else (MISSED_UPDATE, CLOCK_SKEW)
+        findings = (each for each in judge(state).findings if each.id not in only_shown)
         return tuple(each for each in findings if each.id != state.console.finding or each.id == state.bmc.finding)
 
     def problem(self, name: str) -> _Problem | None:

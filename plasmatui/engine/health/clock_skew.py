@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.engine.health.finding_publisher import RaisedFindings
-from plasmatui.engine.health.service_states import CLOCK_SKEW_FINDING, MAX_CLOCK_SKEW, skew_findings
+from plasmatui.engine.health.service_states import skew_findings
 from plasmatui.engine.state.store import Store
+from plasmatui.model.health import CLOCK_SKEW, MAX_CLOCK_SKEW
 
 DATE_ARGV: Final = ("date", "+%s")
 
@@ -51,12 +52,12 @@ class NodeClocks:
     def update_skew_finding(self, node: str, offset: ClockOffset | None, now: float) -> None:
         """Raise or clear the node's `clock-skew` warning. Change nothing if `offset` is too imprecise to decide."""
         services = self._store.services.get(node)
-        if offset is None or (services is not None and abs(services.skew or 0.0) > MAX_CLOCK_SKEW):
+        if offset is None or (services is not None and services.has_clock_skew):
             return
         findings = skew_findings(offset.nearest_to_zero, now)
         if findings or offset.is_within_limit:
-            self._findings.update(node, (CLOCK_SKEW_FINDING,), findings)
+            self._findings.update(node, (CLOCK_SKEW,), findings)
 
     def forget(self, node: str) -> None:
         """Clear the warning of a node that is no longer read."""
-        self._findings.update(node, (CLOCK_SKEW_FINDING,), {})
+        self._findings.update(node, (CLOCK_SKEW,), {})

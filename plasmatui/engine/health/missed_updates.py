@@ -81,6 +81,8 @@ class MissedUpdates:
         return MissedUpdate(skip.missed, (f"other nodes were updated on {units.dated(skip.at)}",))
 
     def _on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
+        if row.state.ended and _has_finished(row, Phase.INSTALL):  # even if it has then failed to join its cluster
+            self._save(row.node, _SkipRecord())
         if not isinstance(record.order, UpdateOrder) or row.state is not OperationState.DONE:
             return
         self._save(row.node, _SkipRecord())
@@ -101,8 +103,11 @@ class MissedUpdates:
 
 
 def _has_changed_system(row: NodeRecord) -> bool:
-    is_staged = any(each.phase is Phase.SWITCH and each.state is PhaseState.DONE for each in row.phases)
-    return row.disturbed or is_staged
+    return row.disturbed or _has_finished(row, Phase.SWITCH)
+
+
+def _has_finished(row: NodeRecord, phase: Phase) -> bool:
+    return any(each.phase is phase and each.state is PhaseState.DONE for each in row.phases)
 
 
 def _last_known_system(state: NodeState) -> str:

@@ -13,13 +13,12 @@ from plasmatui.cluster.result import ServiceHealth
 from plasmatui.engine.health.expected_state import Expected
 from plasmatui.model.evidence import end_of_boot, end_of_wait
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
+from plasmatui.model.health import CLOCK_SKEW, MAX_CLOCK_SKEW, GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 from plasmatui.text import clean_line
 
-CLOCK_SKEW_FINDING: Final = "clock-skew"
 SERVICE_FINDINGS: Final = (
     "service-silent",
     "service-unhealthy",
@@ -27,7 +26,7 @@ SERVICE_FINDINGS: Final = (
     "certificate-expired",
     "certificate-untrusted",
     "certificate-ends-soon",
-    CLOCK_SKEW_FINDING,
+    CLOCK_SKEW,
     "workload-unreadable",
     "drain-ended",
 )
@@ -41,9 +40,6 @@ MIN_LATENCY_CHANGE_MS: Final = 20.0
 
 CERTIFICATE_WARNING_SECONDS: Final = 30 * 86400.0
 """A certificate gets a warning when it expires within this many seconds."""
-
-MAX_CLOCK_SKEW: Final = 5.0
-"""Tolerated clock difference of a node in seconds."""
 
 MIN_SKEW_CHANGE: Final = 1.0
 """Clock differences are published only if they change by this many seconds: a `Date` header has whole seconds."""
@@ -234,9 +230,7 @@ def skew_findings(skew: float | None, now: float) -> dict[str, Finding]:
         return {}
     side = "ahead of" if skew > 0 else "behind"
     return {
-        CLOCK_SKEW_FINDING: _make_finding(
-            CLOCK_SKEW_FINDING, now, [f"its clock is about {units.age(abs(skew))} {side} this host's"]
-        )
+        CLOCK_SKEW: _make_finding(CLOCK_SKEW, now, [f"its clock is about {units.age(abs(skew))} {side} this host's"])
     }
 
 

@@ -91,5 +91,7 @@ async def test_script_runs_in_a_real_shell():
 
 
 async def test_output_of_a_restricted_shell_is_an_error():
-    with pytest.raises(CommandError, match="n1: the login is accepted, but runs no command: This account is not available"):
+    with pytest.raises(
+        CommandError, match="n1: the login is accepted, but runs no command: This account is not available"
+    ):
         await read_facts(Shell(["echo", "This account is not available"]))
