@@ -67,6 +67,16 @@ async def test_outage_has_the_nodes_that_fell_silent_together_until_the_network_
     assert await site.outage(NETWORK_CONVERGENCE_SECONDS) == []
 
 
+@pytest.mark.parametrize(("probed_for", "outage"), [(200, []), (20, ["n1", "n2"])])
+async def test_last_round_of_the_probe_decides_whether_a_node_went_with_another(site, probed_for, outage):
+    site.watch.note_failed_login("n1")
+    await asyncio.sleep(probed_for)
+    site.watch.note_probe_round("n2")
+    await asyncio.sleep(300)
+    site.watch.note_failed_login("n2")
+    assert (await site.outage(), site.watch.are_neighbours_unreachable_too("n2")) == (outage, bool(outage))
+
+
 async def test_node_that_has_answered_since_another_fell_silent_is_alone(site):
     site.watch.note_failed_login("n1")
     await asyncio.sleep(200)

@@ -87,6 +87,7 @@ class _NodeActivity:
 
     unreachable_period: _UnreachablePeriod | None = None
     last_login_at: float = -math.inf
+    last_probe_at: float = -math.inf
     last_facts_timestamp: float | None = None
     came_back_at: float = -math.inf
     power_or_boot_changed_at: float = -math.inf
@@ -97,6 +98,11 @@ class _NodeActivity:
     was_off: bool = False
     first_lockup_at: float = -math.inf
     last_lockup_at: float = -math.inf
+
+    @property
+    def last_heard_at(self) -> float:
+        """When the node last answered over SSH. Logins are minutes apart, and the change probe's rounds seconds."""
+        return max(self.last_login_at, self.last_probe_at)
 
 
 class LifeSignMonitor:
@@ -176,7 +182,7 @@ class LifeSignMonitor:
         self._note_state_changes(self._store.states[name])
         node = self._activity_of(name)
         node.unreachable_period = node.unreachable_period or _UnreachablePeriod(
-            max(node.last_login_at, node.came_back_at), time.monotonic()
+            max(node.last_heard_at, node.came_back_at), time.monotonic()
         )
         if node.unreachable_period.last_failed_at < node.power_or_boot_changed_at:
             self._outages_grouped_at = -math.inf
@@ -186,6 +192,10 @@ class LifeSignMonitor:
         node.unreachable_period.is_in_initrd = is_in_initrd
         node.unreachable_period.has_failed_operation |= of_operation
         self.publish_life_signs(name)
+
+    def note_probe_round(self, name: str) -> None:
+        """Note that a node's change probe has just reported, so that an outage can only have begun later."""
+        self._activity_of(name).last_probe_at = time.monotonic()
 
     def note_successful_login(self, name: str) -> None:
         """Mark a node as reachable after an SSH login that read no system facts. Logins that read facts need no call,
@@ -226,11 +236,11 @@ class LifeSignMonitor:
         ]
 
     def are_neighbours_unreachable_too(self, name: str) -> bool:
-        """Whether other nodes have become unreachable without an explanation since about the last successful login to
-        the node `name`."""
+        """Whether other nodes have become unreachable without an explanation since about the last answer of the
+        node `name`."""
         node = self._activity_of(name)
         others = (each for each in self._unexplained_unreachable_periods() if each is not node.unreachable_period)
-        return any(each.latest_start + SAME_OUTAGE_WINDOW >= node.last_login_at for each in others)
+        return any(each.latest_start + SAME_OUTAGE_WINDOW >= node.last_heard_at for each in others)
 
     def publish_life_signs(self, name: str) -> None:
         """Recompute a node's life signs from known data, and publish them if they changed. The node is not

@@ -105,7 +105,7 @@ class MachineMonitor:
         self.switch_ports = SwitchPorts(store, memory)
         self.activity = ResourceUsageCache()
         self.change_probes = ChangeProbes(inventory)
-        self.change_probes.on_activity = self.activity.record_cpu_and_memory
+        self.change_probes.on_activity = self._on_probe_round
         self.missed_updates = MissedUpdates(store, memory)
         self._repair_attempts = RepairAttempts(store, memory)
         self.life_signs = LifeSignMonitor(store, memory, self.any_service_answers)
@@ -142,6 +142,10 @@ class MachineMonitor:
     def installation_id(self, node: str) -> str:
         """Return an identifier that changes whenever an operation wipes the node."""
         return (self._memory.get(WIPED_KEY_PREFIX + node) or b"").decode(errors="replace")
+
+    def _on_probe_round(self, node: str, cpu_and_memory: str) -> None:
+        self.life_signs.note_probe_round(node)
+        self.activity.record_cpu_and_memory(node, cpu_and_memory)
 
     def _can_unlock_disk(self, node: str) -> bool:
         from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
