@@ -269,7 +269,7 @@ TREATMENTS: Final = {
         repairs=(Repair.RESTART,),
     ),
     Cause.UNFINISHED_DRAIN: Treatment(
-        "The drain of NODE has not finished, and may have stopped its services.",
+        "The drain of NODE has not finished.",
         "Check whether the drain is still needed.",
         AFTER_FAILURE,
         UNDRAIN,

@@ -164,11 +164,15 @@ def _step_when_retry_would_redo_work(state: NodeState, failure: FailedOperation,
 def step_after_rollback(node: str, failure: FailedOperation) -> ByHand:
     """Return the manual step for a node whose change was rolled back. It offers no retry, which would activate the
     rejected system again."""
-    if node in failure.went_back:
-        if failed_by_power_loss(node, failure):
-            return _manual_step(node, failure, "Check its power before the next update.", FAILED_UPDATE)
-        return _manual_step(node, failure, "Correct the configuration before the next update.", FAILED_UPDATE)
-    return _manual_step(node, failure, _FIX_CAUSE_ADVICE, FAILED_UPDATE, f"The rollback of {node} failed too.")
+    if node not in failure.went_back:
+        what = _FIX_CAUSE_ADVICE
+    elif failed_by_power_loss(node, failure):
+        what = "Check its power before you try again."
+    elif failure.kind == "update":
+        what = "Correct the configuration before the next update."
+    else:
+        what = f"Choose another generation: `plasmatui generations {node}` lists them."
+    return _manual_step(node, failure, what, FAILED_UPDATE)
 
 
 def _unstarted_nodes_notes(failure: FailedOperation) -> tuple[str, ...]:

@@ -184,10 +184,7 @@ def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: By
     step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(node, failure))
     if error_id_on_node(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
         return replace(step, what="Check that all its file systems, arrays and pools are back.", recipe=MISSING_STORAGE)
-    if node in failure.not_back:
-        notes = [f"{node} is out of service, because its previous system did not work either."]
-    else:
-        notes = [f"{node} is out of service."]
+    notes = [f"{node} is out of service."]
     if state.units_down.others:
         notes.append(f"Failed units: {first_few(state.units_down.others)}.")
     return replace(step, notes=tuple(notes))

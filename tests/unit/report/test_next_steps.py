@@ -377,8 +377,13 @@ def test_step_says_both_why_a_machine_is_off_and_that_switching_it_on_has_failed
 @pytest.mark.parametrize("kind", ["update", "rollback"])
 def test_change_that_has_failed_on_both_systems_is_not_retried_once_the_node_serves_again(kind):
     step = site(node("n1"), failed=[failure(kind, not_back=("n1",))]).next_step("n1")
-    assert (gist(step), "rollback of n1 failed too" in describe_next_step(step)) == ("by hand", True)
+    assert (gist(step), step.then, step.notes) == ("by hand", None, ())
     assert site(node("n1"), failed=[failure(kind)]).next_step("n1").name == "ops retry"
+
+
+@pytest.mark.parametrize(("kind", "advice"), [("update", "Correct the configuration"), ("rollback", "Choose another")])
+def test_advice_after_an_automatic_rollback_fits_the_operation(kind, advice):
+    assert site(node("n1"), failed=[failure(kind, went_back=("n1",))]).next_step("n1").what.startswith(advice)
 
 
 JUST_BOOTED = StageState(Stage.FIRST_BOOT, NOW - 5, outcome="healthy")
