@@ -19,6 +19,9 @@ OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 
 POWER_CUT: Final = "power-cut"
 
+NOT_RECOVERED: Final = "not-recovered"
+"""The error of a node that a repair has not made healthy."""
+
 _OF_LOST_MACHINE: Final = frozenset(
     (*OF_LOGIN, POWER_CUT, RUN_UNFINISHED, "timeout", "install-copy-failed", "migration-failed", "service-silent")
 )
@@ -31,7 +34,7 @@ ERRORS_WITH_JOURNAL: Final = frozenset(
         "certificate-expired",
         "certificate-untrusted",
         "quorum-at-risk",
-        "not-recovered",
+        NOT_RECOVERED,
     )
 )
 """The evidence of these errors may quote a unit's journal. That can contain secrets, so it stays out of alerts."""

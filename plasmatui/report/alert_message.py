@@ -16,7 +16,7 @@ from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.judgement import Fault
-from plasmatui.model.messages import group_messages
+from plasmatui.model.messages import for_each, group_messages, without_name
 from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.report.failure_cause import (
@@ -72,17 +72,31 @@ def _wrap_long_line(line: str) -> str:
     return textwrap.fill(line, width, subsequent_indent="    ", break_on_hyphens=False)
 
 
+class _Paragraph(NamedTuple):
+    """What the faults in one paragraph have in common. Paragraphs are sorted by these fields."""
+
+    urgency: tuple[bool, int, int]
+    id: str
+    operation: int
+    error: str
+    remedy: str
+
+
+def _paragraph_of(subject: AlertSubject, fault: Fault) -> _Paragraph:
+    finding = fault.finding
+    remedy = without_name(subject.node, finding.remedy) if subject.id == "failed" else finding.remedy
+    return _Paragraph(urgency_sort_key(finding, fault.verdict), subject.id, subject.operation, finding.id, remedy)
+
+
 def problem_lines(
     faults: Mapping[AlertSubject, Fault], now: float, situation: NextStepAdvisor | None = None
 ) -> Iterator[str]:
     """Yield an alert's lines for `faults`: one paragraph for each kind of fault, the worst first. If `situation` is
     given, each paragraph includes the next steps."""
-    alike: dict[tuple[tuple[bool, int, int], str, int, str], list[AlertSubject]] = {}
+    alike: dict[_Paragraph, list[AlertSubject]] = {}
     for subject, fault in faults.items():
-        alike.setdefault(
-            (urgency_sort_key(fault.finding, fault.verdict), subject.id, subject.operation, fault.finding.remedy), []
-        ).append(subject)
-    for (_, id_, operation, remedy), subjects in sorted(alike.items()):
+        alike.setdefault(_paragraph_of(subject, fault), []).append(subject)
+    for (_, id_, operation, _, remedy), subjects in sorted(alike.items()):
         nodes = fold({subject.node for subject in subjects if subject.node})
         title = f"operation {operation} {id_}" if operation else id_
         yield ""
@@ -93,7 +107,7 @@ def problem_lines(
             yield f"  More: `plasmatui ops show {operation}`"
             continue
         if operation:
-            yield f"  {own[subjects[0]].finding.cause}"
+            yield from _cause_lines(own)
             yield from _lines_grouped_by_nodes(
                 (each.node, line) for each, fault in own.items() for line in fault.evidence
             )
@@ -102,13 +116,23 @@ def problem_lines(
         steps = _next_steps(subjects, situation)[:MAX_NEXT_STEPS] if situation is not None else []
         is_replaced = situation is not None and _diagnosis_replaces_remedies(subjects, situation)
         if remedy and (not steps or (remedy_unless_replaced(own[subjects[0]].finding) and not is_replaced)):
-            yield f"  {remedy.replace('NODE', nodes)}"
+            text = for_each(remedy, nodes) if subjects[1:] else own[subjects[0]].finding.remedy
+            yield f"  {text.replace('NODE', nodes)}"
         for step in steps:
             rest = without_shown_facts(step, (id_,), (operation,))
             if isinstance(rest, ByHand) and not rest.fact and fold(rest.nodes) != nodes:
                 rest = replace(rest, fact=f"{fold(rest.nodes)}:")
             yield f"  Next: {describe_next_step(rest)}"
         yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
+
+
+def _cause_lines(faults: Mapping[AlertSubject, Fault]) -> Iterator[str]:
+    """Yield why an operation is held, or why it has failed on each node."""
+    first = next(iter(faults))
+    if len(faults) == 1 or first.id != "failed":
+        yield f"  {faults[first].finding.cause}"
+    else:
+        yield from _lines_grouped_by_nodes((each.node, fault.finding.cause) for each, fault in faults.items())
 
 
 def _failed_operation_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> FailedOperation | None:
@@ -125,8 +149,8 @@ def _diagnosis_replaces_remedies(subjects: list[AlertSubject], situation: NextSt
         return False
     return all(
         diagnosis_replaces_remedy(situation.state_by_node[row.node], row, failure.end)
-        for row in failure.nodes
-        if row.node in situation.state_by_node
+        for subject in subjects
+        if (row := failure.row_of(subject.node)) is not None
     )
 
 
@@ -168,6 +192,8 @@ def _lines_grouped_by_nodes(lines: Iterable[tuple[str, str]]) -> Iterator[str]:
 
 
 def _next_steps(subjects: list[AlertSubject], situation: NextStepAdvisor) -> list[NextStep]:
+    if _failed_operation_of(subjects, situation) is not None:
+        return situation.next_steps(subject.node for subject in subjects)
     if subjects[0].operation:
         return merge_steps((situation.step_after_operation(subjects[0].operation),))
     nodes = dict.fromkeys(subject.node for subject in subjects)

@@ -7,9 +7,10 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.failed import OF_LOGIN, FailedOperation, may_have_lost_machine
-from plasmatui.model.health import LOGIN_LOST, NODE_DOWN, POWER_LOST
-from plasmatui.model.judgement import boot_fault
+from plasmatui.model.evidence import OF_SERVICES
+from plasmatui.model.failed import NOT_RECOVERED, OF_LOGIN, FailedOperation, may_have_lost_machine
+from plasmatui.model.health import IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, UNIT_FAILED, UNIT_WARNING
+from plasmatui.model.judgement import boot_fault, judge
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.retry_evidence import has_logged_in_since, was_skipped_for_storage
@@ -20,6 +21,7 @@ MAX_DETECTION_DELAY: Final = 45.0
 """Maximum seconds after a failure until monitoring has checked the node's services again."""
 
 _UNREACHABLE_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
+_REPAIRED_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, POWER_LOST, IN_INSTALLER, UNIT_FAILED, UNIT_WARNING, *OF_SERVICES)
 
 
 def finding_behind_node_failure(
@@ -30,6 +32,8 @@ def finding_behind_node_failure(
 
     None if the operation has a cause of its own, if the fault is over, or if the node's faults began later.
     """
+    if row.error == NOT_RECOVERED:
+        return finding_that_outlasted_repair(state, end)
     same = state.finding(row.error)
     if has_rolled_back:  # it has passed its checks since
         return same if same is not None and same.since <= end else None
@@ -54,6 +58,16 @@ def diagnosis_replaces_remedy(state: NodeState, row: NodeRecord, end: float) -> 
     is_silent = state.signs.is_silent and not state.signs.answers
     is_down = is_silent or state.power.value is Power.OFF
     return state.holds_system and is_down and _may_be_down_since_failure(state, row, end)
+
+
+def finding_that_outlasted_repair(state: NodeState, end: float) -> Finding | None:
+    """Return the worst fault that `recover` treats, and that the node had when the repair ended.
+
+    A repair that starts a unit or a machine makes its finding begin anew, so monitoring may raise that a little later.
+    """
+    stopped = boot_fault(state)
+    treated = (each for each in judge(state).faults if each == stopped or each.finding.id in _REPAIRED_FINDINGS)
+    return next((each.finding for each in treated if each.since <= end + MAX_DETECTION_DELAY), None)
 
 
 def _may_be_down_since_failure(state: NodeState, row: NodeRecord, end: float) -> bool:

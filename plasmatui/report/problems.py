@@ -315,6 +315,25 @@ def failure_as_finding(
     return Finding(first.error or "failed", Severity.ERROR, cause, remedy, since, first.evidence)
 
 
+def finding_of_failed_node(
+    operation: OperationRecord | FailedOperation, row: NodeRecord, states: Mapping[str, NodeState]
+) -> Finding:
+    """Return why one node has failed in an operation that runs or has ended."""
+    if isinstance(operation, FailedOperation):
+        return _finding_of_ended_operation(operation, (row,), states)
+    return failure_as_finding((row,), operation.number, operation.begin, states)
+
+
+def _finding_of_ended_operation(
+    failure: FailedOperation, rows: Sequence[NodeRecord], states: Mapping[str, NodeState]
+) -> Finding:
+    finding = failure_as_finding(rows, failure.number, failure.end, states)
+    has_rolled_back = all(row.node in failure.went_back for row in rows)
+    if has_rolled_back and not rows[0].remedy:  # the catalogue's remedy is for a node that still has the fault
+        return replace(finding, remedy="")
+    return finding
+
+
 def _end_time_of(row: NodeRecord, otherwise: float) -> float:
     """Return when a node's last step ended, or `otherwise`. The rows of a `FailedOperation` have no steps."""
     return max((step.end for step in row.steps), default=otherwise)
@@ -329,10 +348,7 @@ def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str,
         return
     names = tuple(row.node for row in rows)
     left = f"{len(failure.not_begun)} not started" if failure.not_begun else ""
-    finding = failure_as_finding(rows, failure.number, failure.end, states)
-    has_rolled_back = set(names) <= set(failure.went_back)
-    if has_rolled_back and not rows[0].remedy:  # the catalogue's remedy is for a node that still has the fault
-        finding = replace(finding, remedy="")
+    finding = _finding_of_ended_operation(failure, rows, states)
     yield ListedProblem(
         f"operation {failure.number}",
         ProblemSource.FAILED_OPERATION,

@@ -19,8 +19,9 @@ from plasmatui.model.orders.bmc import RestartBmcOrder
 from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.model.step import Effect
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Stage
-from plasmatui.report.alert_message import FaultEnding
-from tests.support.states import DEAD_BMC, OFF, STOPPED, States, finding, group
+from plasmatui.report.alert_message import FaultEnding, problem_lines
+from plasmatui.report.next_steps import NextStepAdvisor
+from tests.support.states import DEAD_BMC, OFF, STOPPED, States, failure, finding, group
 
 ON_NETWORK = replace(STOPPED, stage=Stage.DHCP_LOADER)
 
@@ -210,3 +211,36 @@ async def test_worker_waits_for_no_election(site):
 async def test_open_alert_of_an_old_version_without_its_part_is_not_sent_again(site, stored, is_sent):
     site.memory.put("notified:n1", msgspec.msgpack.encode({("mirror-degraded", "", 0): {"at": 1.0, **stored}}))
     assert bool(await site.alerts(findings=[mirror()])) is is_sent
+
+
+@pytest.mark.parametrize(
+    ("fault", "error", "expected"),
+    [
+        ("unit-failed", "not-recovered", set()),
+        ("unit-failed", "bmc-auth", {"failed"}),
+        ("mirror-degraded", "not-recovered", {"failed"}),
+    ],
+)
+async def test_repair_that_has_not_helped_is_part_of_the_alert_for_its_fault(site, fault, error, expected):
+    assert await site.alerts(findings=[fault]) == {fault}
+    site.store.set_failed_operations((replace(failure("recover", error), end=2000.0),))
+    assert await site.alerts() == expected
+    assert "failed" not in await site.alerts(600, findings=[]), "nor does its alert come when the fault ends"
+
+
+async def test_each_failed_node_of_an_alert_has_its_own_evidence_and_step(site):
+    def row(name, error, evidence, remedy):
+        return NodeRecord(name, OperationState.FAILED, error=error, message=error, evidence=(evidence,), remedy=remedy)
+
+    rows = [row(name, "bootloader-failed", "No space left", f"Free /boot on {name}.") for name in ("n1", "n3")]
+    rows.insert(1, row("n2", "kernel-panic", "Attempted to kill init", ""))
+    failed = replace(failure("update"), end=2000.0, nodes=tuple(rows), went_back=("n2",), not_back=("n1", "n3"))
+    site.store.set_failed_operations((failed,))
+    while (news := site.desk.pop_due_alerts(1000.0)) is None:  # noqa: ASYNC110 - on the simulated clock
+        await asyncio.sleep(5)
+    advisor = NextStepAdvisor(site.store.states, (), {}, (failed,), 2000.0)
+    _, full, panic = "\n".join(problem_lines(news.faults, 2000.0, advisor)).split("PROBLEM ")
+    assert full.startswith("n[1,3]: operation 7 failed\n  n[1,3]: bootloader-failed\n  n[1,3]: No space left\n")
+    assert ("Free /boot on each of n[1,3]." in full, "Correct the configuration" in full) == (True, False)
+    assert panic.startswith("n2: operation 7 failed\n  kernel-panic\n  n2: Attempted to kill init\n")
+    assert ("/boot" in panic, "Correct the configuration" in panic) == (False, True)

@@ -16,7 +16,7 @@ from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.evidence import NETWORK_ATTEMPT
-from plasmatui.model.failed import ERRORS_WITH_JOURNAL
+from plasmatui.model.failed import ERRORS_WITH_JOURNAL, NOT_RECOVERED, FailedOperation
 from plasmatui.model.health import (
     DISK_FULL,
     FILE_SYSTEM_FAILED,
@@ -31,11 +31,13 @@ from plasmatui.model.health import (
     UNIT_WARNING,
 )
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.operation import OperationRecord
 from plasmatui.model.parts import Verdict
-from plasmatui.model.words import BmcStatus, Health, Severity
+from plasmatui.model.words import BmcStatus, Health, OperationState, Severity
 from plasmatui.report.alert_message import AlertSubject, FaultEnding
-from plasmatui.report.problems import ProblemSource, list_problems
+from plasmatui.report.failure_cause import finding_that_outlasted_repair
+from plasmatui.report.problems import ProblemSource, finding_of_failed_node, list_problems
 
 NOTIFIED_KEY_PREFIX: Final = "notified:"
 """Prefix of the journal key that stores a node's sent alerts. The node's name follows."""
@@ -97,6 +99,11 @@ class DueAlerts:
     restarts: dict[AlertSubject, Fault]
 
 
+def _as_fault(finding: Finding) -> Fault:
+    """Return the fault of a held or failed operation, without evidence from a journal, which may have secrets."""
+    return Fault(Verdict.FAILED, finding, () if finding.id in ERRORS_WITH_JOURNAL else finding.evidence)
+
+
 def _fault_level(fault: Fault) -> int | None:
     return 1 if fault.part is None else fault.part.level
 
@@ -122,6 +129,7 @@ class AlertScheduler:
         faults = dict((*self._node_faults(), *self._operation_faults(hook_since)))
         notified = _upgrade_old_records(stored, faults)
         self._lower_levels_of_improved_faults(notified, faults)
+        self._note_repairs_of_alerted_faults(notified, faults)
         open_alerts = {subject: last for subject, last in notified.items() if not last.ended}
         endings = self._ended_faults_ready_to_send(faults, open_alerts)
         restarts = _restarts_in_outages(faults, open_alerts)
@@ -168,13 +176,27 @@ class AlertScheduler:
         if not (running or failed):
             return
         states = {node: NodeState(node) for node in self._store.nodes}  # a node's finding would hide its operation
-        for problem in list_problems(states, (), running, failed, (), time.time()):
-            if problem.source is ProblemSource.HELD_OPERATION or problem.finding.severity is Severity.ERROR:
-                state = "held" if problem.source is ProblemSource.HELD_OPERATION else "failed"
-                evidence = () if problem.finding.id in ERRORS_WITH_JOURNAL else problem.finding.evidence
-                fault = Fault(Verdict.FAILED, problem.finding, evidence)
+        for problem in list_problems(states, (), running, (), (), time.time()):
+            if problem.source is ProblemSource.HELD_OPERATION:
                 for node in problem.nodes or ("",):
-                    yield AlertSubject(node, state, operation=problem.operation), fault
+                    yield AlertSubject(node, "held", operation=problem.operation), _as_fault(problem.finding)
+        every: list[OperationRecord | FailedOperation] = [*running, *failed]
+        for operation in every:
+            for row in operation.nodes:
+                if row.state is OperationState.FAILED and row.node in states:
+                    finding = finding_of_failed_node(operation, row, states)
+                    yield AlertSubject(row.node, "failed", operation=operation.number), _as_fault(finding)
+
+    def _note_repairs_of_alerted_faults(
+        self, notified: dict[AlertSubject, _LastAlert], faults: Mapping[AlertSubject, Fault]
+    ) -> None:
+        """Count a repair that has not helped as reported, if the fault that it treated has an open alert."""
+        alerted = {(subject.node, subject.id) for subject, last in notified.items() if not last.ended}
+        for subject, fault in faults.items():
+            if fault.finding.id == NOT_RECOVERED and subject not in notified:
+                treated = finding_that_outlasted_repair(self._store.states[subject.node], time.time())
+                if treated is not None and (subject.node, treated.id) in alerted:
+                    notified[subject] = _LastAlert(time.time(), level=_fault_level(fault))
 
     def _lower_levels_of_improved_faults(
         self, notified: dict[AlertSubject, _LastAlert], faults: Mapping[AlertSubject, Fault]

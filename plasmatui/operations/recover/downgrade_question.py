@@ -6,6 +6,7 @@ from __future__ import annotations
 from typing import Final
 
 from plasmatui.model.diagnosis import Cause
+from plasmatui.model.failed import NOT_RECOVERED
 from plasmatui.operations.recover.node_condition import NodeCondition
 from plasmatui.operations.recover.unresponsive_node import may_be_booting
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeFailedError
@@ -49,4 +50,4 @@ async def confirm_downgrade(work: NodeWork, now: NodeCondition) -> None:
     text = f"{work.node} does not boot: {now.boot_problem.removesuffix('.') or now.ssh_problem}. {DOWNGRADE_RISK_TEXT}"
     if await work.ask_operator(text, {ANSWER_DOWNGRADE: "boot an older generation", **STOP_CHOICE}) == ANSWER_STOP:
         advice = f"Check its disks. To downgrade it on purpose, run `plasmatui recover {work.node}` again."
-        raise NodeFailedError("not-recovered", f"{text}. {advice}", now.lines())
+        raise NodeFailedError(NOT_RECOVERED, f"{text}. {advice}", now.lines())

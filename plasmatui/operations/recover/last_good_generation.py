@@ -19,6 +19,7 @@ from plasmatui import units
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
+from plasmatui.model.failed import NOT_RECOVERED
 from plasmatui.model.operation import BootOrder, NodePlan, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
@@ -71,7 +72,7 @@ from plasmatui.operations.update.known_generations import (
     note_generations,
     note_recovery_attempt,
 )
-from plasmatui.operations.update.system_change_types import STILL_UNHEALTHY_ERROR, TargetSystem
+from plasmatui.operations.update.system_change_types import TargetSystem
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT
 
 if TYPE_CHECKING:
@@ -387,7 +388,7 @@ def _adding_node_state_to_errors(work: NodeWork) -> Iterator[None]:
         if not may_boot:
             _note_failed_generation(work)
         text = f"{error.message.removesuffix('.')}. {_describe_node_state(work, may_boot=may_boot)}"
-        id_ = error.id if error.id in ("refused", "identity-mismatch", DISK_LOCKED_FINDING) else STILL_UNHEALTHY_ERROR
+        id_ = error.id if error.id in ("refused", "identity-mismatch", DISK_LOCKED_FINDING) else NOT_RECOVERED
         raise NodeFailedError(id_, text, error.evidence, error.remedy) from None
     except NodeCancelledError as error:
         raise NodeCancelledError(f"{error}. {_describe_node_state(work, may_boot=True)}") from None
@@ -521,7 +522,7 @@ def _choose_generation(work: NodeWork, loader: BootLoader, attempt: BootAttempt)
         untried = entries
     if not untried or loader.default_entry is None:
         text = f"{node}: its boot menu has no earlier generation that has not failed already. No generation can help"
-        raise NodeFailedError(STILL_UNHEALTHY_ERROR, text)
+        raise NodeFailedError(NOT_RECOVERED, text)
     entry, broken = untried[0], system_of_entry(loader.default_entry)
     note_broken_default(node, memory, broken)
     chosen = system_of_entry(entry)
@@ -534,15 +535,13 @@ async def _require_netboot_allowed(work: NodeWork, *, is_allowed: bool) -> bool:
     """Check that the node can and may boot from the network. Return whether a person has allowed the network boot, now
     or for an earlier attempt."""
     if why := await why_cannot_netboot(work.node, work.site):
-        raise NodeFailedError(
-            STILL_UNHEALTHY_ERROR, f"{work.node} does not boot, and cannot start the installer either: {why}"
-        )
+        raise NodeFailedError(NOT_RECOVERED, f"{work.node} does not boot, and cannot start the installer either: {why}")
     doubt = await why_netboot_needs_consent(work.site)
     if not doubt or is_allowed:
         return is_allowed
     text = f"{work.node} does not boot, and another generation can only be selected from the installer. {doubt}"
     if work.unattended:
-        raise NodeFailedError(STILL_UNHEALTHY_ERROR, f"{text}. To decide that yourself, run `recover` without --yes")
+        raise NodeFailedError(NOT_RECOVERED, f"{text}. To decide that yourself, run `recover` without --yes")
     answers = {ANSWER_BOOT: "boot it from the network, which I know to be harmless", **STOP_CHOICE}
     if await work.ask_operator(text, answers, destroying=(ANSWER_BOOT,), undisturbed=True) == ANSWER_STOP:
         raise NodeCancelledError("stopped before the network boot")
@@ -586,12 +585,12 @@ async def _check_booted_generation(work: NodeWork, choice: GenerationChoice) -> 
         is_chosen = entry is not None and (entry.profile, entry.number) == (choice.profile, choice.number)
     if not is_chosen:
         raise NodeFailedError(
-            STILL_UNHEALTHY_ERROR, f"{work.node} is up, but is running {entry or facts.base} instead of {choice}"
+            NOT_RECOVERED, f"{work.node} is up, but is running {entry or facts.base} instead of {choice}"
         )
     # An engine on another host may have set the mark, or an earlier version.
     if entry is not None and entry.mark in (Mark.REJECTED, Mark.UNTRIED):
         raise NodeFailedError(
-            STILL_UNHEALTHY_ERROR, f"{work.node} is up with {choice}, but that has failed in an earlier update"
+            NOT_RECOVERED, f"{work.node} is up with {choice}, but that has failed in an earlier update"
         )
     is_missing = entry is None or bool(entry.profile) or entry.number != choice.number
     return BootedGeneration(facts.base, SystemAndBootId.from_facts(facts), is_missing)

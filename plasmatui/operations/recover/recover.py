@@ -16,6 +16,7 @@ from plasmatui.cluster.calls import members_calls
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
 from plasmatui.model.diagnosis import Cause, Installer
+from plasmatui.model.failed import NOT_RECOVERED
 from plasmatui.model.operation import NodePlan, Order, RecoverOrder, Step
 from plasmatui.model.repairs import TREATMENTS, Repair
 from plasmatui.model.step import Effect, Phase
@@ -382,7 +383,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
         text = f"{work.node} is up again after {done or 'the check'}, and will not be restarted again. {reason}"
     else:
         text = f"{work.node} is still unhealthy after {done or 'the check'}. {reason}"
-    raise NodeFailedError("not-recovered", text, now.lines())
+    raise NodeFailedError(NOT_RECOVERED, text, now.lines())
 
 
 async def _read_condition_after_panic(work: NodeWork, *, needs_stopped_boot: bool = False) -> NodeCondition:
@@ -558,7 +559,7 @@ async def _one_node_at_a_time(work: NodeWork, *, is_resumed: bool) -> AsyncItera
         await work.run_read_step("wait-others", lambda: turn.enter_async_context(shared.lock))
         if shared.stopped_by and not is_resumed:
             text = f"{work.node} was not rebooted, because that has not helped {shared.stopped_by}"
-            raise NodeFailedError("not-recovered", f"{text}. Look for a common cause.")
+            raise NodeFailedError(NOT_RECOVERED, f"{text}. Look for a common cause.")
         yield
 
 
@@ -595,7 +596,7 @@ async def _wait_out_self_test(work: NodeWork) -> LivenessReading:
                 f"{work.node} was powered off by another operation, so it stays off. To power it on, run `plasmatui "
                 f"power on {work.node}`."
             )
-            raise NodeFailedError("not-recovered", text)
+            raise NodeFailedError(NOT_RECOVERED, text)
         waits = 0
 
 

@@ -15,7 +15,7 @@ from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.failed import may_have_lost_machine
+from plasmatui.model.failed import NOT_RECOVERED, may_have_lost_machine
 from plasmatui.model.health import POWER_LOST
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
@@ -78,7 +78,6 @@ from plasmatui.operations.update.generation_queries import (
 )
 from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.operations.update.system_change_types import (
-    STILL_UNHEALTHY_ERROR,
     ChangeMethod,
     ChangePurpose,
     SystemChange,
@@ -478,10 +477,7 @@ async def _restore_old_system(work: NodeWork, change: SystemChange, reason: Roll
 def _should_reject(change: SystemChange, cause: str) -> bool:
     """Whether the error with the id `cause` marks the new system as rejected. A system that merely failed to cure an
     unhealthy node is not rejected."""
-    return (
-        cause not in ("", STILL_UNHEALTHY_ERROR, *_ERRORS_THAT_DO_NOT_REJECT)
-        and change.new.system != change.old.default
-    )
+    return cause not in ("", NOT_RECOVERED, *_ERRORS_THAT_DO_NOT_REJECT) and change.new.system != change.old.default
 
 
 async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str = "") -> None:

@@ -16,9 +16,6 @@ from plasmatui.nix import system_history
 from plasmatui.nix.boot_loader import TrialBootRollbackTarget
 from plasmatui.operations.health_gate.verdict import HealthBaseline
 
-STILL_UNHEALTHY_ERROR = "not-recovered"
-"""Error id for a system that is no worse than the previous one, but did not make the node healthy."""
-
 
 class ChangePurpose(Enum):
     """Why a node's system is changed. This decides what happens if the node is no worse afterwards, but still not

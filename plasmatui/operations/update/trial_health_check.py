@@ -6,6 +6,7 @@ from __future__ import annotations
 from functools import partial
 
 from plasmatui.model.consequences import Reboot
+from plasmatui.model.failed import NOT_RECOVERED
 from plasmatui.operations.drain.rolling_steps import was_drained_by_user
 from plasmatui.operations.health_gate.gate import (
     ProblemFinder,
@@ -28,7 +29,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.foreign_change_check import require_still_on_trial, system_on_trial
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
-from plasmatui.operations.update.system_change_types import STILL_UNHEALTHY_ERROR, ChangePurpose, SystemChange
+from plasmatui.operations.update.system_change_types import ChangePurpose, SystemChange
 from plasmatui.operations.update.trial_activation import live_trial_result, why_not_activated_live
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.units import read_units
@@ -81,7 +82,7 @@ async def _wait_until_healthy(work: NodeWork, change: SystemChange, *, is_last: 
             raise
         if method.purpose is ChangePurpose.RECOVERY_ATTEMPT:
             text = f"{work.node}: the rollback to the previous system did not help"
-            raise NodeFailedError(STILL_UNHEALTHY_ERROR, text, (error.message, *error.evidence)) from None
+            raise NodeFailedError(NOT_RECOVERED, text, (error.message, *error.evidence)) from None
         return "; ".join(each.text for each in left[:3])
     return ""
 

@@ -38,10 +38,16 @@ def down(*, silent_since, last_login=0.0):
         (down(silent_since=END + 300), failure("update", "ssh-lost", went_back=("n1",)), False),
         (down(silent_since=END + 3), failure("drain", "migration-failed"), True),
         (down(silent_since=END + 300), failure("drain", "migration-failed"), False),
+        (node("n1", finding("unit-failed", since=END - 60)), failure("recover", "not-recovered"), True),
+        (node("n1", finding("unit-failed", since=END + 300)), failure("recover", "not-recovered"), False),
+        (node("n1", finding("mirror-degraded", since=END - 60)), failure("recover", "not-recovered"), False),
+        (down(silent_since=END - 900), failure("recover", "not-recovered"), True),
+        (node("n1", finding("unit-failed", since=END - 60)), failure("recover", "bmc-auth"), False),
     ],
 )
 def test_operation_keeps_its_entry_unless_the_nodes_fault_has_caused_its_failure(state, failed, is_explained):
     found = list_problems({"n1": state}, (), (), (failed,), (), END + 900)
+    found.sort(key=lambda each: each.source is not ProblemSource.NODE)
     assert [each.source for each in found] == [
         ProblemSource.NODE,
         *([] if is_explained else [ProblemSource.FAILED_OPERATION]),
