@@ -9,8 +9,8 @@ import pytest
 from plasmatui.knowledge.suspicion import kind_of, kinds, weight
 from plasmatui.model.catalogue import entries
 from plasmatui.offline.logs import examine
-from plasmatui.watch.console.reader import ConsoleReader
-from plasmatui.watch.console.rule import SYSTEM
+from plasmatui.watch.console.reader import OF_SYSTEM, ConsoleReader
+from plasmatui.watch.console.rule import SYSTEM, Phase
 from plasmatui.watch.console.rulebook import listed, shipped_rules
 
 RULES = shipped_rules()
@@ -44,6 +44,21 @@ def test_every_rule_matches_its_examples():
         if not re.search(rule.regex, example + " " * rule.early)
     ]
     assert wrong == []
+
+
+def test_no_earlier_rule_hides_the_example_of_a_rule():
+    def wins(rule, example, phase):
+        rules = RULES.applying(phase, of_system=bool(OF_SYSTEM.match(example.encode())))
+        final = (each for each in rules if each is rule or not each.more)
+        return next((each for each in final if re.search(each.regex, example + " " * each.early)), None) is rule
+
+    hidden = [
+        example
+        for rule in RULES.rules
+        for example in rule.examples
+        if rule.phases and not any(wins(rule, example, phase) for phase in Phase if phase & rule.phases)
+    ]
+    assert hidden == []
 
 
 @pytest.mark.parametrize(("cause", "example"), EXAMPLES)

@@ -151,3 +151,12 @@ def test_pixiecore_speaks_dhcp_tftp_and_http(prefix: str) -> None:
         "8 http-request mac=52:54:00:12:34:56 ip=10.0.100.50 file=/_/ipxe status=500 ipxe=True",
         "9 dhcp-ignored mac=52:54:00:12:34:99 code=unknown-mac text=No boot spec",
     ]
+
+
+@pytest.mark.parametrize(
+    ("number", "file", "arch"),
+    [(0, "undionly.kpxe", 0), (1, "ipxe.efi", 6), (2, "ipxe.efi", 7), (3, "ipxe.efi", 9), (4, "ipxe.pxe", 0)],
+)
+def test_pixiecore_names_the_loader_by_its_own_firmware_type(number: int, file: str, arch: int) -> None:
+    (signal,) = read("pixiecore", f'[TFTP] Sent "52:54:00:12:34:56/{number}" to 10.0.100.50:2071')
+    assert signal.endswith(f"file={file} arch={arch}")
