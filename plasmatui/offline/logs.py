@@ -4,6 +4,7 @@ no description of the files is needed."""
 from __future__ import annotations
 
 import contextlib
+import re
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
@@ -41,6 +42,8 @@ _TITLES: Final = {
 _UNKNOWN: Final = Recognised(CONSOLE, sure=False)
 """Text of no known kind. It is read like a console, for its suspicious lines."""
 _TIMINGS: Final = (".timing", ".time")
+_KINDS: Final = tuple(log_formats())
+_ROTATED: Final = re.compile(r"(.+)\.([0-9]{1,4})(?:\.(?:gz|xz|bz2|zst|lz4))?")
 
 Say = Callable[[str], None]
 
@@ -220,7 +223,17 @@ def _described(
             "no line is recognised, and none reports a failure. Give logs of DHCP, TFTP or web servers, a serial "
             "console, or the output of an installation"
         )
-    return tuple(files)
+    return tuple(sorted(files, key=_reading_order))
+
+
+def _reading_order(file: BundleFile) -> tuple[int, str, int, str]:
+    """Return a sort key, so that the order of the arguments decides nothing.
+
+    It matters for lines without a time. Leases come before downloads, and `a.log.2` before `a.log.1` and `a.log`.
+    """
+    rotated = _ROTATED.fullmatch(file.name)
+    name, age = (rotated[1], int(rotated[2])) if rotated else (file.name, 0)
+    return _KINDS.index(file.format) if file.format in _KINDS else len(_KINDS), name, -age, str(file.path)
 
 
 def _is_timing(path: Path, brought: Sequence[tuple[str, Path]]) -> bool:

@@ -186,7 +186,9 @@ def _clients(signals: Iterable[Signal]) -> list[str]:
     """Return the MACs of boot clients, or their addresses where no lease shows the MAC. Clients that only took a
     lease, as laptops do, are left out unless there are no others."""
     asked: dict[str, bool] = {}  # by MAC: whether it is a boot client
-    leased: dict[str, str] = {}
+    signals = sorted(signals, key=lambda signal: signal.wall or 0.0)
+    leases = [signal for signal in signals if signal.mac and signal.ip and signal.kind in NAMES_BOTH]
+    leased = {lease.ip: lease.mac for lease in reversed(leases)}  # the first holders: the logs' clocks may differ
     served: set[str] = set()
     lost: dict[str, None] = {}
     for signal in signals:
@@ -204,4 +206,4 @@ def _clients(signals: Iterable[Signal]) -> list[str]:
             elif signal.kind in _TFTP or role_of(signal.file) is not Role.UNKNOWN:
                 lost[signal.ip] = None
     booting = [mac for mac, boots in asked.items() if boots or mac not in served]
-    return [*(booting or ([] if lost else asked)), *(ip for ip in lost if ip not in leased)]
+    return [*(booting or ([] if lost else asked)), *lost]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from statistics import median
 from typing import Final
@@ -74,13 +75,13 @@ def replay_recordings(
     if rules is not None:
         correlator.rules = lambda: rules
     correlator.normal.add(signal for recording in good for signal in recording.signals)
-    count = 0
+    count = sum(len(recording.signals) for recording in recordings)
+    # A server that has stopped in one file may start again in another.
+    for signal in sorted(chain(*(each.signals for each in recordings)), key=lambda signal: signal.wall or 0.0):
+        servers.note(signal)
     for recording in recordings:
         if recording.file.format == "console":
             correlator.normal.add_console(recording.signals)
-        for signal in sorted(recording.signals, key=lambda signal: signal.wall or 0.0):
-            servers.note(signal)
-        count += len(recording.signals)
         recording.signals = []
     names = list(by_node)
     if not names and recordings and (alone := servers_alone(recordings[0].file.name, servers)) is not None:

@@ -1,0 +1,56 @@
+"""Neither the order of its files nor their names decide what `replay` finds."""
+
+from __future__ import annotations
+
+import io
+from itertools import permutations
+from pathlib import Path
+
+import pytest
+
+from plasmatui.offline.logs import examine
+
+BUNDLES = Path(__file__).parents[3] / "data" / "bundles"
+MAC, LAPTOP = "52:54:00:12:34:56", "52:54:00:00:00:99"
+
+
+def found_in(paths) -> dict:
+    return examine(paths, io.BytesIO(), lambda _: None, lambda _: None)
+
+
+def lease(time: str, mac: str, ip: str = "10.0.100.50") -> str:
+    lines = (f"DHCPDISCOVER from {mac}", f"DHCPOFFER on {ip} to {mac}", f"DHCPACK on {ip} to {mac}")
+    return "".join(f"Nov 21 {time} vm dhcpd[7]: {line} via eth0\n" for line in lines)
+
+
+def written(folder: Path, **texts: str) -> list[Path]:
+    for name, text in texts.items():
+        (folder / name).write_text(text)
+    return [folder / name for name in texts]
+
+
+@pytest.mark.parametrize("name", ["fail-kernel-404", "lab3-fail-server-killed", "lab3-two-nodes"])
+def test_every_order_of_the_logs_of_a_recorded_boot_gives_the_same_boots(name):
+    first, *others = map(found_in, permutations(sorted((BUNDLES / name).glob("*.log"))))
+    assert first
+    assert all(list(other.items()) == list(first.items()) for other in others)
+
+
+def test_a_download_belongs_to_the_machine_that_had_the_address_then(tmp_path):
+    download = '10.0.100.50 - - [21/Nov/2026:10:00:05 +0000] "GET /bzImage HTTP/1.1" 404 153 "-" "iPXE/1.21.1"\n'
+    paths = written(tmp_path, a=download, b=lease("10:30:00", LAPTOP), c=lease("10:00:00", MAC))
+    for order in permutations(paths):
+        boots = found_in(order)
+        assert list(boots) == [MAC]
+        assert [finding.id for finding in boots[MAC][-1].findings] == ["kernel-missing"]
+
+
+def test_a_server_that_started_again_in_another_file_is_not_down(tmp_path):
+    died = "Nov 21 09:00:00 vm in.tftpd[8]: cannot bind to local IPv4 socket: Address already in use\n"
+    serves = "Nov 21 09:30:00 vm in.tftpd[9]: RRQ from 10.0.100.60 filename undionly.kpxe\n"
+    asks = f"Nov 21 10:00:00 vm dhcpd[7]: DHCPDISCOVER from {MAC} via eth0\n"
+    results = []
+    for older, newer in ("ab", "ba"):
+        paths = written(tmp_path, **{older: died, newer: serves, "c": asks + lease("10:00:00", MAC)})
+        results.append({name: [each.id for each in boots[-1].findings] for name, boots in found_in(paths).items()})
+    assert results[0] == results[1]
