@@ -123,14 +123,14 @@ class JournalDialog(Dialog[None]):
         return True
 
     def _run_log_action(self, action: str) -> None:
-        pane, page = self.pane, max(2, self.pane.size.height - 1)
+        pane = self.pane
         moves = {
             "logs.down": 1,
             "logs.up": -1,
-            "logs.page_down": page,
-            "logs.page_up": -page,
-            "logs.half_down": page // 2,
-            "logs.half_up": -page // 2,
+            "logs.page_down": pane.lines_in(1),
+            "logs.page_up": pane.lines_in(-1),
+            "logs.half_down": pane.lines_in(0.5),
+            "logs.half_up": pane.lines_in(-0.5),
         }
         match action:
             case _ if action in moves:

@@ -327,7 +327,7 @@ class LogsView(View):
         self.spawn(self._read(self.column.read_on()), "newer log lines")
 
     def action_page(self, pages: float) -> None:
-        self.action_move(int(pages * max(2, self.pane.size.height - 1)))
+        self.action_move(self.pane.lines_in(pages))
 
     def action_ends(self, direction: int) -> None:
         if direction < 0:

@@ -149,8 +149,23 @@ class LogPane(Widget, can_focus=True):
     def _go(self, place: int) -> None:
         self._stand_still()
         self._cursor = place
-        if not self._top <= place < self._top + max(1, self.size.height - 1):
-            self._top = max(0, place - self.size.height // 2)
+        if not self._shows_cursor():
+            self._top = self._top_for(rows_above=(self.size.height - self._height_of(place)) // 2)
+
+    def _shows_cursor(self) -> bool:
+        """Whether all rows of the cursor's line are visible, or as many as the pane has."""
+        return self._top_for_last_line() <= self._top <= self._cursor
+
+    def _top_for_last_line(self) -> int:
+        """Return the first line to show so that the cursor's line ends in the last row."""
+        return self._top_for(rows_above=max(1, self.size.height) - self._height_of(self._cursor))
+
+    def _top_for(self, *, rows_above: int) -> int:
+        """Return the first line to show so that at most this many rows are above the cursor's line."""
+        top = self._cursor
+        while top > 0 and (rows_above := rows_above - self._height_of(top - 1)) >= 0:
+            top -= 1
+        return top
 
     def move(self, steps: int) -> None:
         """Move the cursor. Moving up stops following."""
@@ -158,16 +173,14 @@ class LogPane(Widget, can_focus=True):
             return
         self._stand_still()
         self._cursor = max(0, min(self._cursor + steps, len(self.lines) - 1))
-        height = max(1, self.size.height)
-        if self._cursor < self._top:
-            self._top = self._cursor
-        elif self._cursor not in {place for place, _ in self._visible()}:
-            self._top = max(self._top, self._cursor - height + 1)
-            while self._top < self._cursor and self._cursor not in {place for place, _ in self._visible()}:
-                self._top += 1
+        self._scroll_to_cursor()
         self._moved()
         if self._top == 0:
             self.post_message(self.AtTop())
+
+    def _scroll_to_cursor(self) -> None:
+        """Scroll no further than the cursor's line needs."""
+        self._top = min(self._cursor, max(self._top, self._top_for_last_line()))
 
     def follow(self) -> None:
         """Show the newest lines and follow."""
@@ -209,13 +222,15 @@ class LogPane(Widget, can_focus=True):
 
     def _draw(self) -> None:
         self._stale = True
+        if self.lines and not self.following and self.size.height:  # `wrap` may have changed
+            self._scroll_to_cursor()
         self.refresh()
 
     def on_resize(self) -> None:
         """Update the visible lines after a resize. Keep the cursor in sight."""
         self._stale = True
-        if not self.following and self._cursor not in {place for place, _ in self._visible()}:
-            self._top = max(0, self._cursor - max(1, self.size.height) + 1)
+        if self.lines and not self.following:
+            self._scroll_to_cursor()
 
     def notify_style_update(self) -> None:
         """Redraw after a change of theme."""
@@ -235,10 +250,31 @@ class LogPane(Widget, can_focus=True):
 
     @property
     def sight(self) -> tuple[float, float] | None:
-        """Return the times of the first and last visible line, None if there is none. Long lines count as one row."""
+        """Return the times of the first and last visible line, None if there is none."""
+        if not self.lines:
+            return None
+        if self.wrap:
+            rows = self._visible()
+            return self.lines[rows[0][0]].wall, self.lines[rows[-1][0]].wall
         height, count = max(1, self.size.height), len(self.lines)
         top = max(0, count - height) if self.following else self._top
-        return (self.lines[top].wall, self.lines[min(top + height, count) - 1].wall) if count else None
+        return self.lines[top].wall, self.lines[min(top + height, count) - 1].wall
+
+    def lines_in(self, pages: float) -> int:
+        """Return the steps for `move` that pass this fraction of the height. A wrapped line takes several rows."""
+        rows, step = abs(int(pages * max(2, self.size.height - 1))), 1 if pages > 0 else -1
+        place = self._cursor
+        while 0 <= place + step < len(self.lines) and (rows := rows - self._height_of(place + step)) >= 0:
+            place += step
+        return place - self._cursor or step
+
+    def _height_of(self, place: int) -> int:
+        """Return the number of rows that a line takes."""
+        return len(self._pieces(place)) if self.wrap else 1
+
+    def _pieces(self, place: int) -> list[TextLine]:
+        line = TextLine(tuple(self._shown_as(self.lines[place])))
+        return wrapped(line, max(1, self.size.width - 1)) if self.wrap else [line]
 
     def _visible(self) -> list[Row]:
         """Return the visible rows, from the top. While following, these are the last ones that fit."""
@@ -261,11 +297,8 @@ class LogPane(Widget, can_focus=True):
         return rows[:height]
 
     def _drawn(self, place: int) -> list[Row]:
-        line = self.lines[place]
         width = max(1, self.size.width - 1)
-        parts = tuple(self._shown_as(line))
-        pieces = wrapped(TextLine(parts), width) if self.wrap else [TextLine(parts)]
-        return [(place, self._strip(piece, width, place == self._cursor)) for piece in pieces]
+        return [(place, self._strip(piece, width, place == self._cursor)) for piece in self._pieces(place)]
 
     def _strip(self, piece: TextLine, width: int, here: bool) -> Strip:
         base = self._styles.base()
