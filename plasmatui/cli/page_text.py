@@ -10,9 +10,9 @@ import re
 import textwrap
 from collections.abc import Sequence
 
-from markdown_it import MarkdownIt
 from markdown_it.tree import SyntaxTreeNode
 
+from plasmatui.base.page_syntax import parse_page
 from plasmatui.base.pages import Page, help_command
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.output import painted
@@ -32,10 +32,9 @@ def topic_of(page: Page) -> str:
 
 def page_text(page: Page, markdown: str, width: int) -> str:
     """Convert the text of a page, or a part of it."""
-    tokens = MarkdownIt("commonmark", {"html": False}).enable("table").parse(markdown)
     writer = _Writer(page)
     parts = []
-    for node in SyntaxTreeNode(tokens).children:
+    for node in parse_page(markdown).children:
         if node.type == "heading":
             parts.append(writer.take_links())
         parts.append(writer.block(node, width))

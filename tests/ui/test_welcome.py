@@ -115,6 +115,14 @@ def test_pages_are_paragraphs_code_and_links() -> None:
     assert [line.key.partition(" ")[2] for line in lines if line.key] == ["b.md#c"]
 
 
+def test_nested_lists_keep_their_lines_and_nested_marks_are_styles() -> None:
+    lines = page_lines("1. **[a `b`](c.md) and `d`**, *e*:\n   - f\n     g\n   - h\n\n   i\n2. j\n")
+    assert [line.plain for line in lines] == ["1. a b and d, e:", "   - f g", "   - h", "", "   i", "2. j"]
+    assert [line.hang for line in lines[:2]] == [3, 5]
+    assert {("b", "bold underline role-busy"), ("d", "bold role-ok")} <= set(lines[0].parts)
+    assert lines[0].key == "0 c.md"
+
+
 def test_the_starter_s_commented_keys_can_be_used_as_they_stand(tmp_path: Path) -> None:
     lines = [re.sub(r"^(  )?# (?=node04|  |logs|- )", r"\1", line) for line in STARTER.splitlines()]
     path = tmp_path / "inventory.yaml"

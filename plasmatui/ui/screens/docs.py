@@ -15,7 +15,6 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.commands.keymap import typed
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.prompt import Prompt, PromptUse
-from plasmatui.ui.screens.markdown import page_lines
 from plasmatui.ui.terminal.outside import open_text, pager, write_text
 from plasmatui.ui.terminal.pacing import PacedScreen
 
@@ -180,6 +179,8 @@ def _redirected(place: Place) -> Place:
 
 def _read(place: Place, width: int) -> tuple[str, list[TextLine]]:
     """Return the title and the lines of a page or a section."""
+    from plasmatui.ui.screens.markdown import page_lines  # its parser would delay the start of the TUI
+
     page = find_page(place.page)
     if page is None:
         raise FileNotFoundError(f"{docs_dir()} has no page {place.page}")

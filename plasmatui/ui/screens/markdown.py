@@ -3,92 +3,103 @@
 from __future__ import annotations
 
 import re
-from itertools import cycle, zip_longest
+from collections.abc import Iterator
+from itertools import zip_longest
 
-from plasmatui.base.pages import LINK
+from markdown_it.tree import SyntaxTreeNode
+from msgspec.structs import replace
+
+from plasmatui.base.page_syntax import parse_page
 from plasmatui.report.lines import TextLine, TextPart, text_line
 
-_STANDS_ALONE = re.compile(r"#|```|    |[-*] |\d+\. |$")
-_PICTURE = re.compile(r"!\[([^\]]*)\]\([^)]*\)")
-_MARKED = re.compile(r"``\s?(.+?)\s?``|`([^`]+)`|\*\*([^*]+)\*\*")
-"""Code in two or in single backticks, or bold text."""
+_OWN_PAGE = re.compile(r"([\w./-]*\.md)?(#|$)")
+_STYLES = {"strong": "bold", "em": "italic", "link": "underline role-busy"}
 _COLUMN = 60
 """Widest cell that the others of its column are padded to."""
 
 
 def page_lines(text: str, width: int = 120) -> list[TextLine]:
-    """Convert a page for a `LinesPane`. Paragraphs become single lines, which the pane wraps. A line with a link to
-    another page is selectable, and its key ends in the link's target."""
-    lines: list[TextLine] = []
-    paragraph: list[str] = []
-    table: list[str] = []
-    fenced = False
+    """Convert a page for a `LinesPane`.
 
-    def flush() -> None:
-        lines.extend(_table(table, len(lines), width))
-        table.clear()
-        if paragraph:
-            lines.append(_paragraph(" ".join(paragraph), len(lines)))
-            paragraph.clear()
-
-    for line in text.splitlines():
-        if line.lstrip().startswith("```"):
-            flush()
-            fenced = not fenced
-        elif fenced or (line.startswith("    ") and not paragraph):
-            flush()
-            lines.append(text_line((line, "role-ok")))
-        elif line.lstrip().startswith("|"):
-            if not table:
-                flush()
-            table.append(line)
-        elif _STANDS_ALONE.match(line) and not (paragraph and line.startswith("    ")):
-            flush()
-            if re.match(r"[-*] |\d+\. ", line):
-                paragraph.append(line)
-            else:
-                style = "bold role-busy" if line.startswith("#") else ""
-                lines.append(text_line((line, style)) if style or not line else _prose(line, len(lines)))
-        else:
-            paragraph.append(line.strip() if paragraph else line)  # a step's further paragraphs stay indented
-    flush()
-    return lines
+    Paragraphs become single lines, which the pane wraps. A line with a link to another page is selectable, and its key
+    ends in the link's target.
+    """
+    lines = _Page(text, width).blocks(parse_page(text), 0)
+    return [replace(line, key=f"{number} {line.key}") if line.key else line for number, line in enumerate(lines)]
 
 
-def _paragraph(text: str, number: int) -> TextLine:
-    """Return a paragraph whose further lines begin below its first word."""
-    line = _prose(text, number)
-    lead = re.match(r" +|[-*] |\d+\. ", text)
-    return line if lead is None else text_line(*line.parts, key=line.key, hang=lead.end())
+class _Page:
+    """Converts blocks. Until the lines are numbered, a line's key is the target of its link."""
+
+    def __init__(self, text: str, width: int) -> None:
+        self._source = text.split("\n")
+        self._width = width
+
+    def blocks(self, parent: SyntaxTreeNode, indent: int) -> list[TextLine]:
+        """Return the children of a node, with a blank line between those that have one in the source."""
+        lines: list[TextLine] = []
+        for node in parent.children:
+            if lines and node.map and not self._source[node.map[0] - 1].strip():
+                lines.append(text_line())
+            lines += self._block(node, indent)
+        return lines
+
+    def _block(self, node: SyntaxTreeNode, indent: int) -> list[TextLine]:
+        match node.type:
+            case "heading":
+                return [text_line((f"{node.markup} {_prose(node).plain}", "bold role-busy"))]
+            case "paragraph":
+                return [_indented(_prose(node), indent)]
+            case "code_block" | "fence":
+                margin = " " * (indent + 4 * (node.type == "code_block"))
+                return [text_line((margin + line, "role-ok")) for line in node.content.splitlines()]
+            case "table":
+                rows = [[_prose(cell) for cell in row.children] for part in node.children for row in part.children]
+                return [_indented(line, indent) for line in _table(rows, self._width - indent)]
+            case "list_item":
+                return self._item(node, indent)
+            case _:
+                return self.blocks(node, indent)
+
+    def _item(self, item: SyntaxTreeNode, indent: int) -> list[TextLine]:
+        """Return a list item, with its marker in the place of its first line's indent."""
+        marker = f"{' ' * indent}{item.info}{item.markup} "
+        first, *others = self.blocks(item, len(marker)) or [text_line((marker, ""))]
+        (margin, style), *parts = first.parts
+        return [replace(first, parts=((marker + margin[len(marker) :], style), *parts)), *others]
 
 
-def _prose(text: str, number: int) -> TextLine:
-    """Return text with its links. The first link to one of our pages can be followed."""
-    text = _PICTURE.sub(r"(picture: \1)", text)
-    targets = [found[2] for found in LINK.finditer(text) if re.match(r"([\w./-]*\.md)?(#|$)", found[2])]
-    parts: list[TextPart] = []
-    end = 0
-    for found in LINK.finditer(text):
-        parts += [*_marked(text[end : found.start()]), (found[1].replace("`", ""), "underline role-busy")]
-        end = found.end()
-    parts += _marked(text[end:])
-    return text_line(*parts, key=f"{number} {targets[0]}" if targets else "")
+def _indented(line: TextLine, indent: int) -> TextLine:
+    """Return a line that is indented, also where it is wrapped."""
+    return replace(line, parts=((" " * indent, ""), *line.parts), hang=line.hang + indent) if indent else line
 
 
-def _marked(text: str) -> list[TextPart]:
-    """Return text with styles in the place of backticks and asterisks."""
-    styles = cycle(("", "role-ok", "role-ok", "bold"))
-    return [(piece, style) for piece, style in zip(_MARKED.split(text), styles, strict=False) if piece]
+def _prose(node: SyntaxTreeNode) -> TextLine:
+    """Return text with styles in the place of its marks. The first link to one of our pages can be followed."""
+    targets = (str(each.attrs["href"]) for each in node.walk() if each.type == "link")
+    return text_line(*_parts(node, ""), key=next(filter(_OWN_PAGE.match, targets), ""))
 
 
-def _table(rows: list[str], number: int, room: int) -> list[TextLine]:
-    """Return the rows of a table in aligned columns, without padding if those before the last would leave it little
-    `room`. `number`: of its first line on the page."""
-    cells = [
-        [_prose(cell.strip().replace("\\|", "|"), number + index) for cell in re.split(r"(?<!\\)\|", row)[1:-1]]
-        for index, row in enumerate(rows)
-        if row.strip("|-: ")
-    ]
+def _parts(node: SyntaxTreeNode, style: str) -> Iterator[TextPart]:
+    match node.type:
+        case "text" if node.content:
+            yield node.content, style
+        case "softbreak" | "hardbreak":
+            yield " ", style
+        case "code_inline":
+            yield node.content, style if "underline" in style else f"{style} role-ok".lstrip()
+        case "image":
+            yield f"(picture: {node.content})", style
+        case _:
+            for child in node.children:
+                yield from _parts(child, f"{style} {_STYLES.get(node.type, '')}".strip())
+
+
+def _table(cells: list[list[TextLine]], room: int) -> list[TextLine]:
+    """Return the rows of a table in aligned columns.
+
+    They get no padding if the columns before the last would leave it little `room`.
+    """
     widths = [
         max(len(cell.plain) for cell in column if len(cell.plain) <= _COLUMN or cell is column[0])
         for column in zip_longest(*cells, fillvalue=text_line())
