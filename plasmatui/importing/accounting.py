@@ -25,7 +25,7 @@ _VALUE: Final = re.compile(
     r"|(?<![\w.])(?:[0-9]{1,3}\.){3}[0-9]{1,3}(?!\w|\.\w)",
     re.I,
 )
-_COMMENT: Final = re.compile(r"(?:^|\s)(?:#|//).*|^\s*;.*|/\*.*")
+_COMMENT: Final = re.compile(r"(?:^|\s)(?:#|//).*|^\s*;.*|/\*.*|<meta [^<>]*>")  # `meta` has a program's version
 _OF_NETWORKS: Final = re.compile(
     r"rout|subnet|network|cidr|prefix|range|pool|option|server.?(?:id|addr)|name.?server|domain|relay|proxy|listen"
     r"|master|via|next|tftp|log|time|search|resolv|\bns[0-9]?\b|soa|vips?\b|dhcp server",

@@ -11,8 +11,8 @@ from plasmatui.importing.tables.grid import Attributes, read_part
 
 _PART: Final = "xl/styles.xml"
 _MOST: Final = 100_000
-_COUNTING: Final = re.compile(r'"([\w.:-]{1,60})"(0{1,6})')
-"""A number format that puts a text before the number: `"10.0.10."0`, `"node"00`."""
+_COUNTING: Final = re.compile(r'(?:"([\w.:-]{1,60})")?(0{1,12})')
+"""A number format that puts a text or zeros before the number: `"10.0.10."0`, `"node"00`, `000000000000`."""
 
 
 @dataclass(frozen=True)
@@ -23,7 +23,7 @@ class Style:
     def shown(self, number: str) -> str:
         """Return a number as the user sees it."""
         found = _COUNTING.fullmatch(self.number_format)
-        return found[1] + number.zfill(len(found[2])) if found and number.isdecimal() else number
+        return (found[1] or "") + number.zfill(len(found[2])) if found and number.isdecimal() else number
 
 
 def is_set(attributes: Attributes) -> bool:

@@ -6,9 +6,10 @@ import csv
 import io
 import re
 from collections import Counter
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import UnreadableError
@@ -22,7 +23,30 @@ _LONGEST_LINE: Final = 5000
 _RULE: Final = re.compile(r"[\s|+:=-]*-[\s|+:=-]*")
 _MARKDOWN_RULE: Final = re.compile(r"(?m)^ {0,3}\|? ?:?-{3,200}:? ?\| ?:?-{3}")
 _STRUCK: Final = re.compile(r"~~([^~]+)~~")
+_LEAKED_RETURN: Final = "_x000D_"
+"""Excel's escape for a carriage return, which converters such as pandas leave in the text."""
+_ESCAPED_BAR: Final = "\uffff"
+"""Stands for Markdown's `\\|` while a row is split."""
 _FORMULA: Final = re.compile(r'="(.*)"', re.S)
+
+
+class Run(NamedTuple):
+    """A part of a cell's text. `struck` is None if the cell's own style decides that."""
+
+    text: str
+    struck: bool | None = None
+
+
+def cell_of(runs: Iterable[Run], *, struck: bool = False) -> tuple[str, bool]:
+    """Return a cell's text, and whether all of it is struck out. Otherwise, the parts that are struck out are dropped.
+
+    Args:
+        struck: the cell's own style strikes its text out.
+    """
+    runs = list(runs)
+    kept = clean_cell("".join(run.text for run in runs if not (struck if run.struck is None else run.struck)))
+    whole = kept or clean_cell("".join(run.text for run in runs))
+    return whole, whole != kept
 
 
 @dataclass(frozen=True)
@@ -69,6 +93,8 @@ def read_table(source: Source) -> Sheet | None:
         return _aligned(source)
     _check_quotes(source, separator)
     rows: list[Row] = []
+    if separator == "|":
+        text = text.replace("\\|", _ESCAPED_BAR)
     reader = csv.reader(io.StringIO(text), delimiter=separator, skipinitialspace=True)
     line = 1
     try:
@@ -76,7 +102,7 @@ def read_table(source: Source) -> Sheet | None:
             if separator == "|" and _RULE.fullmatch("|".join(cells)):
                 cells = []
             if not (found and line == 1):
-                rows.append(_row(source.at(line), tuple(map(clean_cell, cells))))
+                rows.append(_row(source.at(line), cells, is_markdown=separator == "|"))
             line = reader.line_num + 1
             if len(rows) > MOST_ROWS:
                 raise UnreadableError(f"{source.at(line)}: found more than {MOST_ROWS} rows")
@@ -85,10 +111,18 @@ def read_table(source: Source) -> Sheet | None:
     return Sheet("", tuple(rows))
 
 
-def _row(place: str, cells: tuple[str, ...]) -> Row:
-    """Return a row. Markdown strikes out `~~like this~~`."""
-    struck = frozenset(index for index, cell in enumerate(cells) if _STRUCK.fullmatch(cell))
-    return Row(place, tuple(cell[2:-2] if i in struck else cell for i, cell in enumerate(cells)), struck=struck)
+def _row(place: str, texts: Sequence[str], *, is_markdown: bool) -> Row:
+    cells = [_text_cell(text, is_markdown=is_markdown) for text in texts]
+    struck = frozenset(index for index, (_, is_struck) in enumerate(cells) if is_struck)
+    return Row(place, tuple(text for text, _ in cells), struck=struck)
+
+
+def _text_cell(text: str, *, is_markdown: bool) -> tuple[str, bool]:
+    """Read a cell. Markdown strikes out `~~like this~~`. In other tables that may be a part of a password."""
+    text = text.replace(_LEAKED_RETURN, " ").replace(_ESCAPED_BAR, "|")
+    if "~~" not in text or not (is_markdown or _STRUCK.fullmatch(text.strip())):
+        return clean_cell(text), False
+    return cell_of(Run(part, index % 2 == 1) for index, part in enumerate(_STRUCK.split(text[:CELL_LIMIT])))
 
 
 def _check_quotes(source: Source, separator: str) -> None:

@@ -13,10 +13,12 @@ from plasmatui.importing.files import Source
 from plasmatui.importing.machine import UnreadableError
 from plasmatui.importing.tables.grid import MOST_CELLS, MOST_SHEETS, Attributes, Grid, read_part
 from plasmatui.importing.tables.styles import Style, is_set, read_styles
-from plasmatui.importing.tables.tables import CELL_LIMIT, Sheet, clean_cell
+from plasmatui.importing.tables.tables import CELL_LIMIT, Run, Sheet, cell_of, clean_cell
 
 _REFERENCE: Final = re.compile(r"([A-Z]{1,3})([0-9]{1,7})")
-_WHOLE: Final = re.compile(r"-?[0-9]+(?:\.0+)?|-?[0-9.]+[eE][+-]?[0-9]+")
+_ESCAPE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")
+"""A UTF-16 code unit (ECMA-376, part 1, ST_Xstring). `_x005F_` protects the `_` of text that looks like this."""
+_WHOLE: Final = re.compile(r"-?[0-9]+(?:\.0+)?|-?[0-9]+(?:\.[0-9]*)?[eE][+-]?[0-9]+")
 
 
 def is_xlsx(source: Source) -> bool:
@@ -45,6 +47,45 @@ def read_xlsx(source: Source) -> Iterator[Sheet]:
         raise UnreadableError(f"{source.name}: is a damaged or encrypted spreadsheet") from error
 
 
+class _RichText:
+    """Collects a shared or inline text (ECMA-376, part 1, section 18.4), without its phonetic guides."""
+
+    def __init__(self) -> None:
+        self._runs: list[Run] = []
+        self._length = 0
+        self._struck: bool | None = None
+        self._in_text = self._in_guide = False
+
+    def start(self, tag: str, attributes: Attributes) -> None:
+        if tag == "rPr":  # a run's own font replaces that of the cell
+            self._struck = False
+        elif tag == "strike":
+            self._struck = is_set(attributes)
+        self._in_guide = self._in_guide or tag == "rPh"
+        self._in_text = tag == "t" and not self._in_guide and self._length < CELL_LIMIT
+        if self._in_text:
+            self._runs.append(Run("", self._struck))
+            self._length += 1
+
+    def text(self, data: str) -> None:
+        if self._in_text and self._length < CELL_LIMIT:
+            self._runs[-1] = Run(self._runs[-1].text + data, self._struck)
+            self._length += len(data)
+
+    def end(self, tag: str) -> None:
+        self._in_text = False
+        if tag == "rPh":
+            self._in_guide = False
+        elif tag == "r":
+            self._struck = None
+
+    def take(self) -> tuple[Run, ...]:
+        """Return the text so far, and begin the next one."""
+        runs = tuple(Run(_unescaped(run.text), run.struck) for run in self._runs)
+        self._runs, self._length, self._struck = [], 0, None
+        return runs
+
+
 class _Book:
     def __init__(self, name: str, archive: zipfile.ZipFile) -> None:
         self._name = name
@@ -65,7 +106,7 @@ class _Book:
         def sheet(tag: str, attributes: Attributes) -> None:
             if tag == "sheet":
                 hidden = attributes.get("state", "visible") != "visible"
-                named.append((attributes.get("name", ""), attributes.get("id", ""), hidden))
+                named.append((_unescaped(attributes.get("name", "")), attributes.get("id", ""), hidden))
 
         read_part(self._archive, self._name, "xl/_rels/workbook.xml.rels", relation)
         read_part(self._archive, self._name, "xl/workbook.xml", sheet)
@@ -75,32 +116,20 @@ class _Book:
             if "worksheets/" in parts.get(key, "")
         ]
 
-    def _shared_texts(self) -> list[str]:
-        """Return the table of shared texts, without phonetic guides and without parts that are struck out."""
-        texts: list[str] = []
-        state = {"text": False, "aid": False, "struck": False}
-
-        def start(tag: str, attributes: Attributes) -> None:
-            if tag in ("si", "r", "strike"):
-                state["struck"] = tag == "strike" and is_set(attributes)
-            if tag == "si":
-                texts.append("")
-                if len(texts) > MOST_CELLS:
-                    raise UnreadableError(f"{self._name}: found more cells than any list of machines has")
-            state["text"] = tag == "t"
-            state["aid"] = state["aid"] or tag == "rPh"
+    def _shared_texts(self) -> list[tuple[Run, ...]]:
+        """Return the table of shared texts."""
+        texts: list[tuple[Run, ...]] = []
+        rich = _RichText()
 
         def end(tag: str) -> None:
-            state["text"] = False
-            if tag == "rPh":
-                state["aid"] = False
-
-        def text(data: str) -> None:
-            if state["text"] and not state["aid"] and not state["struck"] and texts and len(texts[-1]) < CELL_LIMIT:
-                texts[-1] += data
+            rich.end(tag)
+            if tag == "si":
+                texts.append(rich.take())
+                if len(texts) > MOST_CELLS:
+                    raise UnreadableError(f"{self._name}: found more cells than any list of machines has")
 
         if "xl/sharedStrings.xml" in self._archive.namelist():
-            read_part(self._archive, self._name, "xl/sharedStrings.xml", start, end, text)
+            read_part(self._archive, self._name, "xl/sharedStrings.xml", rich.start, end, rich.text)
         return texts
 
     def cells(self, part: str) -> Grid:
@@ -109,7 +138,7 @@ class _Book:
         now = {"row": 0, "column": 0}
         kind = value = ""
         reading = formula = False
-        style = Style()
+        style, inline = Style(), _RichText()
 
         def start(tag: str, attributes: Attributes) -> None:
             nonlocal kind, value, reading, formula, style
@@ -134,24 +163,41 @@ class _Book:
                         (_column(corner[1]), int(corner[2])) for corner in corners if corner
                     )
                     cells.merged.append((left, top, right, bottom))
-            reading = tag in ("v", "t")
+            reading = tag == "v"
+            inline.start(tag, attributes)
 
         def end(tag: str) -> None:
             nonlocal reading
             reading = False
-            if tag == "c" and (kind == "e" or (formula and not value and kind != "str")):
+            inline.end(tag)
+            if tag != "c":
+                return
+            runs = inline.take() or self._runs_of(kind, value, style)
+            if kind == "e" or (formula and not runs and kind != "str"):
                 cells.put(now["row"], now["column"], None)
-            elif tag == "c" and value:
-                shown = _shown(kind, value, self._texts)
-                cells.put(now["row"], now["column"], style.shown(shown) if kind == "n" else shown, struck=style.struck)
+            elif runs:
+                shown, struck = cell_of(runs, struck=style.struck)
+                cells.put(now["row"], now["column"], shown, struck=struck)
 
         def text(data: str) -> None:
             nonlocal value
             if reading and len(value) < CELL_LIMIT:
                 value += data
+            inline.text(data)
 
         read_part(self._archive, self._name, part, start, end, text)
         return cells
+
+    def _runs_of(self, kind: str, value: str, style: Style) -> tuple[Run, ...]:
+        """Return the text of a cell's stored value."""
+        if not value:
+            return ()
+        if kind == "s":
+            is_known = value.isdecimal() and len(value) < 10 and int(value) < len(self._texts)
+            return self._texts[int(value)] if is_known else ()
+        if kind == "b":
+            return (Run("TRUE" if value == "1" else "FALSE"),)
+        return (Run(style.shown(number_as_text(value)) if kind == "n" else _unescaped(value)),)
 
 
 def _column(letters: str) -> int:
@@ -161,11 +207,11 @@ def _column(letters: str) -> int:
     return number
 
 
-def _shown(kind: str, value: str, texts: list[str]) -> str:
-    """Return a cell's value as text."""
-    if kind == "s":
-        return clean_cell(texts[int(value)]) if value.isdecimal() and int(value) < len(texts) else ""
-    return number_as_text(value) if kind == "n" else clean_cell(value)
+def _unescaped(text: str) -> str:
+    if "_x" not in text:
+        return text
+    units = _ESCAPE.sub(lambda found: chr(int(found[1], 16)), text)
+    return units.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
 def number_as_text(value: str) -> str:

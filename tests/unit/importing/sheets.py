@@ -50,6 +50,15 @@ def xlsx(text: str, doctype: str = "") -> bytes:
     return out.getvalue()
 
 
+def with_part(workbook: bytes, part: str, xml: str) -> bytes:
+    """Return a workbook with another text in one of its parts."""
+    out = io.BytesIO()
+    with zipfile.ZipFile(io.BytesIO(workbook)) as old, zipfile.ZipFile(out, "w") as new:
+        for name in old.namelist():
+            new.writestr(name, xml if name == part else old.read(name))
+    return out.getvalue()
+
+
 def _inside(cell: tuple[int, int], first: tuple[int, int], last: tuple[int, int]) -> bool:
     return first[0] <= cell[0] <= last[0] and first[1] <= cell[1] <= last[1]
 
