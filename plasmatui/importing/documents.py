@@ -104,13 +104,22 @@ def mappings_below(documents: list[Item], deepest: int = 8) -> Iterator[tuple[st
             waiting += [("", value, depth + 1) for value in reversed(item)]
 
 
+KEA_INCLUDE: Final = r'<\?\s*include\s*"([^"\n]+)"\s*\?>'
+"""Kea's lexer replaces this by the text of a file, between any two tokens."""
+
 _STRUCTURED: Final = re.compile(
-    r"""(?:[^\S\n]*(?:(?:#|//)[^\n]*)?\n)*"""
-    r"""(?:---|/\*|%YAML|[\[{]|-\s|["']?[^\s"',;|=#][^"',;|=#\n]*?(?:["']\s*)?:(?:\s|$))"""
+    r"""(?:[^\S\n]*(?:(?:#|//)[^\n]*)?\n)*[^\S\n]*"""
+    r"""(?:---|/\*|<\?\s*include|%(?:YAML|TAG)\s|[\[{]|[-?]\s|(?:&[\w-]+|![\w!/:.-]+)[^\S\n]*\n"""
+    r"""|(?:"[^"\n]*"|'[^'\n]*')[^\S\n]*:|["']?[^\s"',;|=#][^"',;|=#\n]*?(?:["']\s*)?:(?:\s|$))"""
 )
-_JSON: Final = re.compile(r"""(?:\s|(?:#|//)[^\n]*\n|/\*.*?\*/)*(?:([\[{]\s*["{\[\]}/])|[\[{])""", re.S)
+_NO_TOKEN: Final = re.compile(rf"\s+|(?:#|//)[^\n]*|/\*.*?\*/|{KEA_INCLUDE}", re.S)
+_SURELY_JSON: Final = re.compile(r'[\[{]\s*["{\[\]}/<]')
+_QUOTED_FIRST_KEY: Final = re.compile(r'[\s\[]*\{\s*"')
+_JSON_MEMBER: Final = re.compile(r'"[^"\n]*"\s*:')
+_JSON_LITERAL: Final = re.compile(r"true|false|null|-?[0-9][0-9.eE+-]*")
 _YAML_LINE: Final = re.compile(r"""\s*(?:-\s|#|---|["']?[\w./\[\]-][\w./ \[\]-]*["']?:(?:\s|$))""")
-_PREAMBLE: Final = re.compile(r"(Success\.\s*\n)?Machine-readable output follows:\s*\n")
+_PREAMBLE: Final = re.compile(r"(?m)^Machine-readable output follows:[^\S\n]*\n")
+"""What the client of MAAS prints before its JSON, below a line such as `Success.`"""
 
 
 def marks_of_values(text: str) -> str:
@@ -119,7 +128,7 @@ def marks_of_values(text: str) -> str:
         return r"<[^/]|=[\"']"
     if not _STRUCTURED.match(text):
         return ""
-    return r'"\s*:|[,\[{]' if (begun := _JSON.match(text)) and begun[1] else YAML_VALUES
+    return r'"\s*:|[,\[{]' if _SURELY_JSON.match(text, _first_token(text)) else YAML_VALUES
 
 
 def read_documents(name: str, text: str) -> list[Item]:
@@ -128,25 +137,50 @@ def read_documents(name: str, text: str) -> list[Item]:
     Raises:
         UnreadableError: it is clearly meant to be one of them, but is malformed, too deep or too large.
     """
-    if found := _PREAMBLE.match(text):
-        text = "\n" * found[0].count("\n") + text[found.end() :]
+    if found := _PREAMBLE.search(text, 0, 500):
+        text = "\n" * text.count("\n", 0, found.end()) + text[found.end() :]
     if xmltree.is_xml(text):
         return [_of_element(xmltree.read_xml(name, text))]
     if not _STRUCTURED.match(text):
         return []
-    if begun := _JSON.match(text):
+    start = _first_token(text)
+    is_json = bool(_SURELY_JSON.match(text, start))
+    almost_json: list[Item] | None = None
+    json_error: UnreadableError | None = None
+    is_part_of_object = bool(_JSON_MEMBER.match(text, start))  # as in a file that Kea includes
+    if is_part_of_object or text.startswith(("[", "{"), start):
+        parser = _Json(name, f"{{{text}\n}}" if is_part_of_object else text)
         try:
-            return _Json(name, text).values()
-        except UnreadableError:
-            if begun[1]:
+            almost_json = parser.values()
+        except UnreadableError as error:
+            if _QUOTED_FIRST_KEY.match(text, start):
                 raise
+            json_error = error
+        if almost_json is not None and not parser.has_bare_words and not is_part_of_object:
+            return almost_json
     try:
         return [made for piece, line in _pieces(text) if (made := _yaml(name, piece, line)) is not None]
     except UnreadableError:
-        lines = [line for line in text[:100_000].split("\n") if line.strip()[:1] not in ("", "#")]
-        if sum(map(bool, map(_YAML_LINE.match, lines))) * 2 > len(lines):
+        if almost_json is not None:
+            return almost_json
+        if is_json and json_error is not None:
+            raise json_error from None
+        if _looks_like_yaml(text):
             raise
         return []
+
+
+def _first_token(text: str) -> int:
+    """Return the offset after the blanks, comments and includes with which JSON may begin."""
+    start = 0
+    while skipped := _NO_TOKEN.match(text, start):
+        start = skipped.end()
+    return start
+
+
+def _looks_like_yaml(text: str) -> bool:
+    lines = [line for line in text[:100_000].split("\n") if line.strip()[:1] not in ("", "#")]
+    return sum(map(bool, map(_YAML_LINE.match, lines))) * 2 > len(lines)
 
 
 def _of_element(node: xmltree.Element) -> Item:
@@ -172,17 +206,24 @@ def _of_element(node: xmltree.Element) -> Item:
 
 
 _TOKEN: Final = re.compile(
-    r'\s+|//[^\n]*|#[^\n]*|/\*.*?\*/|"((?:[^"\\\n]|\\.)*)"|([\[\]{},:])|([^\s\[\]{},:"#/]+)|(.)', re.S
+    r'\s+|//[^\n]*|#[^\n]*|/\*.*?\*/|"(?P<text>(?:[^"\\\n]|\\.)*)"|(?P<mark>[\[\]{},:])'
+    rf'|(?P<include>{KEA_INCLUDE})|(?P<bare>[^\s\[\]{{}},:"#/<]+)|(?P<other>.)',
+    re.S,
 )
 
 
 class _Json:
-    """Parser for JSON with comments and trailing commas, as Kea accepts it. Several values may follow each other."""
+    """Parser for JSON with comments and trailing commas, as Kea accepts it. Several values may follow each other.
+
+    Attributes:
+        has_bare_words: it has text without double quotes, so it is probably YAML in flow style.
+    """
 
     def __init__(self, name: str, text: str) -> None:
         self._name = name
         self._text = text
         self._line = 1
+        self.has_bare_words = False
 
     def values(self) -> list[Item]:
         done: list[Item] = []
@@ -192,6 +233,8 @@ class _Json:
         colon = False
         for kind, text in self._tokens():
             value: Item
+            if kind == "include" and not colon:  # after a colon, it stands for a value
+                continue
             if kind == "mark" and text in "]}":
                 if not stack or (text == "]") != isinstance(stack[-1], Items) or colon or keys[-1] is not None:
                     raise self._wrong(text)
@@ -233,14 +276,18 @@ class _Json:
 
     def _tokens(self) -> Iterator[tuple[str, str]]:
         for token in _TOKEN.finditer(self._text):
-            if token[1] is not None:
-                yield "text", _unescaped(token[1])
-            elif token[2] is not None:
-                yield "mark", token[2]
-            elif token[3] is not None:
-                yield "bare", "" if token[3] == "null" else token[3]
-            elif token[4] is not None:
-                raise self._wrong(token[4])
+            match token.lastgroup:
+                case "text":
+                    yield "text", _unescaped(token["text"])
+                case "mark":
+                    yield "mark", token[0]
+                case "include":
+                    yield "include", ""
+                case "bare":
+                    self.has_bare_words = self.has_bare_words or not _JSON_LITERAL.fullmatch(token[0])
+                    yield "bare", "" if token[0] == "null" else token[0]
+                case "other":
+                    raise self._wrong(token[0])
             self._line += token[0].count("\n")
 
     def _wrong(self, text: str) -> UnreadableError:
@@ -253,7 +300,7 @@ def _unescaped(text: str) -> str:
     if "\\" not in text:
         return text
     try:
-        return str(json.loads(f'"{text}"', strict=False))
+        return str(json.loads(f'"{text}"', strict=False)).encode(errors="replace").decode()  # no half of a pair
     except ValueError:
         return text
 
@@ -264,11 +311,19 @@ def _unescaped(text: str) -> str:
 def _pieces(text: str) -> Iterator[tuple[str, int]]:
     """Return each document with the number of lines before it. In YAML, `---` at the start of a line always
     separates documents."""
-    start = 0
-    for mark in re.finditer(r"(?m)^(?:---(?=\s|$)|\.\.\.\s*$)", text):
-        yield text[start : mark.start()], text.count("\n", 0, start)
-        start = mark.end()
-    yield text[start:], text.count("\n", 0, start)
+    start = lines = 0
+    for mark in re.finditer(r"(?m)^(?:---(?=\s|$)|\.\.\.[^\S\n]*(?:#.*)?$)", text):
+        piece = text[start : mark.start()]
+        if mark[0] == "---" and _has_only_directives(piece):  # they belong to the document that begins here
+            continue
+        yield piece, lines
+        start, lines = mark.end(), lines + piece.count("\n")
+    yield text[start:], lines
+
+
+def _has_only_directives(text: str) -> bool:
+    starts = {line.lstrip()[:1] for line in text.split("\n", 100)}
+    return "%" in starts and starts <= {"%", "#", ""}
 
 
 def _yaml(name: str, text: str, before: int) -> Item | None:

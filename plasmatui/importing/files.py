@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from dataclasses import dataclass
 from functools import cached_property
@@ -95,7 +96,15 @@ def _decoded(name: str, data: bytes) -> str:
         text = _by_words(data)
     if "\0" in text:
         raise UnreadableError(f"{name}:{text.count(chr(10), 0, text.index(chr(0))) + 1}: found a NUL, expected text")
-    return text.replace("\r\n", "\n").replace("\r", "\n")
+    return _without_margin(text.replace("\r\n", "\n").replace("\r", "\n"))
+
+
+def _without_margin(text: str) -> str:
+    """Remove the spaces with which all lines begin, as they do in text that was copied from a wiki or a mail."""
+    if re.search(r"(?m)^[^ \n]", text):
+        return text
+    margin = min((len(found[0]) for found in re.finditer(r"(?m)^ *(?=[^ \n])", text)), default=0)
+    return re.sub(rf"(?m)^ {{{margin}}}", "", text)
 
 
 def _by_words(data: bytes) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -13,6 +13,7 @@ from typing import Final
 from plasmatui.importing import accounting, records
 from plasmatui.importing.documents import Word
 from plasmatui.importing.files import Source, read_source
+from plasmatui.importing.includes import unread_includes
 from plasmatui.importing.machine import Machine, Notes, Seen, UnreadableError
 from plasmatui.importing.ranges import RangeLimitError, counted_together
 from plasmatui.importing.tables import html, layout, ods, rows, tables, xlsx
@@ -153,6 +154,7 @@ def machines_of_files(
     Raises:
         UnreadableError: as `machines_in`, or ranges stand for too many machines.
     """
+    paths = list(paths)
     found: list[Machine] = []
     sources: list[Source] = []
     try:
@@ -162,7 +164,7 @@ def machines_of_files(
                     found += evaluated
                     continue
                 sources.append(read_source(Path(path)))
-                found += _hive(sources[-1], notes, progress) or machines_in(sources[-1], notes)
+                found += _with_includes_noted(sources[-1], paths, notes, progress)
             found += (machine for read in notes.later for machine in read())
         accounting.account(found, notes)
         return found
@@ -171,6 +173,19 @@ def machines_of_files(
         at = source.text.find(error.pattern)
         place = source.at(source.text.count("\n", 0, at) + 1) if at >= 0 else source.name
         raise UnreadableError(f"{place}: found the range {shown(error.pattern)}, expected {error}") from None
+
+
+def _with_includes_noted(
+    source: Source, paths: Sequence[Path | str], notes: Notes, progress: Callable[[str], None]
+) -> list[Machine]:
+    """Return the machines of a file, and name the files that it includes, also if it has no machines itself."""
+    unread = list(unread_includes(source, [str(path) for path in paths]))
+    try:
+        found = _hive(source, notes, progress) or machines_in(source, notes)
+    except UnreadableError as error:
+        raise UnreadableError("\n".join([str(error), *unread])) from None
+    notes.taken += unread
+    return found
 
 
 def forms_named(title: str) -> list[Form]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -83,7 +84,7 @@ def import_(
     for role in notes.chosen.keys() - notes.used:
         raise Failure(USAGE, f"--column {role}: no table has a column {notes.chosen[role]!r}")
     machines = join(found, notes)
-    directory = secrets.expanduser().absolute() if secrets else None
+    directory = Path(os.path.expanduser(secrets)).absolute() if secrets else None
     if into is None:
         references = References.of(machines, Login.of(machines), directory)
         if any(map(is_ipmi, machines)):

@@ -52,7 +52,7 @@ def blocks(rows: Sequence[Row]) -> Iterator[Block]:
         return
     start = _first_titles(rows)
     if start is None:
-        filled = [row for row in rows if not row.blank]
+        filled = [row for row in rows if not row.blank and not _is_remark(row)]
         if not filled:
             return
         place, first = filled[0].place, filled[0].cells
@@ -128,6 +128,10 @@ def heading(row: Row) -> str:
     if match is None or "rack" not in concepts(match[1]):
         return ""
     return match[2] if re.search("[A-Za-z]", match[2]) else f"{match[1]} {match[2]}"
+
+
+def _is_remark(row: Row) -> bool:
+    return row.cells[0].startswith("# ") and not _holds_addresses(row)
 
 
 def _lies_down(rows: Sequence[Row]) -> bool:

@@ -26,7 +26,7 @@ _SSH: Final = re.compile(
 
 def is_ssh_config(source: Source) -> bool:
     """Whether a text is the configuration of an SSH client."""
-    hosts = re.search(r"(?im)^[ \t]*Host[ \t=]+[^\s,;|]+(?:[ \t]+[^\s,;|]+)*$", source.text)
+    hosts = re.search(r"(?im)^[ \t]*Host[ \t=]+[^\s,;|]+(?:[ \t]+[^\s,;|]+)*[ \t]*$", source.text)
     return hosts is not None and _SSH.search(source.text, hosts.end()) is not None
 
 

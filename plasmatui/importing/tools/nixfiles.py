@@ -26,7 +26,8 @@ def flake_at(place: str) -> str:
         if _REFERENCE.match(place):
             return place.partition("#")[0]
         path, _, query = place.partition("#")[0].partition("?")  # such as `.?submodules=1`
-        return f"{directory}?{query}" if query and (directory := flake_at(path)) else ""
+        directory = flake_at(path) if path != place else ""
+        return f"{directory}?{query}" if directory and query else directory
     if os.path.basename(place) == "flake.nix":
         return os.path.dirname(os.path.abspath(place))
     has_entry = any(os.path.isfile(os.path.join(place, name)) for name in ("flake.nix", "default.nix"))

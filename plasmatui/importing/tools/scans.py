@@ -96,9 +96,11 @@ def _all(item: Item, key: str) -> list[Fields]:
 _ARP: Final = re.compile(r"(\S+) \(([0-9.]+)\) at (\S+).*")
 _ARP_TABLE: Final = re.compile(r"(\S+)\s+(?:ether\s+)?([0-9A-Fa-f:]{17}|\(incomplete\))\s.*")
 _ARP_TITLES: Final = re.compile(
-    r"\s*(?:Address\s+HWtype\s+HWaddress|Internet Address\s+Physical Address|Protocol\s+Address\s+Age"
+    r"(?m)^[ \t]*(?:Address\s+HWtype\s+HWaddress|Internet Address\s+Physical Address|Protocol\s+Address\s+Age"
     r"|Interface: .*\n\s*(?:Internet Address|Starting arp-scan))"
 )
+_HEAD: Final = 300
+"""Characters in which the titles must stand. A prompt or a remark may be above them."""
 _ARP_PAIR: Final = re.compile(
     r"\s*(?:Internet\s+)?([0-9.]{7,15})\s(?:.*?\s)??([0-9A-Fa-f]{2,4}[:.-][0-9A-Fa-f:.-]{9,14})(?:\s.*)?"
 )
@@ -108,8 +110,8 @@ _NEIGHBOUR: Final = re.compile(r"([0-9a-fA-F.:]+) dev \S+ +(?:lladdr (\S+) )?.*[
 
 def is_neighbours(source: Source) -> bool:
     """Whether a text is the output of `arp`, `ip neigh` or arp-scan, also from Windows and switches."""
-    lines = [line for line in source.text.split("\n")[:2000] if line.strip()]
-    if _ARP_TITLES.match(source.text) or _neighbours_in(source):
+    lines = [line for line in source.text.split("\n")[:2000] if line.strip() and not line.startswith("#")]
+    if _ARP_TITLES.search(source.text, 0, _HEAD) or _neighbours_in(source):
         return True
     return bool(lines) and all(_ARP.fullmatch(line) or _NEIGHBOUR.fullmatch(line) for line in lines)
 

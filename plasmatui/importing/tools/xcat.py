@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import dropwhile
 from typing import Final
 
 from plasmatui.importing import values
@@ -87,7 +88,7 @@ def _inherited(own: Mapping[str, str], groups: Mapping[str, Mapping[str, str]]) 
 
 def is_dump(source: Source) -> bool:
     """Whether a text is the output of tabdump(8) for a table of nodes."""
-    return re.match(r"#node,.*\bdisable\b", source.text) is not None
+    return re.search(r"(?m)^#node,.*\bdisable\b", source.text[:10_000]) is not None
 
 
 _COLUMNS: Final = {"username": "bmcusername", "password": "bmcpassword", "u": "unit"}
@@ -96,8 +97,9 @@ _COLUMNS: Final = {"username": "bmcusername", "password": "bmcpassword", "u": "u
 def read_dump(source: Source, notes: Notes) -> Iterator[Machine]:
     """Read the rows. Rows of groups apply to their nodes, which another table (`nodelist`) lists."""
     sheet = read_table(source)
-    titles = [title.lstrip("#") for title in sheet.rows[0].cells] if sheet else []
-    rows = [(row, dict(zip(titles, row.cells, strict=False))) for row in (sheet.rows[1:] if sheet else ())]
+    table = list(dropwhile(lambda row: row.cells[:1] != ("#node",), sheet.rows if sheet else ()))
+    titles = [title.lstrip("#") for title in table[0].cells] if table else []
+    rows = [(row, dict(zip(titles, row.cells, strict=False))) for row in table[1:]]
     rows = [(row, given) for row, given in rows if given.get("node") and given.get("disable", "") in ("", "0", "no")]
     if "groups" in titles:
         for row, given in rows:

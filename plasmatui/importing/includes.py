@@ -1,0 +1,35 @@
+"""Find the files that a configuration includes. They are not read, because their paths are those of another host."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from pathlib import PurePath
+from typing import Final
+
+from plasmatui.importing.documents import KEA_INCLUDE
+from plasmatui.importing.files import Source
+from plasmatui.text import shown
+
+_DIRECTIVES: Final = tuple(
+    re.compile(pattern, re.MULTILINE)
+    for pattern in (
+        rf"^(?![ \t]*(?:#|//))[^\n]{{0,500}}?{KEA_INCLUDE}",
+        r'^[ \t]*include(?:_recursive)?[ \t]+"([^"\n]+)"',  # dhcpd.conf(5), Icinga
+        r"^[ \t]*(?:conf-file|conf-dir|dhcp-hostsfile|dhcp-hostsdir)[ \t]*=[ \t]*([^\s,#]+)",  # dnsmasq(8)
+        r"^[ \t]*(?i:include)[ \t]+([\w~%-]*[*./][\w~*./%-]*)[ \t]*$",  # ssh_config(5), slurm.conf(5)
+        r'^(?:\$INCLUDE|#include)[ \t]+"?([\w-]*[./][\w./-]+)',  # zone files (RFC 1035), conserver.cf(5)
+    )
+)
+_MOST: Final = 20
+
+
+def unread_includes(source: Source, named: Collection[str]) -> Iterator[str]:
+    """Yield a note for each file that `source` includes, unless the user has named a file of that name."""
+    if not re.search("(?i)include|conf-|dhcp-hosts", source.text):
+        return
+    given = {PurePath(name).name for name in named}
+    found = sorted((match.start(1), match[1]) for pattern in _DIRECTIVES for match in pattern.finditer(source.text))
+    for offset, path in [each for each in found if PurePath(each[1]).name not in given][:_MOST]:
+        place = source.at(source.text.count("\n", 0, offset) + 1)
+        yield f"{place}: the included {shown(path, 200)} was not read; if it lists machines, import it too"
