@@ -123,14 +123,14 @@ async def test_node_has_one_explanation(aftermath, cockpit, monkeypatch, operati
     async with cockpit(aftermath.world, (160, 48), grid=True) as ui:
         ui.world.push(failed=aftermath.failed, operations=tuple(ui.world.operations.values()))
         await ui.press("end")
-        await ui.settle(lambda: f"{operation} 1 failed" in ui.main.view.detail.pane.text.lower())
+        await ui.settle(lambda: f"{operation} #1 failed" in ui.main.view.detail.pane.text.lower())
         pane = " ".join(ui.main.view.detail.pane.text.split())
         entries = [each for each in ui.context.problems if aftermath.node in each.nodes]
 
     assert aftermath.error == error
     assert [each.source for each in entries] == [ProblemSource.NODE if alert else ProblemSource.FAILED_OPERATION]
     assert re.search(cause, pane), pane
-    assert pane.lower().count(f"{operation} 1 failed") == 1, pane
+    assert pane.lower().count(f"{operation} #1 failed") == 1, pane
     assert pane.lower().count("rolled back") == (operation == "update" and alert is None), pane
     assert alert is None or not GUESSES.search(pane), pane
     assert not re.search("signing keys|its services are running|is up, but", pane + aftermath.command)
