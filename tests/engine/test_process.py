@@ -231,10 +231,11 @@ async def test_systemd_is_told(run: Run, private_directories: Path) -> None:
         assert (await ended(process))[0] == 0
 
 
-async def test_bad_options(run: Run) -> None:
-    code, errors = await ended(run.engine("--idle", "-3"))
-    assert code == 2
-    assert "--idle" in errors
+@pytest.mark.parametrize("idle", ["-3", "abc"])
+async def test_bad_options(run: Run, idle: str) -> None:
+    code, errors = await ended(run.engine("--idle", idle))
+    assert (code, errors.count("engine run")) == (2, 1)
+    assert f"--idle: found '{idle}', expected a number of seconds" in errors
 
 
 async def test_start_connect_and_leave_when_idle(inventory: Path) -> None:

@@ -178,6 +178,9 @@ async def test_an_engine_that_dies_in_any_step(world: World, step: str, tells: b
         assert world.done["n1"].count(step) == 1, "nothing is done while a person is asked"
         assert second.runner.release(1, "ben", "n1", "nonsense") is None
         assert second.runner.release(1, "ben", "n1", "done") is not None
+        assert [each[2:] for each in second.ledger.audited if each[0] == "ben"] == [
+            ("answer done of operation 1", "done")
+        ]
     record = await second.ended()
     assert record.state is DONE
     assert world.done["n1"] == ["wipe", "copy", "reboot"]

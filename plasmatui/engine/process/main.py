@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import contextlib
 import importlib
 import logging
 import os
@@ -132,18 +133,22 @@ def _install_signal_handlers(engine: Engine) -> None:
 
 
 def _seconds(text: str) -> float:
-    value = float(text)
-    if value < 0:
-        raise ValueError
-    return value
+    with contextlib.suppress(ValueError):
+        if (value := float(text)) >= 0:
+            return value
+    raise argparse.ArgumentTypeError(f"found {text!r}, expected a number of seconds, 0 or more")
 
 
 def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="plasmatui", description="Run the engine in the foreground.")
+    parser = argparse.ArgumentParser(
+        prog="plasmatui",
+        usage="%(prog)s [-i FILE] engine run [--idle S]",
+        description="Run the engine in the foreground.",
+    )
     parser.add_argument(
         "-i", "--inventory", metavar="FILE", default=os.environ.get("PLASMATUI_INVENTORY") or "inventory.yaml"
     )
-    parser.add_argument("words", nargs=2, metavar="engine run")
+    parser.add_argument("words", nargs=2, help=argparse.SUPPRESS)
     parser.add_argument(
         "--idle",
         type=_seconds,

@@ -377,11 +377,12 @@ class Runner:
         """Continue a held operation, or answer the question of one of its nodes. Return None if that node asks
         nothing or does not accept the answer. Raises `UnknownOperationError`."""
         run = self._find_run(number)
+        if not node:
+            run.release()
+        elif not run.answer(node, answer):
+            return None
         what = f"answer {answer} of operation {number}" if node else f"release operation {number}"
         self._site.recorder.audit(by, node, what, "done", origin=origin, operation=number)
-        if node:
-            return run.record if run.answer(node, answer) else None
-        run.release()
         return run.record
 
     def on_host_resumed(self, seconds: float) -> None:
