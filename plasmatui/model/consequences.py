@@ -131,6 +131,8 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
         unchanged: it runs the new system already, so it has no turn and nothing is done to it.
         layout: None unless NixOS is installed.
         does_not_build: its new system has failed to build, so the rest is not expected to happen.
+        release: the change of the NixOS release, or else of nixpkgs' date; None if there is none, or it is not known.
+        downgrade: a warning if the new system is the older one.
     """
 
     reboots: Reboot = Reboot.NO
@@ -149,6 +151,8 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
     unchanged: bool = False
     layout: DiskLayout | None = None
     does_not_build: bool = False
+    release: Change | None = None
+    downgrade: str = ""
 
 
 class GuardName(StrEnum):

@@ -47,4 +47,4 @@ def downgrade_warning(old: NixosVersion | None, new: NixosVersion | None) -> str
         change = f"nixpkgs of {old.date} to {new.date}"
     else:
         return None
-    return f"this is a downgrade, from {change}. Is the flake up to date?"
+    return f"This is a downgrade, from {change}. Is the flake up to date?"

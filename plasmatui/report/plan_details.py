@@ -284,6 +284,43 @@ def _describe_changes(known: Consequences) -> str:
     return "; ".join(filter(None, words))
 
 
+def downgrade_rows(taking: list[NodePlan]) -> list[Row]:
+    return rows_by_similar_text(_texts_by_node(taking, lambda known: known.downgrade), "bold role-warning", len(taking))
+
+
+def system_change_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
+    """Return what an update changes, such as `NixOS 25.05 -> 25.11; 4 packages change.`
+
+    Nodes with the same change of release share a row. A downgrade's release is left to its warning.
+    """
+    by_release: dict[Change | None, list[NodePlan]] = {}
+    for node in taking:
+        known = node.consequences
+        if not known.unchanged and (known.release is not None or known.packages is not None):
+            by_release.setdefault(None if known.downgrade else known.release, []).append(node)
+    texts: NodeTexts = []
+    for release, nodes in by_release.items():
+        versions = "" if release is None else describe_boot_change(glyph, release)
+        packages = _describe_package_counts({node.consequences.packages for node in nodes})
+        if versions and packages:
+            texts += [(node.node, f"{versions}; {packages}.") for node in nodes]
+        elif versions or packages:
+            text = versions or packages[0].upper() + packages[1:]
+            texts += [(node.node, f"{text}.") for node in nodes]
+    return rows_by_similar_text(texts, "", len(taking))
+
+
+def _describe_package_counts(counts: Collection[int | None]) -> str:
+    known = [count for count in counts if count is not None]
+    if not known:
+        return ""
+    fewest, most = min(known), max(known)
+    if most == 0:
+        return "no package changes"
+    number = str(most) if fewest == most else f"up to {most}"
+    return f"{number} package changes" if most == 1 else f"{number} packages change"
+
+
 def rollback_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
     """Return the rows that say whether nodes roll back if their new system is unhealthy. With `whole`, also say how."""
     changing = [node for node in taking if not node.consequences.unchanged]

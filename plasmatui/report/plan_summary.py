@@ -57,6 +57,7 @@ def plan_summary_lines(
     flake = flake_of(plan.order)
     rows: list[Row] = [
         *([_headline_row(plan, taking)] if taking else []),
+        *plan_details.downgrade_rows(taking),
         *plan_details.refused_rows(glyph, plan),
         *_prefix_rows(
             "Erases ",
@@ -67,6 +68,7 @@ def plan_summary_lines(
         *plan_details.data_loss_rows(plan, taking),
         *_prefix_rows("Loses ", plan_details.loss_rows(taking, without=LossKind.VOTE), "role-warning"),
         *plan_details.interrupted_node_rows(glyph, taking),
+        *plan_details.system_change_rows(glyph, taking),
         *_reboot_and_move_rows(glyph, plan, buildable(taking), whole=whole),
         *plan_details.rollback_rows(buildable(taking), whole=whole),
         *_quorum_rows(glyph, plan, taking),

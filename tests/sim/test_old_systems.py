@@ -27,6 +27,10 @@ def test_question_shows_what_changes_and_names_a_downgrade():
         question = question_of(scene, "update NODE")
         assert "NixOS 25.05 of 2025-08-01 -> 24.11 of 2025-12-01 linux " in question
         assert ("downgrade, from NixOS 25.05 to 24.11" in question, "Wait for its turn" in question) == (True, False)
+        assert re.search(r"Update node\d+\. [^.]*\. This is a downgrade", question), "it follows the first sentence"
+        assert (question.count("downgrade"), "NixOS 25.05 -> " in question) == (1, False)
+        (node,) = scene.site.json(f"update {scene.node} --plan")["nodes"].values()
+        assert any("This is a downgrade" in note for note in node["notes"])
 
         question = question_of(scene, "rollback NODE")
         assert ("NixOS 25.05 of 2025-08-01 -> " in question, "downgrade" in question) == (True, False)
@@ -37,7 +41,7 @@ def test_unattended_downgrade_is_deployed_with_a_warning():
         version = release(scene.site.quick, 1, of="24.11")
         ran = scene.type("update NODE -y --soak 1")
         assert (ran.code, scene.site.system(scene.node).current.version) == (0, version)
-        assert "this is a downgrade" in output_of(ran)
+        assert "This is a downgrade" in output_of(ran)
 
 
 def miss_update(scene, nodes="@all"):

@@ -26,7 +26,7 @@ from plasmatui.model.system import Disk
 from plasmatui.report import plan_steps as report
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.plan_details import detail_lines, labelled_lines, lines_beyond_summary
+from plasmatui.report.plan_details import detail_lines, downgrade_rows, labelled_lines, lines_beyond_summary
 from plasmatui.report.plan_summary import plan_summary_lines, warning_rows
 
 SCREEN = 40
@@ -68,7 +68,7 @@ def _json(plan: Plan) -> dict[str, Any]:
                 "ok": not node.skipped,
                 "steps": [_step_json(step) for step in node.steps],
                 "disks": [_disk_json(disk) for disk in node.disks],
-                "notes": [*node.notes, *node.details],
+                "notes": [*node.notes, *_downgrade_notes(node), *node.details],
                 "diff": node.diff,
                 "summary": msgspec.to_builtins(node.summary),
                 "consequences": msgspec.to_builtins(msgspec.structs.asdict(node.consequences)),
@@ -95,6 +95,10 @@ def _step_json(step: Step) -> dict[str, Any]:
         "precondition": step.precondition,
         "proof": step.proof,
     }
+
+
+def _downgrade_notes(node: NodePlan) -> list[str]:
+    return [f"{node.node}: {node.consequences.downgrade}"] if node.consequences.downgrade else []
 
 
 def _disk_json(disk: Disk) -> dict[str, Any]:
@@ -222,7 +226,7 @@ def confirm(plan: Plan, options: OrderOptions) -> None:
 
 def _print_warnings(plan: Plan) -> None:
     """Print the warnings that the question would have shown."""
-    for row in warning_rows(plan):
+    for row in (*downgrade_rows([node for node in plan.nodes if not node.skipped]), *warning_rows(plan)):
         note(f"plasmatui: {clean(''.join(text for text, _ in row))}")
 
 

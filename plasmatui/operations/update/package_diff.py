@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
-from plasmatui.model.consequences import Reboot, SharedDetail
+from plasmatui.model.consequences import Change, Reboot, SharedDetail
 from plasmatui.model.health import machine_word
 from plasmatui.model.judgement import describe, judge
 from plasmatui.model.nixos_version import NixosVersion, downgrade_warning, parse_version
@@ -196,9 +196,9 @@ class _UpdatePreview:
         warned = configuration_warnings(
             self._order, options, plan.consequences.reboots, host.target.port, unlocks=unlocks
         )
-        for text in _downgrade_warnings(node, site, built.toplevel) + warned + await node_warnings(node, site, options):
+        for text in warned + await node_warnings(node, site, options):
             self._add_note(node, text)
-        return plan
+        return _with_release_change(plan, _running_version(node, site), parse_version(built.toplevel))
 
     async def _with_boot_consequences(self, plan: NodePlan, new: str, options: Mapping[str, Any]) -> NodePlan:
         listing, parameters = [
@@ -271,6 +271,18 @@ def _running_version(node: str, site: SiteAccess) -> NixosVersion | None:
 def _release_change_lines(node: str, site: SiteAccess, toplevel: str) -> tuple[str, ...]:
     old, new = _running_version(node, site), parse_version(toplevel)
     return (f"NixOS {old} -> {new}",) if old and new and old != new else ()
+
+
+def _with_release_change(plan: NodePlan, old: NixosVersion | None, new: NixosVersion | None) -> NodePlan:
+    if old is None or new is None or plan.consequences.unchanged:
+        return plan
+    release = None
+    if old.release != new.release:
+        release = Change("NixOS", old.release, new.release)
+    elif old.date and new.date and old.date != new.date:
+        release = Change("nixpkgs", str(old.date), str(new.date))
+    known = replace(plan.consequences, release=release, downgrade=downgrade_warning(old, new) or "")
+    return replace(plan, consequences=known)
 
 
 def _downgrade_warnings(node: str, site: SiteAccess, toplevel: str) -> tuple[str, ...]:

@@ -28,4 +28,4 @@ PATH = f"/nix/store/{'a' * 32}-nixos-system-"
 )
 def test_only_an_older_release_or_an_older_nixpkgs_of_one_release_is_a_downgrade(old, new, words):
     warning = downgrade_warning(parse_version(old), parse_version(PATH + new))
-    assert warning == (words and f"this is a downgrade, from {words}. Is the flake up to date?")
+    assert warning == (words and f"This is a downgrade, from {words}. Is the flake up to date?")

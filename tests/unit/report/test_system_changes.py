@@ -1,0 +1,29 @@
+"""The line of an update's summary that says what changes."""
+
+import pytest
+
+from plasmatui.model.consequences import Change, Consequences
+from plasmatui.model.operation import NodePlan
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.plan_details import system_change_rows
+
+RELEASE = Change("NixOS", "25.05", "25.11")
+
+
+@pytest.mark.parametrize(
+    ("nodes", "lines"),
+    [
+        ([{"release": RELEASE, "packages": 4}] * 2, ["NixOS 25.05 -> 25.11; 4 packages change."]),
+        ([{"packages": 1}], ["1 package changes."]),
+        ([{"packages": 0}], ["No package changes."]),
+        ([{"packages": 2}, {"packages": 9}], ["Up to 9 packages change."]),
+        ([{"release": RELEASE}], ["NixOS 25.05 -> 25.11."]),
+        ([{"release": RELEASE, "packages": 4, "downgrade": "This is a downgrade."}], ["4 packages change."]),
+        ([{"packages": 3}, {"packages": 0, "unchanged": True}], ["n0  3 packages change."]),
+        ([{"release": RELEASE}, {"packages": 2}], ["n0  NixOS 25.05 -> 25.11.", "n1  2 packages change."]),
+        ([{}], []),  # nothing was compared
+    ],
+)
+def test_summary_says_what_an_update_changes(nodes, lines):
+    taking = [NodePlan(f"n{index}", consequences=Consequences(**known)) for index, known in enumerate(nodes)]
+    assert ["".join(text for text, _ in row) for row in system_change_rows(PLAIN_GLYPHS, taking)] == lines
