@@ -13,8 +13,8 @@ from plasmatui.report.node_summary import node_status
 from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.report.system_labels import describe_workloads, nixpkgs_date, raft_role_of, revision_of
 
-NODE_TABLE_HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "LOAD", "FINDINGS", "DETAIL")
-"""Columns of `plasmatui nodes`. The Nodes view has the same columns, but here the one with the longest text comes
+NODE_TABLE_HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "WORK", "FINDINGS", "DETAIL")
+"""Columns of `plasmatui nodes`. The Nodes view has these columns too, but here the one with the longest text comes
 last."""
 
 

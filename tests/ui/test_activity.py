@@ -4,6 +4,7 @@ import re
 
 import pytest
 from msgspec.structs import replace
+from textual.geometry import Size
 
 from plasmatui.model import wire
 from plasmatui.model.activity import Activity, Gauge
@@ -11,9 +12,13 @@ from plasmatui.model.node import PowerState
 from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.words import Power
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.ui.nodes.activity import Shown, ShownActivity, tile_lines
+from plasmatui.ui.nodes.activity import Shown, ShownActivity
+from plasmatui.ui.nodes.tile_readings import Widest, reading_lines
+from plasmatui.ui.state.keeping import Kept, write
 from tests.support.states import finding
 from tests.ui.fake import NOW
+from tests.ui.test_bad_day import found
+from tests.ui.test_cockpit import fleet
 from tests.ui.test_first_view import calm
 from tests.ui.test_travel import go, past
 
@@ -34,8 +39,9 @@ def busy_world(**readings):
 
 def tile(ui, name):
     view = ui.main.view
-    (x, y), layout = view.cells.cells.places[name], view.cells.cells
-    rows = (view.cells.render_line(y + line).text[x + 1 : x + layout.cell] for line in range(1, layout.shape.lines))
+    layout = view.cells.cells
+    (left, top), room = layout.room_offset + layout.places[name], layout.room
+    rows = (view.cells.render_line(top + line).text[left : left + room.width] for line in range(room.height))
     return [" ".join(re.sub("[━─]", "", row).split()) for row in rows]
 
 
@@ -43,7 +49,7 @@ def tile(ui, name):
     ("size", "lines"),
     [
         (LARGE, ["cpu 12% ▁▅█▁", "mem 41%", "47°C 180 W"]),
-        ((160, 48), ["cpu 12% ▁▅█▁ mem 41%", "47°C 180 W"]),
+        ((160, 48), ["cpu 12% ▅█▁ mem 41%", "47°C 180 W"]),
         ((120, 40), ["cpu 12% mem 41%", "47°C 180 W"]),
         ((120, 36), ["cpu 12% mem 41%"]),
     ],
@@ -121,14 +127,98 @@ async def test_table_sorts_by_a_reading_and_keeps_its_cursor(cockpit):
         assert ui.context.current == "node01"
 
 
+def busy_fleet(count):
+    """The first node has the most work, and the longest readings."""
+    world = fleet(count)
+    world.activity = dict.fromkeys(world.states, activity())
+    world.activity["node001"] = Activity(*(Gauge(value, NOW - 2) for value in (100, 100, 88, 1250)), (100, 100))
+    first = world.states["node001"]
+    facts = replace(first.facts, workloads=(replace(first.facts.workloads[0], count=110),))
+    world.states["node001"] = replace(first, facts=facts)
+    return world
+
+
+@pytest.mark.parametrize(
+    ("count", "size", "busiest", "idle"),
+    [
+        (12, (120, 40), ["cpu 100% mem 100%", "88°C 1250 W"], ["cpu 12% mem 41%", "47°C 180 W"]),
+        (16, (120, 40), ["cpu 100% mem 100%"], ["cpu 12% mem 41%"]),
+        (40, (120, 40), ["100% 100%"], ["12% 41%"]),
+        (5, (80, 24), ["cpu 100% mem 100% 110 pods"], ["cpu 12% mem 41% 3 pods"]),
+    ],
+)
+async def test_busiest_node_shows_the_same_readings_as_the_others(cockpit, count, size, busiest, idle):
+    async with cockpit(busy_fleet(count), size, grid=True) as ui:
+        await ui.settle(lambda: tile(ui, "node001") == busiest)
+        assert tile(ui, "node002") == idle
+        assert ("Nodes cpu, mem" in ui.text()) is ("cpu" not in idle[0]), "bare numbers are named in the title"
+
+
+@pytest.mark.parametrize(
+    ("count", "loaded"),
+    [
+        (12, ["low on resources", "cpu 100% mem 100%"]),
+        (16, ["cpu 100% mem 100%"]),
+        (24, ["cpu 100% mem 100%"]),
+    ],
+)
+async def test_warning_about_load_keeps_the_load_and_no_fault_changes_the_layout(cockpit, count, loaded):
+    async with cockpit(busy_fleet(count), (120, 40), grid=True) as ui:
+        await ui.settle(lambda: "100%" in tile(ui, "node001")[0])
+        before = ui.main.view.cells.cells
+        ui.world.change("node001", findings=found("resources-low"))
+        ui.world.change("node002", findings=found("missed-update"))
+        ui.world.change("node003", findings=found("node-down"))
+        await ui.settle(lambda: tile(ui, "node003")[0] == "down")
+        assert (tile(ui, "node001"), tile(ui, "node002")[0]) == (loaded, "missed update")
+        assert "△ node001" in ui.main.view.cells.render_line(0).text
+        assert ui.main.view.cells.cells == before
+
+
+async def test_narrow_table_has_right_aligned_readings_and_drops_the_rest_before_them(cockpit):
+    async with cockpit(busy_fleet(12), (80, 24)) as ui:
+        await ui.settle(lambda: "100%" in ui.main.view.grid.text)
+        header, first, second = ui.main.view.grid.text.splitlines()[:3]
+        assert header.split()[2:] == ["STATE", "CPU", "MEM", "WORK", "DETAIL", "TIME"]
+        assert header.index("CPU") + 2 == first.index("%") == second.index("%")
+        assert first.index("pods") == second.index("pods")
+        ui.world.change("node003", findings=(replace(found("unit-failed")[0], id="a-fault-with-a-very-long-title"),))
+        await ui.settle(lambda: "WORK" not in ui.main.view.grid.text)
+        assert "CPU" in ui.main.view.grid.text
+        assert ui.main.view.grid.max_scroll_x == 0
+
+
+async def test_saved_choice_of_the_column_load_shows_the_work(cockpit, tmp_path):
+    write(tmp_path / "screen.json", Kept(table=True, columns=("load",)))
+    async with cockpit(busy_fleet(3), (80, 24), keep=tmp_path / "screen.json") as ui:
+        await ui.settle(lambda: ui.main.view.grid.text.split()[1:5] == ["WORK", "node001", "110", "pods"])
+
+
+def tile_text(values, work, room, *, age=0.0, is_ascii=False):
+    readings = (Shown(min(value, 100), f"{value}{unit}", age) for value, unit in zip(values, UNITS, strict=True))
+    shown = ShownActivity(*readings, () if age else (100,) * 40)
+    lines = reading_lines(shown, work, Glyphs(is_ascii), room, Widest(17, len("101 C 2161 W"), len("12 VMs")))
+    return ["".join(text for text, _ in line) for line in lines]
+
+
+UNITS = ("%", "%", " C", " W")
+BUSY, IDLE = (100, 100, 101, 2161), (3, 9, 35, 90)
+ROOMS = [Size(width, height) for height in (1, 2, 3) for width in range(9 if height == 1 else 17, 39)]
+
+
 @pytest.mark.parametrize("is_ascii", [False, True])
-@pytest.mark.parametrize("age", ["", "29m ago"])
+@pytest.mark.parametrize("age", [0.0, 29 * 60.0])
 def test_no_tile_overflows_or_shows_a_reading_without_its_age(is_ascii, age):
-    shown = ShownActivity(*(Shown(100, text, age) for text in ("100%", "100%", "101 C", "2161 W")), (100,) * 40)
-    for width in range(17, 39):
-        for count in (1, 2, 3):
-            lines = tile_lines(shown, Glyphs(is_ascii), width, count, "12 VMs")
-            texts = ["".join(text for text, _ in line) for line in lines]
-            assert 0 < len(texts) <= count
-            assert all(len(text) <= width and (text.isascii() or not is_ascii) for text in texts)
-            assert all(text.count("%") + ("W" in text) == text.count("ago") for text in texts if age)
+    for room in ROOMS:
+        texts = tile_text(BUSY, "12 VMs", room, age=age, is_ascii=is_ascii)
+        assert 0 < len(texts) <= room.height
+        assert all(len(text) <= room.width and (text.isascii() or not is_ascii) for text in texts)
+        assert all("29m" in text for text in texts if age and ("%" in text or " W" in text))
+
+
+@pytest.mark.parametrize("age", [0.0, 29 * 60.0])
+def test_a_reading_is_on_all_tiles_or_on_none(age):
+    for room in ROOMS:
+        busy, idle = ("".join(tile_text(*each, room, age=age)) for each in ((BUSY, "12 VMs"), (IDLE, "1 VM")))
+        for word in ("%", "cpu", " C", " W", "VM", "█"):
+            assert min(2, busy.count(word)) == min(2, idle.count(word)), (room, busy, idle)

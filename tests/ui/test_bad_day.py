@@ -147,7 +147,7 @@ async def test_problems_that_do_not_fit_are_counted_and_the_evidence_scrolls(coc
     async with cockpit(world, (80, 24), grid=True) as ui:
         await ui.settle(lambda: "◪ Fan 3  for 12m" in ui.text())
         assert "⊘ node09 down" in ui.text()
-        assert "! 3 more problems" in ui.text()
+        assert "! 2 more problems" in ui.text()
         await ui.press("e", "pagedown")
         await ui.settle(lambda: "explain part-failed" in ui.text())
         assert ui.context.current == "node01"
@@ -197,3 +197,42 @@ async def test_the_details_name_each_switch_port_and_one_that_is_no_longer_heard
         await ui.press("enter", "]", "]", "]")
         await ui.settle(lambda: "eno1: port Eth7 of leaf1" in ui.text())
         assert 'eno2: port "?/?7" of leaf2  not seen since' in ui.text()
+
+
+FULL = part("disk-full", "/srv", PartKind.FILE_SYSTEM)
+
+
+@pytest.mark.parametrize(
+    ("faults", "count"),
+    [
+        ([(FULL,)], "1 out of space"),
+        ([(SUPPLY,)], "1 needs a part"),
+        ([(FULL, SUPPLY)], "1 needs a part"),
+        ([(FULL,), (SUPPLY,)], "2 need a part or space"),
+    ],
+)
+async def test_full_file_system_is_not_counted_as_needing_a_part(cockpit, faults, count):
+    world = calm()
+    for name, each in zip(world.states, faults, strict=False):
+        world.states[name] = replace(world.states[name], findings=of_parts(*each))
+    async with cockpit(world, (160, 40), grid=True) as ui:
+        assert f"◪ {count}  " in ui.text().splitlines()[0]
+        await ui.pilot.click("#status", offset=(ui.text().index(count), 0))
+        await ui.settle(lambda: len(ui.context.order) == len(faults))
+
+
+@pytest.mark.parametrize(
+    ("changes", "fix", "other_key"),
+    [
+        ({"findings": found("missed-update")}, "F update", "O update"),
+        ({"findings": found("generation-drift")}, "F rollback", "R roll back"),
+    ],
+)
+async def test_footer_offers_an_operation_under_one_key(cockpit, changes, fix, other_key):
+    world = calm()
+    world.states["node01"] = replace(world.states["node01"], holds_system=True, **changes)
+    async with cockpit(world, (160, 40), grid=True) as ui:
+        await ui.settle(lambda: ui.text().splitlines()[-1].startswith(f" {fix} "))
+        assert (other_key in ui.text(), "D drain" in ui.text()) == (False, True)
+        await ui.press("right")
+        await ui.settle(lambda: other_key in ui.text().splitlines()[-1])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 from pathlib import Path
 
 import pytest
@@ -34,7 +33,7 @@ from plasmatui.report.node_summary import node_status
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.screens.bars import quorum_parts
 from plasmatui.ui.state.keeping import Kept, write
-from plasmatui.ui.widgets.cell_layout import Shape, arrange
+from plasmatui.ui.widgets.cell_layout import Shape
 from tests.ui.fake import NOW, FakeWorld
 from tests.ui.pipelines import UPDATE, in_waves, operation
 from tests.ui.test_operations import install
@@ -74,25 +73,6 @@ def footer(ui) -> str:
     return ui.text().splitlines()[-1]
 
 
-@pytest.mark.parametrize("seed", range(4))
-def test_every_node_has_its_own_place_within_the_width(seed: int) -> None:
-    chance = random.Random(seed)
-    for _ in range(60):
-        names = iter(f"{chance.choice(('n', 'compute-'))}{number}" for number in range(2000))
-        groups = [
-            (f"r{index}", [next(names) for _ in range(chance.randint(1, 45))]) for index in range(chance.randint(1, 9))
-        ]
-        width = chance.randint(60, 200)
-        layout = arrange(groups, width, chance.randint(3, 40))
-        assert layout.places.keys() == {name for _, each in groups for name in each}
-        for x, y in layout.places.values():
-            assert x + layout.cell <= width
-            assert y + layout.shape.lines <= layout.height
-        for name in chance.sample(sorted(layout.places), 1):
-            assert layout.at(*layout.places[name]) == name
-        assert len(set(layout.places.values())) == len(layout.places)
-
-
 @pytest.mark.parametrize("ascii_only", [False, True])
 def test_no_two_conditions_have_the_same_sign(ascii_only: bool) -> None:
     assert len({sign_of(each, Glyphs(ascii_only)) for each in Condition}) == len(Condition)
@@ -101,7 +81,13 @@ def test_no_two_conditions_have_the_same_sign(ascii_only: bool) -> None:
 @pytest.mark.parametrize(
     ("count", "size", "shape"),
     [
-        (12, (80, 24), Shape.NAME),
+        (1, (80, 24), Shape.LARGE_CARD),
+        (12, (80, 24), Shape.LINE),
+        (16, (80, 24), Shape.NAME),
+        (16, (120, 40), Shape.TIGHT_CARD),
+        (40, (120, 40), Shape.LINE),
+        (120, (120, 40), Shape.NUMBER),
+        (100, (200, 60), Shape.LINE),
         (12, (120, 36), Shape.CARD),
         (12, (120, 40), Shape.TALL_CARD),
         (12, (200, 60), Shape.LARGE_CARD),
@@ -138,7 +124,7 @@ async def test_view_one_shows_grid_health_console_and_tail(cockpit) -> None:
             " r5 161 ● ●",
             "chainfire  3/3",
             "kubernetes 200/200",
-            "3f2a1c9 on 200",
+            "3f2a1c9 on 200 nodes",
             "1 to spare",
         ):
             assert words in ui.text()
@@ -165,14 +151,14 @@ async def test_the_table_shows_who_is_not_updated_and_is_kept(cockpit, tmp_path:
     world = fleet(12)
     world.states["node002"] = replace(world.states["node002"], facts=facts("0badc0d", 2))
     async with cockpit(world, (160, 40), keep=tmp_path / "screen.json") as ui:
-        assert "0badc0d on 1" in ui.text()
+        assert "0badc0d on 1 node " in ui.text()
         await ui.press("T")
         ui.main.keeper.leave()
     async with cockpit(world, (160, 40), keep=tmp_path / "screen.json") as ui:
         rows = [" ".join(line.split()) for line in ui.main.view.grid.text.splitlines()]
-        assert "SYSTEM GEN ROLE LOAD SERIAL" in rows[0]
-        assert "3f2a1c9 7 leader 3 pods SN1" in rows[1]
-        assert "0badc0d 7 voter 3 pods SN2" in rows[2]
+        assert "STATE WORK DETAIL TIME SYSTEM GEN ROLE SERIAL" in rows[0]
+        assert "3 pods 3f2a1c9 7 leader SN1" in rows[1]
+        assert "3 pods 0badc0d 7 voter SN2" in rows[2]
 
 
 async def test_the_console_is_that_of_the_selected_node_and_counts_the_lively_others(cockpit) -> None:

@@ -1,5 +1,7 @@
 """Each problem is one line with its nodes, its fact and its step. Screen, commands and alerts agree on it."""
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
@@ -94,9 +96,11 @@ async def test_box_list_key_command_and_alert_have_the_same_facts_in_the_same_or
 async def test_a_small_screen_has_every_step(cockpit, size):
     async with cockpit(three_faults(), size, grid=True) as ui:
         await ui.settle(lambda: "backup.service failed" in ui.text())
+        view = ui.main.view
+        entries = re.split("[⊘◪△]", (view.problems if view.lists_problems else view.health).text)
         for fact in FACTS:
-            [line] = [line for line in ui.text().splitlines() if fact in line]
-            assert " F " in line.partition(fact)[2]
+            [entry] = [entry for entry in entries if fact in entry]
+            assert " F " in entry.partition(fact)[2]
 
 
 async def test_a_narrow_box_cuts_the_fact_and_keeps_the_step(cockpit):

@@ -33,7 +33,7 @@ from plasmatui.report.next_steps import NextStepAdvisor
 from plasmatui.report.node import NODE_TABLE_HEADER, node_table_row
 from plasmatui.report.switch_ports import ports_json
 
-_DISPENSABLE = ("WORKLOADS", "GEN", "ROLE", "LOAD", "TIME", "SYSTEM", "FINDINGS", "DETAIL")
+_DISPENSABLE = ("WORKLOADS", "GEN", "ROLE", "WORK", "TIME", "SYSTEM", "FINDINGS", "DETAIL")
 """Columns that a narrow terminal loses, in this order."""
 _LAST_COLUMN = 16
 """Fewest characters to which the last column is cut."""

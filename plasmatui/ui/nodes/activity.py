@@ -1,8 +1,7 @@
-"""A node's CPU, memory, temperature and watts as text, for its tile, its row of the table and its pane."""
+"""A node's CPU, memory, temperature and watts as text, for its row of the table and its pane."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -24,19 +23,23 @@ MAX_AGE: Final = 1800.0
 """Seconds after which a reading is left out. The periodic reading has then failed three times."""
 
 PANE_SPARK: Final = 16
-_MIN_CHART: Final = 3
-_VALUE_WIDTH: Final = len("100%")
+_WATTS_WIDTH: Final = len("1200 W")
 
 Line = tuple[TextPart, ...]
 
 
 @dataclass(frozen=True)
 class Shown:
-    """A reading in words. `age`: such as "4m ago", and "" while it is current."""
+    """A reading in words. `age_seconds` is 0 while it is current."""
 
     value: int
     text: str
-    age: str
+    age_seconds: float = 0.0
+
+    @property
+    def age(self) -> str:
+        """Such as "4m ago", and "" while it is current."""
+        return units.ago(self.age_seconds) if self.age_seconds else ""
 
     def __str__(self) -> str:
         return f"{self.text} {self.age}" if self.age else self.text
@@ -65,8 +68,8 @@ def shown_activity(context: Context, name: str) -> ShownActivity:
     def shown(gauge: Gauge | None, unit: str, since: float, current_for: float) -> Shown | None:
         if gauge is None or gauge.at < since or not 0 <= now - gauge.at < MAX_AGE:
             return None
-        age = "" if now - gauge.at < current_for else units.ago(now - gauge.at)
-        return Shown(gauge.value, f"{gauge.value}{unit}", age)
+        age = now - gauge.at
+        return Shown(gauge.value, f"{gauge.value}{unit}", 0.0 if age < current_for else age)
 
     cpu = shown(activity.cpu, "%", booted, CURRENT_FOR_SYSTEM)
     return ShownActivity(
@@ -80,80 +83,26 @@ def shown_activity(context: Context, name: str) -> ShownActivity:
 
 def pane_parts(shown: ShownActivity, glyph: Glyphs) -> list[TextPart]:
     """Return all readings in one line, or nothing if there is none."""
-    cpu = _labelled("cpu", shown.cpu)
+    cpu = labelled("cpu", shown.cpu)
     if len(shown.cpu_history) > 1:
         cpu += ((f" {percent_spark(shown.cpu_history[-PANE_SPARK:], glyph)}", "dim role-ok"),)
-    return list(_joined([cpu, _labelled("mem", shown.memory), _sensors(shown)]))
+    pieces = (cpu, labelled("mem", shown.memory), sensor_parts(shown))
+    return [part for piece in pieces if piece for part in (("  ", ""), *piece)][1:]
 
 
-def tile_lines(shown: ShownActivity, glyph: Glyphs, width: int, count: int, work: str) -> tuple[Line, ...]:
-    """Return at most `count` lines of `width` cells, or none if no reading fits. `work`, such as "2 VMs", stands at the
-    lower right if there is room."""
-    cpu, memory, sensors = _labelled("cpu", shown.cpu, _VALUE_WIDTH), _labelled("mem", shown.memory), _sensors(shown)
-    if count >= 3:
-        memory = _labelled("mem", shown.memory, _VALUE_WIDTH)
-        lines = [_with_spark(cpu, shown, glyph, width), _with_bar(memory, shown.memory, glyph, width), sensors]
-    elif count == 2:
-        room = width - _length(memory) - 1
-        lines = [_spread(_with_spark(cpu, shown, glyph, room), memory, width) if cpu else memory, sensors]
-    else:
-        lines = [_joined_within([_labelled("cpu", shown.cpu), memory, sensors], width)]
-    lines = [line for line in lines if 0 < _length(line) <= width]
-    if not lines:
-        return ()
-    note: Line = ((work, "role-muted"),) if 0 < len(work) <= width else ()
-    last = _spread(lines[-1], note, width)
-    if note and len(lines) < count and (last is lines[-1] or not sensors):
-        return (*lines, _spread((), note, width))
-    return (*lines[:-1], last)
-
-
-def _labelled(label: str, reading: Shown | None, width: int = 0) -> Line:
+def labelled(label: str, reading: Shown | None, width: int = 0) -> Line:
+    """Return a reading after its label, right-aligned in `width` cells, and then its age."""
     if reading is None:
         return ()
     age = f" {reading.age}" if reading.age else ""
     return ((f"{label} ", "role-muted"), (reading.text.rjust(width), ""), (age, "role-muted"))
 
 
-def _sensors(shown: ShownActivity) -> Line:
-    """Both come from one poll, so they have one age."""
-    readings = [each for each in (shown.temperature, shown.watts) if each is not None]
-    if not readings:
+def sensor_parts(shown: ShownActivity) -> Line:
+    """Return temperature and watts. Both come from one poll, so they have one age."""
+    first = shown.temperature or shown.watts
+    if first is None:
         return ()
-    age = f" {readings[0].age}" if readings[0].age else ""
-    return (("  ".join(each.text for each in readings), ""), (age, "role-muted"))
-
-
-def _with_spark(line: Line, shown: ShownActivity, glyph: Glyphs, width: int) -> Line:
-    room = width - _length(line) - 1
-    if len(shown.cpu_history) < 2 or room < _MIN_CHART:
-        return line
-    return (*line, (f" {percent_spark(shown.cpu_history[-room:], glyph)}", "dim role-ok"))
-
-
-def _with_bar(line: Line, reading: Shown | None, glyph: Glyphs, width: int) -> Line:
-    room = width - _length(line) - 1
-    if reading is None or reading.age or room < _MIN_CHART:
-        return line
-    full = round(room * reading.value / 100)
-    return (*line, (f" {glyph['bar'] * full}", "dim role-ok"), (glyph["rest"] * (room - full), "dim role-muted"))
-
-
-def _spread(left: Line, right: Line, width: int) -> Line:
-    """Return a line with one part at each end. The right one is left out if both do not fit."""
-    gap = width - _length(left) - _length(right)
-    return (*left, (" " * gap, ""), *right) if right and (gap > 0 or not left) else left
-
-
-def _joined(pieces: Sequence[Line], gap: str = "  ") -> Line:
-    return tuple(part for piece in pieces if piece for part in ((gap, ""), *piece))[1:]
-
-
-def _joined_within(pieces: Sequence[Line], width: int) -> Line:
-    """Return as many of the first pieces as fit. A reading is never cut, or it could lose its age."""
-    choices = (_joined(pieces[:count], gap) for count in range(len(pieces), 0, -1) for gap in ("  ", " "))
-    return next((line for line in choices if _length(line) <= width), ())
-
-
-def _length(line: Line) -> int:
-    return sum(len(text) for text, _ in line)
+    temperature = () if shown.temperature is None else (shown.temperature.text,)
+    watts = () if shown.watts is None else (shown.watts.text.rjust(_WATTS_WIDTH if temperature else 0),)
+    return ((" ".join((*temperature, *watts)), ""), (f" {first.age}" if first.age else "", "role-muted"))

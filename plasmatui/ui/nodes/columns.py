@@ -34,13 +34,15 @@ from plasmatui.report.node_summary import role_style as role_style
 from plasmatui.report.system_labels import describe_workloads, raft_role_of, revision_of
 from plasmatui.text import clean_line
 from plasmatui.ui.nodes.activity import Shown, ShownActivity
-from plasmatui.ui.widgets.gridlayout import Cell, Column
+from plasmatui.ui.widgets.drawing import Align
+from plasmatui.ui.widgets.gridlayout import GAP, GUTTER, Cell, Column
 
 
 class Field(msgspec.Struct, frozen=True):
     """A column.
 
     Attributes:
+        id: saved in the user's choice of columns, so it never changes.
         width: most cells; 0 takes the remaining width.
         least: narrowest screen (in columns) that shows it without `w`.
         cell: returns the cell; None for those that need more than the node (`row_cells`).
@@ -53,6 +55,7 @@ class Field(msgspec.Struct, frozen=True):
     least: int
     cell: Callable[[Node, NodeState, Glyphs], Cell] | None
     order: Callable[[Node, NodeState], Any]
+    align: Align = "left"
 
 
 @lru_cache(maxsize=16384)
@@ -125,6 +128,12 @@ def _generation(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     return coloured_cell(str(_number(state) or ""), "muted")
 
 
+def _work(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+    """A blank after `1 VM` keeps its number above that of `2 VMs`."""
+    counts = [each.count for each in state.facts.workloads if each.count]
+    return Cell(describe_workloads(state) + (" " if counts[-1:] == [1] else ""))
+
+
 def _plain(text: str, limit: int = 40) -> Cell:
     return coloured_cell(clean_line(text, limit) or "-", "" if text else "muted")
 
@@ -142,17 +151,16 @@ COLUMNS: tuple[Field, ...] = (
     Field("node", "NODE", 14, 0, _node, lambda node, state: natural(node.name)),
     Field("power", "POWER", 6, 0, _power, lambda node, state: str(state.power.value)),
     Field("state", "STATE", 24, 0, None, lambda node, state: 0),
+    Field("cpu", "CPU", 12, 0, None, lambda node, state: 0, "right"),
+    Field("memory", "MEM", 12, 0, None, lambda node, state: 0, "right"),
+    Field("temperature", "TEMP", 13, 140, None, lambda node, state: 0, "right"),
+    Field("watts", "WATTS", 14, 140, None, lambda node, state: 0, "right"),
+    Field("load", "WORK", 18, 70, _work, lambda node, state: natural(describe_workloads(state)), "right"),
     Field("detail", "DETAIL", 0, 0, None, lambda node, state: 0),
-    Field("time", "TIME", 18, 0, None, lambda node, state: -state.last_event_at),
+    Field("time", "TIME", 18, 0, None, lambda node, state: -state.last_event_at, "right"),
     Field("system", "SYSTEM", 16, 100, None, lambda node, state: revision_of(state)),
-    Field("generation", "GEN", 4, 110, _generation, lambda node, state: _number(state)),
+    Field("generation", "GEN", 4, 110, _generation, lambda node, state: _number(state), "right"),
     Field("role", "ROLE", 7, 110, None, lambda node, state: not node.voter),
-    Field("cpu", "CPU", 12, 110, None, lambda node, state: 0),
-    Field("memory", "MEM", 12, 110, None, lambda node, state: 0),
-    Field("temperature", "TEMP", 13, 140, None, lambda node, state: 0),
-    Field("watts", "WATTS", 14, 140, None, lambda node, state: 0),
-    Field("load", "LOAD", 18, 120, lambda node, state, glyph: Cell(describe_workloads(state)),
-           lambda node, state: natural(describe_workloads(state))),
     Field("serial", "SERIAL", 16, 150, lambda node, state, glyph: _plain(state.facts.serial),
            lambda node, state: state.facts.serial),
     Field("bmc", "BMC", 19, ASKED, lambda node, state, glyph: bmc_cell(state, glyph),
@@ -206,6 +214,31 @@ def columns_for(
     return tuple(field for field in COLUMNS if wide or (field.least <= width and field.id not in {*alike, *empty}))
 
 
+_DISPENSABLE = (
+    "address",
+    "profile",
+    "serial",
+    "place",
+    "role",
+    "generation",
+    "watts",
+    "temperature",
+    "system",
+    "load",
+    "time",
+)
+"""The columns that give way to long texts in the others, in this order."""
+
+
+def without_overflow(fields: tuple[Field, ...], widths: Mapping[str, int], width: int) -> tuple[Field, ...]:
+    """Return the columns that fit into `width` with the texts that they have, whose widths are in `widths`."""
+    kept = {field.id: _width(field, widths.get(field.id, 0)) + GAP for field in fields}
+    for id_ in _DISPENSABLE:
+        if GUTTER + sum(kept.values()) - GAP > width:
+            kept.pop(id_, None)
+    return tuple(field for field in fields if field.id in kept)
+
+
 NARROWEST_NAME, WIDEST_NAME = 8, 28
 
 
@@ -221,6 +254,7 @@ def grid_columns(
             f"{field.title}{arrow}" if field.id == order else field.title,
             _width(field, widths.get(field.id, 0)),
             flex=0 if field.width else 1,
+            align=field.align,
         )
         for field in fields
     ]

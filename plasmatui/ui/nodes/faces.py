@@ -5,9 +5,10 @@ from __future__ import annotations
 import textwrap
 
 from rich.cells import cell_len
-from textual.geometry import NULL_SIZE, Size
+from textual.geometry import Size
 
 from plasmatui import units
+from plasmatui.model.health import RESOURCES_LOW
 from plasmatui.model.judgement import judge
 from plasmatui.model.words import Health
 from plasmatui.report.conditions import (
@@ -23,20 +24,23 @@ from plasmatui.report.lines import TextPart
 from plasmatui.report.node_summary import node_status, silenced_parts_label
 from plasmatui.report.system_labels import describe_workloads, raft_role_of
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.activity import shown_activity, tile_lines
+from plasmatui.ui.nodes.activity import Line, shown_activity
 from plasmatui.ui.nodes.fault_lines import duty_of
+from plasmatui.ui.nodes.tile_readings import Widest, reading_lines, shows_work
 from plasmatui.ui.widgets.cell_grid import Face
+from plasmatui.ui.widgets.cell_layout import CellLayout
+from plasmatui.ui.widgets.drawing import fit
 
 _LOUD = URGENT_CONDITIONS | BUSY_CONDITIONS
 
 
-def face_of(context: Context, name: str, condition: Condition, *, card: bool, room: Size = NULL_SIZE) -> Face:
-    """Only a `card` has words. `room`: below its title. Readings take only what a fault or an operation leaves free."""
-    store = context.store
+def face_of(context: Context, name: str, condition: Condition, layout: CellLayout, widest: Widest) -> Face:
+    """Return what a node's cell shows. Readings take only what a fault or an operation leaves free."""
+    store, room = context.store, layout.room
     sign = sign_of(condition, context.glyphs)
     style = style_of(condition)
     loud = condition in _LOUD
-    if not card or name not in store.nodes:
+    if not layout.shape.has_words or name not in store.nodes:
         return Face(sign, f"dim {style}" if condition is Condition.HEALTHY else style, loud)
     state = store.state(name)
     told = node_status(state, context.glyphs, context.clock(), context.work.get(name))
@@ -48,7 +52,10 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool, ro
         return Face(sign, style, loud, duty_of(context, name), word, serials, lines=wrapped)
     if condition is Condition.DOWN and faults:
         age = units.age(context.clock() - faults[0].since)
-        return Face(sign, style, loud, age, (f"  {told.word}", f"reverse {style}"))
+        indent = "  " if layout.shape.is_card else " "
+        return Face(sign, style, loud, age, (f"{indent}{told.word}", f"reverse {style}"))
+    if condition is Condition.WARNING and (loaded := _face_under_load(context, name, word, room, widest)):
+        return loaded
     if loud or condition in (Condition.QUEUED, Condition.LOCKED):
         return Face(sign, style, loud, told.spent, word, told.detail.text, told.progress)
     node = store.nodes[name]
@@ -59,16 +66,44 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool, ro
         return Face(sign, style, loud, told.word, (silenced, ""))
     if condition is Condition.ON and state.health is Health.OK:  # its sign says the rest, and a card is narrow
         word = ("health unknown", told.style)
-    runs = "" if condition in (Condition.OFF, Condition.READY) else describe_workloads(state)
+    has_work = shows_work(room, widest) and condition not in (Condition.OFF, Condition.READY)
+    runs = describe_workloads(state) if has_work else ""
     # The sign of a healthy node says enough. Any other state keeps its line.
-    lines = room.height if condition is Condition.HEALTHY else room.height - 1
-    readings = tile_lines(shown_activity(context, name), context.glyphs, room.width, lines, runs) if lines > 0 else ()
+    above = () if condition is Condition.HEALTHY else (_cut(word, room),)
+    if readings := _readings_below(above, context, name, runs, room, widest):
+        return Face(sign, style, loud, role, lines=(*above, *readings))
+    return Face(sign, style, loud, role, word, runs)
+
+
+def _face_under_load(context: Context, name: str, word: TextPart, room: Size, widest: Widest) -> Face | None:
+    """Return the face of a node that is low on resources. Its readings are the evidence, so they stay in sight."""
+    state = context.store.state(name)
+    if state.finding(RESOURCES_LOW) is None:
+        return None
+    is_only_fault = all(fault.finding.id == RESOURCES_LOW for fault in faults_to_show(state))
+    above = () if room.height == 1 and is_only_fault else (_cut(word, room),)
+    runs = describe_workloads(state) if shows_work(room, widest) else ""
+    readings = _readings_below(above, context, name, runs, room, widest)
     if not readings:
-        return Face(sign, style, loud, role, word, runs)
-    return Face(sign, style, loud, role, lines=readings if condition is Condition.HEALTHY else ((word,), *readings))
+        return None
+    coloured = (tuple((text, style or word[1]) for text, style in line) for line in readings)
+    sign, corner = sign_of(Condition.WARNING, context.glyphs), "" if above else word[0]
+    return Face(sign, style_of(Condition.WARNING), True, corner, lines=(*above, *coloured))
 
 
-def _wrapped(words: TextPart, room: Size) -> tuple[tuple[TextPart, ...], ...]:
+def _readings_below(
+    above: tuple[Line, ...], context: Context, name: str, runs: str, room: Size, widest: Widest
+) -> tuple[Line, ...]:
+    rest = room.with_height(room.height - len(above))
+    return reading_lines(shown_activity(context, name), runs, context.glyphs, rest, widest) if rest.height else ()
+
+
+def _cut(words: TextPart, room: Size) -> Line:
+    text, style = words
+    return ((fit(text, room.width), style),)
+
+
+def _wrapped(words: TextPart, room: Size) -> tuple[Line, ...]:
     """Return words that need several lines of a card and fit into them. Otherwise return nothing."""
     text, style = words
     lines = textwrap.wrap(text, max(1, room.width))

@@ -101,12 +101,18 @@ def overview(context: Context, name: str) -> list[TextLine]:
         *_activity_rows(context, name),
         *_system_rows(context, name),
         *(row for row in healthlines.fact_rows(context, name) if row[0] not in left_out),
-        ("machine", [("  ".join(filter(None, (node.profile, place, model, state.facts.serial))) or "-", "")]),
-        ("address", [("  ".join(filter(None, (address_of(node), *node.macs[:1]))) or "-", "")]),
+        *_known_row("machine", node.profile, place, model, state.facts.serial),
+        *_known_row("address", address_of(node), *node.macs[:1]),
         *_bmc(context, name),
         *(("note", [(f"{note.by}: ", "role-muted"), (note.text, "")]) for note in state.notes),
     ]
     return [text_line((f" {title:<11} ", "role-muted"), *parts, hang=13) for title, parts in rows]
+
+
+def _known_row(title: str, *values: str, separator: str = "  ") -> list[tuple[str, list[TextPart]]]:
+    """Return a row with those of the values that are known, or no row if none is."""
+    text = separator.join(filter(None, values))
+    return [(title, [(text, "")])] if text else []
 
 
 def _activity_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
@@ -160,21 +166,22 @@ def details(context: Context, name: str) -> list[TextLine]:
     remedy."""
     node, state, now = context.store.nodes[name], context.store.state(name), context.clock()
     glyph = context.glyphs
+    addresses = {"provisioning": node.provisioning_ip, "production": node.production_ip}
     rows: list[tuple[str, list[TextPart]]] = [
-        ("profile", [(node.profile or "-", ""), (" voter" if node.voter else "", "role-busy")]),
-        ("MAC", [(", ".join(node.macs) or "-", "")]),
-        ("addresses", [(f"provisioning {node.provisioning_ip or '-'}  production {node.production_ip or '-'}", "")]),
+        *_known_row("profile", node.profile, "voter" if node.voter else "", separator=" "),
+        *_known_row("MAC", *node.macs, separator=", "),
+        *_known_row("addresses", *(f"{kind} {address}" for kind, address in addresses.items() if address)),
         *_switch_rows(context, name),
-        ("disks", [(", ".join(node.disks) or "-", "")]),
+        *_known_row("disks", *node.disks, separator=", "),
         *_disk_rows(context, name),
-        ("rack", [(f"{node.rack or '-'} unit {node.unit if node.unit is not None else '-'}", "")]),
-        ("tags", [(", ".join(node.tags) or "-", "")]),
+        *_known_row("rack", node.rack, "" if node.unit is None else f"unit {node.unit}", separator=" "),
+        *_known_row("tags", *node.tags, separator=", "),
     ]
     power_glyph, power_role = glyphs.POWER_SIGNS[state.power.value]
     by = f", by {state.power.by}" if state.power.by else ""
     said = f"  since {units.age(now - state.power.since)}, {state.power.source}{by}" if state.power.since else ""
     rows.append(("power", [(f"{glyph[power_glyph]} {state.power.value}", f"role-{power_role}"), (said, "role-muted")]))
-    rows += _bmc(context, name)
+    rows += _bmc(context, name) or _known_row("BMC", "none")
     verified = {True: "read back", False: "reverted", None: "unverified"}[state.boot_verified]
     boot = f"{describe_boot_override(state)} ({verified})" if state.boot else "not read yet"
     rows.append(("boot device", [(boot, "role-error" if state.boot_verified is False else "")]))
@@ -208,15 +215,15 @@ def details(context: Context, name: str) -> list[TextLine]:
 
 def _bmc(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
     node, bmc, now = context.store.nodes[name], context.store.state(name).bmc, context.clock()
+    if not node.bmc_driver and not node.bmc_address:
+        return []
     glyph, role = glyphs.BMC_SIGNS[bmc.status]
     parts: list[TextPart] = [(f"{context.glyphs[glyph]} {bmc.status}", f"role-{role}")]
     if bmc.finding:
         parts.append((f" {bmc.finding}", f"role-{role}"))
     if bmc.latency_ms:
         parts.append((f"  {bmc.latency_ms:.0f} ms", "role-muted"))
-    rows = [
-        ("BMC", [(f"{node.bmc_driver or '-'} {node.bmc_address or ('' if node.bmc_driver else 'none')}  ", ""), *parts])
-    ]
+    rows = [("BMC", [(" ".join(filter(None, (node.bmc_driver, node.bmc_address))) + "  ", ""), *parts])]
     if bmc.message:
         rows.append(("", [(bmc.message, "")]))
     if bmc.failures:

@@ -6,8 +6,18 @@ from collections.abc import Sequence
 from typing import Final
 
 from plasmatui.model.facts import SystemKind
+from plasmatui.model.next_step import ByHand, NextStep, Run
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import InstallOrder, ProvisionOrder, ReplaceOrder, ReprovisionOrder
+from plasmatui.model.operation import (
+    DrainOrder,
+    InstallOrder,
+    ProvisionOrder,
+    ReplaceOrder,
+    ReprovisionOrder,
+    RollbackOrder,
+    UndrainOrder,
+    UpdateOrder,
+)
 from plasmatui.model.order import BaseOrder
 from plasmatui.model.words import Health, Power
 from plasmatui.report.conditions import (
@@ -31,10 +41,21 @@ _REBOOT, _ROLLBACK = ("power", "reboot/power"), ("rollback", "roll back")
 _DRAIN: Final = ("drain", "drain")
 _UNDRAIN: Final = ("undrain", "undrain")
 _SHELL: Final = ("shell", "shell")
-_IN_SERVICE: Final = (_DRAIN, ("update", "update"), _REBOOT, _ROLLBACK, _BOOT)
+_UPDATE: Final = ("update", "update")
+_REPLACE: Final = ("reprovision", "replace")
+_STEP_BY_ORDER: Final[dict[type[BaseOrder], Step]] = {
+    DrainOrder: _DRAIN,
+    UndrainOrder: _UNDRAIN,
+    UpdateOrder: _UPDATE,
+    RollbackOrder: _ROLLBACK,
+    ReplaceOrder: _REPLACE,
+    ReprovisionOrder: _REPLACE,
+}
+"""The keys that run one operation. Those for power and boot open a choice."""
+_IN_SERVICE: Final = (_DRAIN, _UPDATE, _REBOOT, _ROLLBACK, _BOOT)
 _STEPS: Final[dict[Condition, tuple[Step, ...]]] = {
     Condition.HELD: (("answer", "answer"), _CANCEL),
-    Condition.DRAINED: (_UNDRAIN, _REBOOT, ("update", "update"), _ROLLBACK),
+    Condition.DRAINED: (_UNDRAIN, _REBOOT, _UPDATE, _ROLLBACK),
     Condition.LOCKED: (("lock", "unlock"),),
     Condition.READY: (_INSTALL, _SHELL, _BOOT, _POWER),
     Condition.HEALTHY: _IN_SERVICE,
@@ -48,10 +69,20 @@ def next_steps(context: Context, nodes: Sequence[str]) -> list[Step]:
     """Return what fits these nodes, the most likely first."""
     sample = sorted(nodes, key=lambda name: name != context.current)[:_SAMPLE]
     steps = [step for name in nodes[:_SAMPLE] for step in _steps(context, name, context.work.get(name))]
-    fix = label_of(step_for(context, sample), nodes)
-    if fix and not (steps and steps[0][0] == "answer"):
-        steps.insert(0, ("retry", fix))
+    fix = step_for(context, sample)
+    if (label := label_of(fix, nodes)) and not (steps and steps[0][0] == "answer"):
+        covered = _same_as(context, fix, sample)
+        steps = [("retry", label), *(step for step in steps if step not in covered)]
     return list(dict(steps).items())
+
+
+def _same_as(context: Context, fix: NextStep | None, nodes: Sequence[str]) -> tuple[Step, ...]:
+    """Return the keys that would run the same operation on these nodes as their next step does."""
+    command = fix.then if isinstance(fix, ByHand) else fix
+    if not isinstance(command, Run) or command.order is None or set(command.nodes) != set(nodes):
+        return ()
+    keys = (*_STEP_BY_ORDER.items(), (type(fitting_installation(context, nodes)), _INSTALL))
+    return tuple(step for kind, step in keys if type(command.order) is kind)
 
 
 def _steps(context: Context, name: str, work: NodeActivity | None) -> list[Step]:
@@ -67,7 +98,7 @@ def _steps(context: Context, name: str, work: NodeActivity | None) -> list[Step]
     if failed_units(state) and condition is not Condition.DOWN:
         steps.insert(0, ("journal", "log"))
     if state.removed_from_raft:
-        steps.insert(0, ("reprovision", "replace"))
+        steps.insert(0, _REPLACE)
     elif _REBOOT in steps and state.needs_reboot and condition not in IMPAIRED_CONDITIONS:
         steps.insert(0, _REBOOT)
     return steps

@@ -31,10 +31,21 @@ _KEY = "role-busy"
 
 
 def problem_rows(context: Context, problems: Sequence[ListedProblem], width: int, spare: int = 0) -> list[TextLine]:
-    """Return the lines of the box, where the key acts on the selected node. A detail that does not fit stands below its
-    problem, as far as the `spare` lines go."""
+    """Return the lines of the box, where the key acts on the selected node.
+
+    What does not fit stands below its problem, as far as the `spare` lines go: first the steps that would cut their
+    facts, and then details.
+    """
+    split: dict[int, list[TextLine]] = {}
+    for index, problem in enumerate(problems):
+        if spare > 0 and (lines := step_below(context, problem, width)):
+            split[index] = lines
+            spare -= 1
     rows = []
-    for problem in problems:
+    for index, problem in enumerate(problems):
+        if index in split:
+            rows += split[index]
+            continue
         steps = _steps(context, problem, _keys_for(context, problem))
         head = _head(context, problem)
         row = _row(head, _detail(context, problem), steps, width)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
-
 from msgspec.structs import replace
 from rich.cells import cell_len
 
@@ -21,6 +19,7 @@ from plasmatui.report.system_labels import most_common
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.problem_rows import problem_rows, step_below
 from plasmatui.ui.nodes.remedies import step_for, step_lines, step_of_problem
+from plasmatui.ui.state.tally import Tally
 
 _NAME = 11
 """Width of the first column beside the grid."""
@@ -29,16 +28,25 @@ _PROBLEMS_LEAST = 4
 """Lines that problems get before any other row."""
 
 
-def count_parts(glyph: Glyphs, counts: Counter[Condition], room: int) -> list[TextPart]:
+def count_label(tally: Tally, condition: Condition) -> str:
+    """Return the number of nodes in a condition, with its words. A full file system needs space, and not a part."""
+    count = tally.counts[condition]
+    label = condition.label(count)
+    if condition is Condition.NEEDS_PART and tally.out_of_space:
+        label = "out of space" if len(tally.out_of_space) == count else f"{label} or space"
+    return f"{count} {label}"
+
+
+def count_parts(glyph: Glyphs, tally: Tally, room: int) -> list[TextPart]:
     """Return the number of nodes in each condition. If they do not fit, the calm ones lose their words first."""
-    present = [each for each in Condition if counts[each]]
+    present = [each for each in Condition if tally.counts[each]]
     parts: list[TextPart] = []
     for worded in range(len(present), -1, -1):
         parts = []
         for index, each in enumerate(present):
-            word = f" {each.label(counts[each])}" if index < worded else ""
+            text = count_label(tally, each) if index < worded else str(tally.counts[each])
             style = style_of(each) if each in URGENT_CONDITIONS else ""
-            parts += [(f"  {sign_of(each, glyph)} ", style_of(each)), (f"{counts[each]}{word}", style)]
+            parts += [(f"  {sign_of(each, glyph)} ", style_of(each)), (text, style)]
         if sum(cell_len(text) for text, _ in parts) <= room:
             break
     return parts
@@ -48,7 +56,7 @@ def health_lines(context: Context, width: int, height: int) -> list[TextLine]:
     """Return raft groups, services, workloads and systems. If they do not fit, those that are well go first."""
     lines = [_group(context.glyphs, group, width) for group in context.store.groups]
     lines += [*_services(context), *workload_lines(context, width)]
-    lines += _systems(context, height - len(lines))
+    lines += _systems(context, width, height - len(lines))
     while len(lines) > height:
         well = [line for line in lines if line.parts[0][1] == "role-ok"]
         lines.remove((well or lines)[-1])
@@ -129,7 +137,7 @@ def _silenced(context: Context) -> list[TextLine]:
     return [text_line((f" {context.glyphs['none']} {text}", "role-muted"), cut=True)]
 
 
-def _systems(context: Context, room: int) -> list[TextLine]:
+def _systems(context: Context, width: int, room: int) -> list[TextLine]:
     """Return lines that cover every system: one for each revision, or one for all if there is no `room` for that."""
     glyph = context.glyphs
     found = most_common(context.tally.revisions)
@@ -151,7 +159,9 @@ def _systems(context: Context, room: int) -> list[TextLine]:
     lines = []
     for index, (revision, count) in enumerate(rows):
         style = "" if not index else "role-warning" if index < len(found) else "role-muted"
-        parts: list[TextPart] = [(revision, style), (f" on {count}", "role-muted")]
+        choices = (f" on {count} node{'s' * (count != 1)}", f" {count}/{total}")
+        where = next((each for each in choices if _NAME + 3 + cell_len(revision + each) <= width), "")
+        parts: list[TextPart] = [(revision, style), (where, "role-muted")]
         lines.append(_row((" ", ""), "", *parts) if index else _row(sign, "system", *parts))
     return lines
 

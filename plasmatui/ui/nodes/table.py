@@ -13,6 +13,8 @@ from plasmatui.ui.nodes.activity import shown_activity
 from plasmatui.ui.widgets.grid import NodeGrid
 from plasmatui.ui.widgets.gridlayout import Cell, Column, Row
 
+_SCROLLBAR = 1
+
 
 class Table:
     """Fills a `NodeGrid`. Rows get their cells only when they come into sight."""
@@ -29,6 +31,7 @@ class Table:
         self._cluster = columns.Cluster()
         self._columns: list[Column] = []
         self._widths: dict[str, int] = {}
+        self._width = 0
         self._wider = False
 
     def set_nodes(self, *, keeps_selection: bool) -> None:
@@ -38,7 +41,7 @@ class Table:
 
     def lay_out(self, width: int) -> None:
         """Choose the columns that fit, without those of which nothing is known."""
-        store = self._context.store
+        store, self._width = self._context.store, width
         states = store.states.values()
         common = count_revisions(states)
         cluster = columns.Cluster(store.groups, common[0][0] if common else "")
@@ -59,7 +62,10 @@ class Table:
         self._set_columns()
 
     def _set_columns(self) -> None:
-        new = columns.grid_columns(self.fields, self.order_by, self.reverse, self._context.glyphs, self._widths)
+        fields = self.fields
+        if not (self.all_columns or self.chosen_columns):
+            fields = columns.without_overflow(fields, self._widths, self._width - _SCROLLBAR)
+        new = columns.grid_columns(fields, self.order_by, self.reverse, self._context.glyphs, self._widths)
         if new != self._columns:
             self._columns = new
             self.grid.set_columns(new)

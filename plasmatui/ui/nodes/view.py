@@ -25,7 +25,6 @@ from plasmatui.ui.nodes.room import (
     BARS,
     HIGH,
     PANES_LEAST,
-    TALL,
     WIDE,
     Wishes,
     divide,
@@ -35,6 +34,7 @@ from plasmatui.ui.nodes.room import (
 )
 from plasmatui.ui.nodes.summary import health_lines, problem_lines, summary_lines
 from plasmatui.ui.nodes.table import Table
+from plasmatui.ui.nodes.tile_readings import Widest, has_labels, widest_texts
 from plasmatui.ui.noengine import no_engine_lines
 from plasmatui.ui.screens.filtering import FilteringView
 from plasmatui.ui.screens.messages import NodeRequested
@@ -44,12 +44,14 @@ from plasmatui.ui.state.store import Dirt, Topic
 from plasmatui.ui.terminal.pacing import in_background, repeat_in_background
 from plasmatui.ui.widgets.boxes import Frames
 from plasmatui.ui.widgets.cell_grid import CellGrid, Face
-from plasmatui.ui.widgets.cell_layout import Group, arrange
+from plasmatui.ui.widgets.cell_layout import Group, Shape, arrange, narrowest_like
 from plasmatui.ui.widgets.grid import NodeGrid
 
 GROUPINGS = ("rack", "profile", "state", "system")
 LOW_GRID = 5
 """Lines that the grid tries to do with in the compact layout, as long as every node keeps its name or number."""
+BELOW_COMPACT_GRID = 18
+"""Lines of the terminal that the grid never takes for its readings: bars, borders, a fault's story and the console."""
 NOTICE = 4
 """Lines of a box that holds a notice."""
 TICK = 1.0
@@ -83,6 +85,7 @@ class NodesView(FilteringView):
         self.conditions: dict[str, Condition] = {}
         self._work: Mapping[str, NodeActivity] = {}
         self._activity: Mapping[str, Activity] = {}
+        self._widest = Widest()
         self._order: list[str] = []
         self._groups: list[Group] = []
         self._lingering: frozenset[str] = frozenset()
@@ -190,7 +193,10 @@ class NodesView(FilteringView):
         self._show_panes()
 
     def _size_of_nodes(self, columns: int, most: int) -> Size:
-        """Return the room that all nodes take. They take more lines than usual only to keep their names or numbers."""
+        """Return the room that all nodes take.
+
+        They take more lines than usual only to keep their readings, or else their names or numbers.
+        """
         names, (width, height) = list(self.context.store.nodes), self.app.size
         if self.as_table:
             return Size(columns, len(names) + 1)
@@ -202,6 +208,11 @@ class NodesView(FilteringView):
             lines = min(most, LOW_GRID) if height < HIGH else most * 2 // 3
         groups = self._grouped(names, self.grouping)
         layout = arrange(groups, columns, lines, tall=is_wide(width, height))
+        if not layout.shape.has_words and not is_wide(width, height):
+            higher = arrange(groups, columns, min(most, height - BELOW_COMPACT_GRID), tall=False)
+            layout = higher if higher.shape.has_words else layout
+        if layout.shape is Shape.LINE and not has_labels(layout.room) and not is_wide(width, height):
+            layout = narrowest_like(layout, groups)  # the problems beside it need the columns more
         if layout.shape.is_sign:
             layout = arrange(groups, columns, most, tall=False)
         # A site that is too large for cards keeps the lines, since its list of problems stands beside them.
@@ -212,9 +223,11 @@ class NodesView(FilteringView):
         if self.as_table:
             self.table.lay_out(self._room[0])
         else:
-            width, height = self.app.size
-            tall = is_wide(width, height) or height >= TALL
-            self.cells.set_layout(arrange(self._groups, *self._room, tall=tall))
+            self.cells.set_layout(arrange(self._groups, *self._room))
+            if self.cells.cells.shape.has_words:
+                self._renew_tiles()
+            else:
+                self._entitle()
 
     def notice_room(self) -> Region | None:
         """Notices stand over the logs, or over the console if the logs have too few lines."""
@@ -313,9 +326,14 @@ class NodesView(FilteringView):
             self._take_activity()
         if self.as_table:
             self.table.update(self.grid.in_sight())
-        elif self.cells.cells.shape.is_card:
-            self.cells.renew(self._order)
+        elif self.cells.cells.shape.has_words:
+            self._renew_tiles()
         self.panes.console.redraw()
+
+    def _renew_tiles(self) -> None:
+        self._widest = widest_texts(self.context)
+        self.cells.renew(self._order)
+        self._entitle()
 
     def _take_activity(self) -> None:
         if self.table.order_by in columns.OF_ACTIVITY:
@@ -343,7 +361,7 @@ class NodesView(FilteringView):
             hints += [(f" {first('nodes.group')}", "bold role-busy"), (f" by {self.grouping} ", "role-muted")]
         other_form = " grid " if self.as_table else " table "
         hints += [(f" {first('nodes.table')}", "bold role-busy"), (other_form, "role-muted")]
-        self.frames.entitle(self.grid if self.as_table else self.cells, [(" Nodes ", "bold")], hints)
+        self.frames.entitle(self.grid if self.as_table else self.cells, [(" Nodes ", "bold"), *self._legend()], hints)
         whole_list: list[TextPart] = []
         if self.context.problems:
             whole_list = [(f" {first('nodes.attention')}", "bold role-busy"), (" select ", "role-muted")]
@@ -351,9 +369,15 @@ class NodesView(FilteringView):
         self.frames.entitle(self.health, [(" Health ", "bold")], [] if self.lists_problems else whole_list)
         self.frames.entitle(self.problems, [(" Problems ", "bold")], whole_list)
 
-    def _face(self, name: str, card: bool) -> Face:
+    def _legend(self) -> list[TextPart]:
+        """Name the readings of lines that have no room for labels."""
+        layout = self.cells.cells
+        is_needed = layout.shape is Shape.LINE and self._widest.usage and not has_labels(layout.room)
+        return [("cpu, mem ", "role-muted")] if is_needed and not self.as_table else []
+
+    def _face(self, name: str) -> Face:
         condition = self.conditions.get(name, Condition.UNKNOWN)
-        return face_of(self.context, name, condition, card=card, room=self.cells.cells.room)
+        return face_of(self.context, name, condition, self.cells.cells, self._widest)
 
     # Order and filters
 

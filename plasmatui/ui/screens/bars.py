@@ -18,7 +18,7 @@ from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, PREFIX, TYPING
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.next_steps import next_steps
-from plasmatui.ui.nodes.summary import count_parts
+from plasmatui.ui.nodes.summary import count_label, count_parts
 from plasmatui.ui.operations.jobs import held_chip
 
 WIDE = 100
@@ -83,14 +83,14 @@ def problem_parts(context: Context, room: int) -> list[TextPart]:
         others.append((f"  {glyph['error']} {failed.state}", "bold role-error"))
     if notices := len(context.store.notices):
         others.append((f"  {glyph['warning']} {notices} notice{'s' * (notices > 1)}", "bold role-warning"))
-    counts = count_parts(glyph, conditions, room - _length(*others))
+    counts = count_parts(glyph, context.tally, room - _length(*others))
     return [*others, *counts]
 
 
 def counted_condition(context: Context, text: str) -> Condition | None:
     """Return the condition whose sign or count in the top line is this text."""
-    for each, count in (+context.tally.counts).items():
-        if text in (sign_of(each, context.glyphs), f"{count} {each.label(count)}"):
+    for each in +context.tally.counts:
+        if text in (sign_of(each, context.glyphs), count_label(context.tally, each)):
             return each
     return None
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 import msgspec
 
 from plasmatui.model.facts import SystemKind, WorkloadFacts
-from plasmatui.model.health import PART_SILENCED, NodeServices
+from plasmatui.model.health import DISK_FULL, PART_SILENCED, NodeServices
 from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
@@ -34,6 +34,7 @@ class Tally:
     services: those that should answer, by their status. revisions: the nodes that run each revision of NixOS.
     unread: the nodes that may run a system which no login has read. foreign: those that run no NixOS.
     lively: the nodes whose consoles are worth a look. silenced: those with a silenced fault.
+    out_of_space: those that count as needing a part only because a file system or pool is full.
     workloads: by node, its part in each cluster that says whether it is ready.
     """
 
@@ -46,6 +47,7 @@ class Tally:
         self.foreign: set[str] = set()
         self.lively: set[str] = set()
         self.silenced: set[str] = set()
+        self.out_of_space: set[str] = set()
         self.workloads: dict[str, list[WorkloadFacts]] = {}
         self._seen: dict[str, tuple[NodeState | None, NodeActivity | None, NodeServices | None]] = {}
         self._shares: dict[str, _Share] = {}
@@ -81,13 +83,15 @@ class Tally:
             self.lively.add(name)
         if state.findings and state.finding(PART_SILENCED):
             self.silenced.add(name)
+        if condition is Condition.NEEDS_PART and _only_lacks_space(state):
+            self.out_of_space.add(name)
         if workloads := [each for each in state.facts.workloads if each.ready is not None]:
             self.workloads[name] = workloads
 
     def _remove(self, name: str) -> None:
         del self._seen[name], self.conditions[name]
         self._count(self._shares.pop(name), -1)
-        for names in (self.unread, self.foreign, self.lively, self.silenced):
+        for names in (self.unread, self.foreign, self.lively, self.silenced, self.out_of_space):
             names.discard(name)
         self.workloads.pop(name, None)
 
@@ -97,6 +101,10 @@ class Tally:
             self.services[status] += sign
         for revision in share.revisions:
             self.revisions[revision] += sign
+
+
+def _only_lacks_space(state: NodeState) -> bool:
+    return all(fault.finding.id == DISK_FULL for fault in judge(state).faults if fault.verdict is Verdict.NEEDS_PART)
 
 
 def _is_same_row(before: NodeActivity | None, work: NodeActivity | None) -> bool:

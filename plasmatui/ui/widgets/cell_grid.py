@@ -24,12 +24,12 @@ from plasmatui.ui.widgets.drawing import Styles, fit
 
 
 class Face(msgspec.Struct, frozen=True):
-    """What a cell shows. Only cards have more than the sign.
+    """What a cell shows. Only cards and lines have more than the sign.
 
     Attributes:
-        corner: beside the name. state: the second line. detail: the third, or the rest of the second.
+        corner: beside the name of a card. state: the first words. detail: on the next line, or else after `state`.
         progress: from 0 to 1. loud: the name has the colour of the sign, too.
-        lines: what stands below the name in place of `state` and `detail`. None is wider than `CellLayout.room`.
+        lines: what stands in place of `state` and `detail`. None is wider than `CellLayout.room`.
     """
 
     sign: str
@@ -43,7 +43,7 @@ class Face(msgspec.Struct, frozen=True):
 
 
 class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
-    """`face_of` returns the face of a node; its second argument says whether it is for a card."""
+    """`face_of` returns the face of a node, for the layout in `cells`."""
 
     ALLOW_SELECT = False
     COMPONENT_CLASSES: ClassVar[set[str]] = {"cellgrid--card", "cellgrid--cursor", "cellgrid--marked"}
@@ -56,7 +56,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         node: str
         mark: bool
 
-    def __init__(self, face_of: Callable[[str, bool], Face], glyphs: Glyphs, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
+    def __init__(self, face_of: Callable[[str], Face], glyphs: Glyphs, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
         self.cells = CellLayout()
         self._face_of = face_of
@@ -78,7 +78,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         """Draw those of these nodes whose face has changed. Of new readings, only their own lines are drawn."""
         changed, with_new_readings = [], []
         for name in self._faces.keys() & names:
-            before, face = self._faces[name], self._face_of(name, self.cells.shape.is_card)
+            before, face = self._faces[name], self._face_of(name)
             if face == before:
                 continue
             self._faces[name] = face
@@ -91,9 +91,9 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             self.refresh(*with_new_readings)
 
     def _changed_lines(self, name: str, before: Face, after: Face) -> list[Region]:
-        x, y = self.cells.places[name]
-        pairs = enumerate(zip(before.lines, after.lines, strict=True), start=y + 1 - self.scroll_offset.y)
-        return [Region(x + 1, line, self.cells.room.width, 1) for line, (old, new) in pairs if old != new]
+        x, y = self.cells.room_offset + self.cells.places[name]
+        pairs = enumerate(zip(before.lines, after.lines, strict=True), start=y - self.scroll_offset.y)
+        return [Region(x, line, self.cells.room.width, 1) for line, (old, new) in pairs if old != new]
 
     def point(self, cursor: str, marks: frozenset[str]) -> None:
         """Show the cursor and the marks."""
@@ -155,7 +155,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         layout, x = self.cells, self.cells.places[name][0]
         face = self._faces.get(name)
         if face is None:
-            face = self._faces[name] = self._face_of(name, layout.shape.is_card)
+            face = self._faces[name] = self._face_of(name)
         here, marked = name == self._cursor, name in self._marks
         if layout.shape.is_sign:
             if not here:
@@ -166,19 +166,29 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             bold = self._styles["bold role-mark" if marked else "bold"]
             return x - 1, [Segment("[", bold), sign, Segment("]", bold)]
         if layout.shape.is_card:
-            ground = "cursor" if here else "card"
+            # Without blank lines, the band behind each title tells one card from the next.
+            is_bare = layout.shape is Shape.TIGHT_CARD and line > 0
+            ground = "cursor" if here else "" if is_bare else "card"
             parts = self._card_line(name, face, line, here=here, marked=marked)
         else:
             ground = "cursor" if here else ""
-            text = fit(name if layout.shape is Shape.NAME else layout.numbers[name], layout.cell - 3)
-            plain = "role-mark" if marked else "bold" if here else "role-muted"
-            mark = self._glyphs["mark"] if marked else " "
-            parts = [(f"{face.sign} ", face.style), (text, face.style if face.loud else plain), (mark, "role-mark")]
+            parts = self._single_line(name, face, here=here, marked=marked)
         return x, [Segment(text, self._on(ground, style)) for text, style in parts]
 
     def _on(self, ground: str, style: str) -> Style:
         """Return a style on the background of a component class."""
         return self._styles.over(f"cellgrid--{ground}", style) if ground else self._styles[style]
+
+    def _single_line(self, name: str, face: Face, *, here: bool, marked: bool) -> list[TextPart]:
+        layout = self.cells
+        if layout.shape is Shape.NUMBER:
+            text = fit(layout.numbers[name], layout.cell - 3)
+        else:
+            text = fit(name, layout.name_width)
+        calm = "bold" if here else "" if layout.shape is Shape.LINE else "role-muted"
+        style = face.style if face.loud else "role-mark" if marked else calm
+        parts = [(f"{face.sign} ", face.style), (text, style), (self._glyphs["mark"] if marked else " ", "role-mark")]
+        return parts + self._words(face, 0) if layout.shape is Shape.LINE else parts
 
     def _card_line(self, name: str, face: Face, line: int, *, here: bool, marked: bool) -> list[TextPart]:
         glyph, room = self._glyphs, self.cells.room.width
@@ -193,21 +203,26 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             corner = fit(face.corner if cell_len(face.corner) < rest else "", rest, "right")
             named: TextPart = (title, f"bold {face.style}" if face.loud else "bold")
             return [edge, (f"{face.sign} ", face.style), named, (mark, "bold role-mark"), (f"{corner} ", "role-muted")]
-        if face.lines or line > 2:
-            parts = face.lines[line - 1] if line <= len(face.lines) else ()
-            return [edge, *parts, (" " * (room + 1 - sum(cell_len(text) for text, _ in parts)), "")]
-        text, style = face.state if line == 1 else ("", "")
-        if line == 1 and (self.cells.shape is not Shape.CARD or cell_len(text) + 7 > room):
-            return [edge, (f"{fit(text, room)} ", style)]
+        return [edge, *self._words(face, line - 1), (" ", "")]
+
+    def _words(self, face: Face, line: int) -> list[TextPart]:
+        """Return a line of a cell's room, in its full width."""
+        room = self.cells.room.width
+        if face.lines or line > 1:
+            parts = face.lines[line] if line < len(face.lines) else ()
+            return [*parts, (" " * (room - sum(cell_len(text) for text, _ in parts)), "")]
+        text, style = face.state if line == 0 else ("", "")
+        has_more = bool(face.detail) or face.progress is not None
+        if line == 0 and (self.cells.room.height > 1 or not has_more or cell_len(text) + 7 > room):
+            return [(fit(text, room), style)]
         lead = f"{text}  " if text else ""
         room -= cell_len(lead)
         if face.progress is None:
-            detail = face.detail if line == 2 or cell_len(face.detail) <= room else ""
-            return [edge, (lead, style), (f"{fit(detail, room)} ", "role-muted")]
+            detail = face.detail if line == 1 or cell_len(face.detail) <= room else ""
+            return [(lead, style), (fit(detail, room), "role-muted")]
         full = int(room * face.progress)
         return [
-            edge,
             (lead, style),
-            (glyph["bar"] * full, face.style),
-            (f"{glyph['rest'] * (room - full)} ", "role-muted"),
+            (self._glyphs["bar"] * full, face.style),
+            (self._glyphs["rest"] * (room - full), "role-muted"),
         ]

@@ -157,8 +157,9 @@ class NodeGrid(ScrollView, can_focus=True):
         table = [[column.title for column in columns]]
         table += [[self._rows[key].get(column.key, BLANK).text for column in columns] for key in self._order]
         widths = [max(cell_len(row[place]) for row in table) for place in range(len(columns))]
+        lines = (zip(row, widths, columns, strict=True) for row in table)
         return "\n".join(
-            "  ".join(fit(text, width) for text, width in zip(row, widths, strict=True)).rstrip() for row in table
+            "  ".join(fit(text, width, column.align) for text, width, column in line).rstrip() for line in lines
         )
 
     def set_columns(self, columns: Sequence[Column]) -> None:

@@ -94,6 +94,8 @@ class Layout:
         """Return a line: the text before the first column, then a text for each column."""
         segments = [mark]
         for column, (text, style) in zip(self.columns, texts, strict=True):
-            segments.append(Segment(fit(text, self.spans[column.key][1], column.align, self.ellipsis), style))
-            segments.append(Segment(" " * GAP, plain))
+            margin = 1 if column.align == "right" else 0  # else its text would run into the next column's
+            width = self.spans[column.key][1] - margin
+            segments.append(Segment(fit(text, width, column.align, self.ellipsis), style))
+            segments.append(Segment(" " * (GAP + margin), plain))
         return Strip(segments, self.total + GAP)
