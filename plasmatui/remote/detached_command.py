@@ -18,6 +18,7 @@ from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote import detached_command_scripts as scripts
 from plasmatui.remote.batch import MustProduceOutput, MustSucceed, StopIfFails, run_batch, run_batch_with_retries
 from plasmatui.remote.detached_command_scripts import FIRST_OUTPUT_POSITION
+from plasmatui.remote.units import Unit
 from plasmatui.text import clean_line, decode
 
 if TYPE_CHECKING:
@@ -35,7 +36,6 @@ MAX_LINE_BYTES: Final = 32_000
 """Length in bytes beyond which an unterminated output line is treated as complete."""
 
 _UNIT_STATE_ARGV: Final = MustProduceOutput(("systemctl", "is-active", COMMAND_UNIT))
-_INACTIVE_UNIT_STATES: Final = (b"inactive", b"failed", b"unknown")
 
 
 class CommandState(Enum):
@@ -190,7 +190,7 @@ class DetachedCommand:
             return CommandProgress(CommandState.NOT_STARTED)
         children = parse_children(processes.out)
         has_status = bytes.isdigit(status.out.strip())
-        is_active = is_same_boot and unit.out.strip() not in _INACTIVE_UNIT_STATES
+        is_active = is_same_boot and Unit(unit.out.decode(errors="replace").strip()).is_running
         if is_active or children or len(printed.out) >= scripts.MAX_READ_BYTES:
             state = CommandState.RUNS
         else:

@@ -70,7 +70,7 @@ class RestartRateTracker:
         series = {}
         for name, seconds in steady.items():
             unit = units.loaded.get(name)
-            if unit is None or not unit.restarts or unit.active_state in ("inactive", "failed"):
+            if unit is None or not unit.restarts or not unit.is_running:
                 continue
             age = units.seconds_since_unit_start(unit)
             if age is None or age >= QUICK_RESTART_FRACTION * seconds:

@@ -88,15 +88,44 @@ class Unit:
     def ended_by_runtime_limit(self, result: object) -> bool:
         """Whether a run that ended with `result` merely reached its `RuntimeMaxSec=`. systemd reports both that and a
         start timeout as "timeout", but after a start timeout the unit has never become active."""
-        return result == "timeout" and self.has_runtime_limit and (self.active_state == "active" or self.has_started)
+        return result == "timeout" and self.has_runtime_limit and (self.is_up or self.has_started)
+
+    @property
+    def is_up(self) -> bool:
+        """Whether the unit has started and is doing its work, which it also does while it reloads."""
+        return self.active_state in ("active", "reloading", "refreshing")
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the unit has processes, or will have without further ado: it is up, starting, waiting for its
+        restart, or still stopping. Otherwise it `is_stopped` or `has_crashed`."""
+        return self.active_state not in (
+            "inactive",
+            "failed",
+            "unknown",
+        )  # old versions say "unknown" for a missing one
+
+    @property
+    def is_inactive(self) -> bool:
+        """Whether the unit is not running, and systemd has no failure of it on record."""
+        return not self.is_running and not self.has_failed
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether its last start, run or stop has failed, and systemd will not start it again."""
+        return self.active_state == "failed"
+
+    @property
+    def has_crashed(self) -> bool:
+        return self.has_failed and not self.is_stopped
 
     @property
     def is_stopped(self) -> bool:
         """Whether the unit is inactive or was stopped deliberately, as opposed to having crashed. After `systemctl
         stop`, systemd still says "failed" if the program exits with an error, as Java does with 143, or has to be
         killed."""
-        if self.active_state != "failed":
-            return self.active_state == "inactive"
+        if not self.has_failed:
+            return self.is_inactive
         return (
             self.was_stopped_by_systemd
             and self.result in _UNCLEAN_STOP_RESULTS
@@ -139,11 +168,15 @@ class UnitsSnapshot:
         target = self.loaded.get(_MULTI_USER_TARGET)
         starting = (name for name, unit in self.loaded.items() if unit.active_state == "activating")
         is_unlocking = any(name.startswith("systemd-cryptsetup@") for name in starting)
-        return is_unlocking and target is not None and target.active_state == "active"
+        return is_unlocking and target is not None and target.is_up
 
     def get(self, name: str) -> Unit | None:
         """Return the unit `name`, or None if the node has no such unit. As in systemctl, ".service" may be omitted."""
         return self.loaded.get(name if _UNIT_SUFFIX_RE.search(name) else f"{name}.service")
+
+    def get_or_inactive(self, name: str) -> Unit:
+        """As `get`, for callers to whom a missing unit is just one that does not run."""
+        return self.get(name) or Unit("inactive")
 
     def seconds_since_unit_start(self, unit: Unit) -> float | None:
         """Return the seconds since a unit's last run began, or None if they are unknown."""
@@ -202,6 +235,11 @@ async def read_units(host: Host, wanted: Iterable[str], timeout: float) -> Units
         return parse_units(ran.out)
 
     return await retry_while_inconclusive(attempt)
+
+
+async def read_unit(host: Host, name: str, timeout: float) -> Unit:
+    """Read the state of one unit. A unit that the node does not have is inactive. Raises `CommandError`."""
+    return (await read_units(host, (name,), timeout)).get_or_inactive(name)
 
 
 def units_from_result(done: Completed | None) -> UnitsSnapshot | None:

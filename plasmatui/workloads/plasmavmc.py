@@ -23,6 +23,7 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.remote.retrying import run_with_retries
+from plasmatui.remote.units import read_unit
 from plasmatui.workloads.preview import Preview
 from plasmatui.workloads.workload import Blocker, WorkloadError, shown_work, some
 
@@ -173,8 +174,10 @@ class PlasmaVmc:
     async def _stopped_empty(self, node: str) -> bool:
         """Whether the node's VM service is stopped, and no other node lists a VM on it."""
         unit = self._clients.inventory.services[SERVICE].unit_name
-        state = await self._ssh(node, ("systemctl", "is-active", "--", unit))
-        if state is None or state.strip() == "active":
+        try:
+            if (await read_unit(self._hosts().system(node), unit, SSH_TIMEOUT)).is_running:
+                return False
+        except CommandError:
             return False
         return (await shown_stopped(self._clients, node, SERVICE)).ok is not False
 

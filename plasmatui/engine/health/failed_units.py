@@ -174,7 +174,7 @@ class UnitHistory:
         self._restart_series = {}
         runs = self.new_restarts(units)
         for name, unit in units.loaded.items():
-            if not unit.restarts or unit.id != name or unit.active_state in ("inactive", "failed"):
+            if not unit.restarts or unit.id != name or not unit.is_running:
                 continue
             restarts = before.get(name)
             if restarts is None and self.last_reading is None:
@@ -232,11 +232,7 @@ def _is_recovery_unproven(name: str, units: UnitsSnapshot) -> bool:
     booting and has not started it yet."""
     unit = units.loaded.get(name)
     is_starting = unit is not None and unit.active_state == "activating" and not unit.waits_to_restart
-    return (
-        is_starting
-        or units.is_shutting_down
-        or (units.is_booting and (unit is None or unit.active_state == "inactive"))
-    )
+    return is_starting or units.is_shutting_down or (units.is_booting and (unit is None or unit.is_inactive))
 
 
 def _describe_failure(name: str, units: UnitsSnapshot, *, is_inherited: bool) -> str:

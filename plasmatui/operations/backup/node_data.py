@@ -14,6 +14,7 @@ from plasmatui.inventory.catalogue import KINDS
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.nix.generations import SYSTEM_PROFILE
 from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.remote.units import read_unit
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -78,7 +79,8 @@ async def _read_service_data(host: Host, service: Service) -> ServiceData:
         )
         raise NodeFailedError("data-missing", text)
     size = await directory_bytes(host, path)
-    return ServiceData(service.name, path, size, await is_unit_active(host, service.unit_name))
+    unit = await read_unit(host, service.unit_name, COMMAND_TIMEOUT)
+    return ServiceData(service.name, path, size, unit.is_running)
 
 
 async def real_path(host: Host, path: str) -> str | None:
@@ -94,12 +96,6 @@ async def directory_bytes(host: Host, path: str) -> int:
     ran = await host.run(("du", "-s", "-B1", "--apparent-size", "--", path), timeout=DU_TIMEOUT)
     word = ran.out.decode(errors="replace").split(None, 1)[:1]
     return int(word[0]) if word and word[0].isdecimal() else 0
-
-
-async def is_unit_active(host: Host, unit: str) -> bool:
-    """Whether a unit is active or starting. Raises CommandError."""
-    ran = await host.run(("systemctl", "is-active", "--", unit), timeout=COMMAND_TIMEOUT)
-    return ran.out.strip() in (b"active", b"activating", b"reloading")
 
 
 def tar_create_argv(path: str, codec: str, exclude: str = "") -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from plasmatui.backups.manifest import SNAPSHOT, BackupError, Part, RaftSeen, re
 from plasmatui.backups.verify import CHUNK, Contents, check_list, verify_part
 from plasmatui.model.operation import RestoreOrder
 from plasmatui.model.words import StepResult
-from plasmatui.operations.backup.node_data import COMMAND_TIMEOUT, is_unit_active, real_path, tar_extract_argv
+from plasmatui.operations.backup.node_data import COMMAND_TIMEOUT, real_path, tar_extract_argv
 from plasmatui.operations.backup.restore_plan import (
     COPY_TIMEOUT,
     FILE_COMMAND_TIMEOUT,
@@ -35,6 +35,7 @@ from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedErr
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.isolated_queries import why_failed
+from plasmatui.remote.units import read_unit
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace.surprises import check_skipped
 
@@ -190,7 +191,8 @@ async def _check_targets(
                 "free"
             )
             raise NodeFailedError("no-space", f"{text}; nothing was touched")
-        targets.append(RestoreTarget(part.service, path, await is_unit_active(host, service.unit_name)))
+        unit = await read_unit(host, service.unit_name, COMMAND_TIMEOUT)
+        targets.append(RestoreTarget(part.service, path, unit.is_running))
     return targets
 
 

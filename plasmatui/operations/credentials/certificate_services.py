@@ -15,6 +15,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.units import read_unit
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 
@@ -195,10 +196,7 @@ async def _wait_until_healthy(work: NodeWork, service: str, wanted: str) -> None
             return
         text = missing or f"{service} shows {'another certificate' if found else 'no certificate yet'}"
         work.show_progress(text)
-        state = await host.run(
-            ("systemctl", "is-active", work.site.inventory().services[service].unit_name), timeout=SYSTEMCTL_TIMEOUT
-        )
-        if state.out.strip() == b"failed":
+        if (await read_unit(host, work.site.inventory().services[service].unit_name, SYSTEMCTL_TIMEOUT)).has_failed:
             raise await _start_failure_error(work, service)
         other = (other or now()) if found not in ("", wanted) else 0.0
         if other and now() - other > WRONG_CERTIFICATE_TIMEOUT:

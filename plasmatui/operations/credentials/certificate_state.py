@@ -27,8 +27,7 @@ from plasmatui.operations.credentials.certificate_services import (
 from plasmatui.operations.credentials.certificates_plan import services_to_rotate
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.site_access import SiteAccess
-
-_STOPPED_UNIT_STATES = ("inactive", "unknown", "")
+from plasmatui.remote.units import read_units
 
 
 @dataclass(frozen=True)
@@ -135,14 +134,12 @@ def _is_foreign_certificate(shown: bytes, current: Certificate, trusted: tuple[C
 
 
 async def _read_running_services(node: str, site: SiteAccess, services: tuple[str, ...]) -> frozenset[str]:
+    """Return the services that nobody has stopped. One that has crashed counts, since its certificate may be why."""
     if not services:
         return frozenset()
-    units = [site.inventory().services[service].unit_name for service in services]
-    ran = await site.hosts().system(node).run(("systemctl", "is-active", *units), timeout=COMMAND_TIMEOUT)
-    states = ran.out.decode(errors="replace").split()
-    return frozenset(
-        service for service, state in zip(services, states, strict=False) if state not in _STOPPED_UNIT_STATES
-    )
+    unit_names = {service: site.inventory().services[service].unit_name for service in services}
+    units = await read_units(site.hosts().system(node), unit_names.values(), COMMAND_TIMEOUT)
+    return frozenset(service for service, name in unit_names.items() if not units.get_or_inactive(name).is_stopped)
 
 
 async def _check_services_healthy(node: str, site: SiteAccess, services: list[str]) -> None:

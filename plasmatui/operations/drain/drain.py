@@ -39,6 +39,7 @@ from plasmatui.operations.runner.plans import find_powered_off
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.retrying import run_with_retries
+from plasmatui.remote.units import read_units
 from plasmatui.workloads.preview import with_drain
 
 if TYPE_CHECKING:
@@ -77,7 +78,7 @@ def plan_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, ..
         still = Step("see-off", "Check that it is still off", site.bmcs.describe_call(node, "power"), QUERY_TIMEOUT)
         return (still, *cordon_steps(node, site, off=True))
     units = " ".join(step.unit for step in stop_steps(services_of(node, site), site.inventory()))
-    look = f"ssh {node} systemctl is-active {units}" if units else "-"
+    look = f"ssh {node} systemctl show --property=ActiveState {units}" if units else "-"
     first = Step("see-drained", "Check whether it is already out of service", look, QUERY_TIMEOUT, phase=Phase.DRAIN)
     return (first, *drain_steps(order, node, site))
 
@@ -243,12 +244,10 @@ async def is_drained_and_stopped(node: str, site: SiteAccess) -> bool:
     if not units:
         return True
     try:
-        ran = await run_with_retries(
-            site.hosts().system(node), ("systemctl", "is-active", "--", *units), timeout=QUERY_TIMEOUT
-        )
+        found = await read_units(site.hosts().system(node), units, QUERY_TIMEOUT)
     except CommandError:
         return True
-    return b"active" not in ran.out.split()
+    return not any(found.get_or_inactive(name).is_running for name in units)
 
 
 async def take_out_of_service(work: NodeWork) -> None:

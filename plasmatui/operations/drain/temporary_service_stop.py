@@ -7,15 +7,16 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from plasmatui.inventory.inventory import Service
-from plasmatui.operations.backup.node_data import is_unit_active
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.units import read_unit
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 
+QUERY_TIMEOUT: Final = 60.0
 STOP_TIMEOUT: Final = 300.0
 START_TIMEOUT: Final = 300.0
 HEALTHY_TIMEOUT: Final = 600.0
@@ -41,11 +42,11 @@ async def stop_service(work: NodeWork, service: Service, last_check: Callable[[]
         await last_check()
         host = system_host(work)
         await host.run(("systemctl", "stop", "--", unit), timeout=STOP_TIMEOUT, check=True)
-        if await is_unit_active(host, unit):
+        if (await read_unit(host, unit, QUERY_TIMEOUT)).is_running:
             raise NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to stop")
 
     async def is_stopped() -> bool:
-        return not await is_unit_active(system_host(work), unit)
+        return not (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running
 
     await work.run_change_step(f"stop-{service.name}", do, took_effect=is_stopped)
 
@@ -96,7 +97,7 @@ async def start_service(work: NodeWork, service: Service, between: Callable[[], 
             raise await _start_failure_error(work, unit)
 
     async def is_started() -> bool:
-        return await is_unit_active(system_host(work), unit)
+        return (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running
 
     with work.defer_cancel():
         await work.run_change_step(f"start-{service.name}", do, took_effect=is_started)
@@ -122,8 +123,7 @@ async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:
             work.log(shown.message)
             return
         work.show_progress(shown.message)
-        state = await system_host(work).run(("systemctl", "is-active", "--", service.unit_name), timeout=START_TIMEOUT)
-        if state.out.strip() == b"failed":
+        if (await read_unit(system_host(work), service.unit_name, QUERY_TIMEOUT)).has_failed:
             raise await _start_failure_error(work, service.unit_name)
     raise NodeFailedError("service-unhealthy", f"{work.node}: {shown.message}", (shown.message,))
 

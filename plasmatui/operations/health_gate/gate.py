@@ -367,9 +367,7 @@ def _are_units_settled(sample: HealthSample, before: HealthBaseline) -> bool:
             (*units.failed, *(name for name, unit in units.loaded.items() if unit.is_restarting_after_crash)),
         )
     )
-    return not (units.is_booting or wrong) and all(
-        sample.unit_state(name) in ("", "active") for name in sample.unit_by_service
-    )
+    return not (units.is_booting or wrong) and all(unit.is_up for unit in sample.service_units.values())
 
 
 async def _run_user_checks(work: NodeWork) -> str:

@@ -10,7 +10,7 @@ import msgspec
 
 from plasmatui.model.words import Health
 from plasmatui.remote.unit_restart_rate import steady_seconds_by_unit
-from plasmatui.remote.units import UnitsSnapshot, is_ignored
+from plasmatui.remote.units import Unit, UnitsSnapshot, is_ignored
 from plasmatui.storage.expected_storage import Holdings
 
 if TYPE_CHECKING:
@@ -34,10 +34,11 @@ class HealthSample:
         found = self.health_by_service.get(service)
         return found is not None and found.askable and found.status is Health.OK
 
-    def unit_state(self, service: str) -> str:
-        """Return the ActiveState of the service's unit, or "" if the node has no such unit."""
-        unit = self.units.get(self.unit_by_service[service]) if self.unit_by_service.get(service) else None
-        return unit.active_state if unit is not None else ""
+    @property
+    def service_units(self) -> dict[str, Unit]:
+        """The unit of each service for which the node has one."""
+        found = {service: self.units.get(name) for service, name in self.unit_by_service.items() if name}
+        return {service: unit for service, unit in found.items() if unit is not None}
 
 
 class HealthBaseline(msgspec.Struct, frozen=True):
@@ -139,8 +140,8 @@ def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = (
         tuple(dict.fromkeys(name for name, member in members if member is not None and member.healthy)),
         tuple(dict.fromkeys(name for name, member in members if member is not None and member.voter)),
         tuple(sorted({*last.units.failed, *crashing, *excused})),
-        unwell=tuple(name for name in others if last.unit_state(name) == "active"),
-        unseen=tuple(name for name in others if not last.unit_state(name)),
+        unwell=tuple(name for name in others if name in last.service_units and last.service_units[name].is_up),
+        unseen=tuple(name for name in others if name not in last.service_units),
         boot=("unfinished",) if last.units.is_booting else (),
         works=() if why_not_working(last) else ("yes",),
         restarted=tuple(restarted_invocation_ids(last.units).values()),
@@ -183,17 +184,15 @@ def find_health_problems(sample: HealthSample, before: HealthBaseline) -> list[H
     in a firewall."""
     found = find_regressions(sample, before)
     for name in sample.unit_by_service:
-        state = sample.unit_state(name)
-        if name in before.services or (name in before.unseen and not state):
+        unit = sample.service_units.get(name)
+        if name in before.services or (name in before.unseen and unit is None):
             continue
         if name not in before.unwell and name in sample.health_by_service and sample.health_by_service[name].askable:
             groups = [each for each in sample.raft_groups if each.name == name and each.member(sample.node) is not None]
             found += [] if sample.reports_healthy(name) else [_service_problem(sample, name)]
             found += [problem for group in groups for problem in _raft_group_problems(sample, group, votes=False)]
-        elif state != "active" and not sample.reports_healthy(name):
-            found.append(
-                HealthProblem("service-unhealthy", f"{name} is not running: its unit is {state or 'gone'}", name)
-            )
+        elif (unit is None or not unit.is_up) and not sample.reports_healthy(name):
+            found.append(HealthProblem("service-unhealthy", _describe_not_running(name, unit), name))
     return list(dict.fromkeys(found))
 
 
@@ -210,17 +209,21 @@ def why_not_working(sample: HealthSample) -> list[HealthProblem]:
     certificate."""
     found = []
     for name in sample.unit_by_service:
-        health, state = sample.health_by_service.get(name), sample.unit_state(name)
+        health, unit = sample.health_by_service.get(name), sample.service_units.get(name)
         if sample.reports_healthy(name):
             continue
         if health is not None and health.askable and (health.status is not Health.UNKNOWN or _is_unresponsive(health)):
             found.append(_service_problem(sample, name))
-        elif state not in ("", "active"):
-            found.append(HealthProblem("service-unhealthy", f"{name} is not running: its unit is {state}", name))
+        elif unit is not None and not unit.is_up:
+            found.append(HealthProblem("service-unhealthy", _describe_not_running(name, unit), name))
     for group in sample.raft_groups:
         if (member := group.member(sample.node)) is not None and not member.healthy:
             found.append(HealthProblem("quorum-at-risk", f"{group.name}: {member.condition}"))
     return found
+
+
+def _describe_not_running(service: str, unit: Unit | None) -> str:
+    return f"{service} is not running: its unit is {'gone' if unit is None else unit.active_state}"
 
 
 def _is_unresponsive(health: ServiceHealth) -> bool:
@@ -231,11 +234,11 @@ def _service_problem(sample: HealthSample, service: str) -> HealthProblem:
     health = sample.health_by_service.get(service)
     if health is None:
         return HealthProblem("service-unhealthy", f"{service} is no longer in the inventory", service)
-    state = sample.unit_state(service)
+    unit = sample.service_units.get(service)
     if health.status is not Health.UNKNOWN:
         text = f"{service} {health.status}: {health.message}"
-    elif state not in ("", "active"):
-        text = f"{service} is not running: its unit is {state}"
+    elif unit is not None and not unit.is_up:
+        text = _describe_not_running(service, unit)
     else:
         text = f"{service} {'does not answer' if _is_unresponsive(health) else 'cannot be checked'}: {health.message}"
     return HealthProblem(health.finding or "service-unhealthy", text, service)

@@ -24,7 +24,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
-from plasmatui.remote.retrying import run_with_retries
+from plasmatui.remote.units import read_unit
 
 if TYPE_CHECKING:
     from plasmatui.cluster.join import JoinProgress
@@ -143,8 +143,7 @@ async def _restart_failed_join_units(work: NodeWork, groups: tuple[str, ...]) ->
 
     host = system_host(work)
     for group in groups:
-        state = await run_with_retries(host, ("systemctl", "is-active", UNITS[group]), timeout=COMMAND_TIMEOUT)
-        if state.out.strip() == b"failed":
+        if (await read_unit(host, UNITS[group], COMMAND_TIMEOUT)).has_failed:
             work.log(f"{UNITS[group]} failed before; restarting it")
             await host.run(("systemctl", "restart", UNITS[group]), timeout=COMMAND_TIMEOUT)
 

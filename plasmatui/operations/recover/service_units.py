@@ -19,7 +19,7 @@ def find_down_units(units: UnitsSnapshot, inventory: Inventory, node: str) -> Un
     own_names = {*own, *(unit.id for unit in own.values())}
     others = (name for name in units.failed if name not in own_names)
     return UnitsDown(
-        failed=tuple(name for name, unit in own.items() if unit.active_state == "failed" and not unit.is_stopped),
+        failed=tuple(name for name, unit in own.items() if unit.has_crashed),
         stopped=tuple(name for name, unit in own.items() if unit.is_stopped),
         crashing=tuple(name for name, unit in own.items() if unit.is_restarting_after_crash),
         others=tuple(name for name in others if not is_ignored(name, inventory.policy.ignore_units)),

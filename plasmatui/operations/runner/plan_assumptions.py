@@ -393,4 +393,5 @@ def _digest(value: object) -> str:
 def _command_as_in_0_10(command: str) -> str:
     """Return a step's command as version 0.10.0 worded it. A confirmed plan stores a digest of its commands, so new
     wording would make the waiting nodes of an older operation count as changed."""
+    command = command.replace("systemctl show --property=ActiveState ", "systemctl is-active ")
     return command.replace("cat /run/plasmatui-run-MARK/output.*", "journalctl --identifier=plasmatui-run-MARK")

@@ -249,7 +249,7 @@ async def require_success_before_gate(work: NodeWork, done: ActivationResult, be
     outcome = done.outcome
     unstarted = [name for name in outcome.unstarted if not before.excuses_failure_of(name)]
     units = await read_units(system_host(work), unstarted, QUERY_TIMEOUT) if unstarted else UnitsSnapshot()
-    stopped = {name for name in unstarted if (unit := units.get(name)) is None or unit.active_state == "inactive"}
+    stopped = {name for name in unstarted if units.get_or_inactive(name).is_inactive}
     await require_success(work, done, set(outcome.units) - stopped)
 
 

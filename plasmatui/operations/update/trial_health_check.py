@@ -110,7 +110,7 @@ async def _require_units_started(work: NodeWork, change: SystemChange) -> None:
     units, booted = await read_units(system_host(work), names, QUERY_TIMEOUT), work.history.started_at("wait-system")
     for name in names:
         unit = units.get(name)
-        stopped = unit is None or unit.active_state == "inactive"
+        stopped = unit is None or unit.is_inactive
         # A job that has run in this boot may have succeeded, and systemd unloads a unit that nothing wants.
         if stopped and not (booted and (unit is None or unit.invocation_id)):
             raise NodeFailedError(
@@ -123,7 +123,8 @@ def _problems_unless_unit_failed(
 ) -> list[HealthProblem]:
     """Return the problems that `judge` finds, or none if a service's unit has failed. That unit may need the new
     kernel, and other services may depend on it, so the check is left until after the reboot."""
-    return [] if any(sample.unit_state(name) == "failed" for name in sample.unit_by_service) else judge(sample, before)
+    has_failed_unit = any(unit.has_failed for unit in sample.service_units.values())
+    return [] if has_failed_unit else judge(sample, before)
 
 
 def _remaining_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
@@ -134,9 +135,7 @@ async def _start_stopped_services(work: NodeWork, change: SystemChange) -> None:
     """Start the profile's services, so that the gate can judge them: an activation leaves a unit alone that had
     stopped before and has not changed."""
     sample = await read_health_sample(work.node, work.site)
-    if units := [
-        unit for name, unit in sample.unit_by_service.items() if sample.unit_state(name) in ("inactive", "failed")
-    ]:
+    if units := [sample.unit_by_service[name] for name, unit in sample.service_units.items() if not unit.is_running]:
         await require_still_on_trial(work, change)
         programs = (("systemctl", "reset-failed", "--", *units), ("systemctl", "start", "--no-block", "--", *units))
         await run_batch_with_retries(system_host(work), programs, timeout=QUERY_TIMEOUT)

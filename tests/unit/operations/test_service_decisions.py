@@ -13,6 +13,7 @@ from plasmatui.operations.backup import node_data
 from plasmatui.operations.drain import cordon_workloads, drain
 from plasmatui.operations.etcd import joining
 from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.remote.units import Unit
 from plasmatui.workloads.guard import Leaving, leaving
 
 pytestmark = pytest.mark.simulated_time
@@ -33,7 +34,7 @@ async def test_etcd_member_that_has_started_before_keeps_its_place_and_data(monk
 async def test_backup_finds_consuls_data_where_nixos_keeps_it(monkeypatch):
     monkeypatch.setattr(node_data, "real_path", AsyncMock(side_effect=[None, "/var/lib/consul"]))
     monkeypatch.setattr(node_data, "directory_bytes", AsyncMock(return_value=1))
-    monkeypatch.setattr(node_data, "is_unit_active", AsyncMock(return_value=True))
+    monkeypatch.setattr(node_data, "read_unit", AsyncMock(return_value=Unit("active")))
     service = SimpleNamespace(name="consul", data=node_data.KINDS["consul"].data, unit_name="consul.service")
     found = await node_data._read_service_data(Mock(node="n1"), service)
     assert found == node_data.ServiceData("consul", "/var/lib/consul", 1, True)
