@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import zlib
 from pathlib import Path
+from typing import Final
 
 import click
 
@@ -19,6 +21,9 @@ from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.node import Node
 from plasmatui.paths import engine_paths
+
+_REPLAYABLE_FILE_RE: Final = re.compile(r"console-|\d+-")
+"""A bundle's consoles, and its numbered logs of boot servers."""
 
 
 @click.command()
@@ -100,8 +105,10 @@ async def _bundle(settings: Settings, node_set: str, directory: Path, since: flo
         result(reply.directory)
         for each in reply.left_out:
             note(clean(f"skipped: {each}"))
+        can_replay = any(map(_REPLAYABLE_FILE_RE.match, reply.files))
+        replay = f" To see their boots, run: plasmatui replay {reply.directory}" if can_replay else ""
         note(
             f"{len(reply.files)} files, which README.txt describes. They include host names, addresses and serial "
-            f"numbers. Check them before you share them. To read them, run: plasmatui replay {reply.directory}"
+            f"numbers. Check them before you share them.{replay}"
         )
     return DONE

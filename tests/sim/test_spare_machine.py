@@ -1,12 +1,18 @@
 """The page for a spare machine, typed from top to bottom on a site that `setup` made."""
 
 import asyncio
+import os
 import re
+import shutil
+from pathlib import Path
 
 import pytest
-import yaml
 
+from plasmatui.base.pages import find_page
 from plasmatui.cli.failure import FAILED
+from plasmatui.inventory.loader import load
+from plasmatui.sim import toyflake
+from plasmatui.sim.host.host_keys import public_key
 from plasmatui.sim.tools import evaluate
 from tests.sim.test_site_life import LOGIN, install
 from tests.support import manual
@@ -101,18 +107,49 @@ def test_machine_with_a_bmc_goes_through_every_step(site):
     assert machine.system.current == first
     assert machine.disks[0].wipes == 1
 
-    site.type(*commands("Report the result"))
+    assert "plasmatui replay" in site.type(*commands("Report the result")).err
     assert (site.directory / "report/README.txt").exists()
+
+
+def become_owner_of_a_fleet(site):
+    """Go on as a user who has only the flake `~/fleet`, and who has logged in to node01 before."""
+    inventory, generated = load(site.inventory), site.flake
+    site.become("owner")
+    home = Path(site.env["HOME"])
+    site.inventory, site.flake = home / "site/inventory.yaml", home / "fleet"
+    site.inventory.parent.mkdir()
+    shutil.copytree(generated, site.flake, ignore=shutil.ignore_patterns(".*"))
+    (site.flake / "flake.nix").write_text("# The user's own.")
+    (node,) = site.rack.rack.nodes.values()
+    flake = read_flake(site.flake)
+    flake.nodes["node01"].options = {
+        "deployment.targetHost": node.sshd.address,
+        "deployment.targetPort": node.sshd.port,
+        "deployment.targetUser": "root",
+        "deployment.sshOptions": ["-i", inventory.ssh.key],
+    }
+    toyflake.save(site.flake, flake)  # for the stand-in of nix in the process of `import`
+    (home / ".ssh").mkdir()
+    host_key = public_key(node.machine.host.host_key(), "node01")
+    (home / ".ssh/known_hosts").write_text(f"[{node.sshd.address}]:{node.sshd.port} {host_key}\n")
+    site.set_variable("PATH", f"{inventory.tools}{os.pathsep}{os.environ['PATH']}")
+    os.chdir(site.inventory.parent)  # the fixture returns
 
 
 def test_existing_nixos_without_a_bmc_takes_the_shorter_path(site):
     install(site, node01=site.machines[0])
-    inventory = yaml.safe_load(site.inventory.read_text())
-    del inventory["nodes"]["node01"]["bmc"]
-    site.inventory.write_text(yaml.safe_dump(inventory))
-    site.type("engine reload")
+    become_owner_of_a_fleet(site)
+
+    import_fleet, list_generations = re.findall(r"(?m)^ +plasmatui (.+)", find_page("nixos").text())[:2]
+    command, file = import_fleet.replace("~/fleet", str(site.flake)).split(" > ")
+    Path(file).touch()  # as the shell does
+    imported = site.cli(*command.split())
+    assert imported.code == 0, imported.err
+    Path(file).write_text(imported.out)
+    site.engine()
+    assert "25.11" in site.type(list_generations.replace("web1", "node01")).out
 
     update_roll_back_and_break(site)
 
-    site.type(*commands("Report the result"))
-    assert (site.directory / "report/README.txt").exists()
+    assert "plasmatui replay" not in site.type(*commands("Report the result")).err, "it would show nothing"
+    assert Path("report/README.txt").exists()

@@ -78,6 +78,11 @@ class NewSite(QuickSite):
         self.inventory = home / "config/plasmatui/inventory.yaml"
         self.flake = self.inventory.parent / "flake"
 
+    def set_variable(self, name: str, value: str) -> None:
+        """Set an environment variable for the commands in this process and in others."""
+        self.env[name] = value
+        self._patch.setenv(name, value)
+
     def bmcs(self, *numbers: int) -> str:
         """The addresses of some machines' BMCs, counted from 1."""
         entries = [node.entry for node in self.rack.rack.nodes.values()]
