@@ -26,6 +26,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from plasmatui.base.background import log_crash
 from plasmatui.journal import operations
 from plasmatui.journal.journal import Numbers
 from plasmatui.journal.opening import close, is_corrupt, open_journal
@@ -242,7 +243,16 @@ class SqliteJournal:
                     self._put_back(work)  # start a new journal at once, before readers find this one empty
                     self._corrupt = True
                     continue
-                self._failed(work, error)
+                self._failed(work, str(error))
+                if work.closing:
+                    break
+                continue
+            except Exception as error:  # noqa: BLE001 - a bug must not end the journal
+                close(connection)
+                connection = None
+                if not self.problem:
+                    self._on_loop(log_crash, "the journal's writer", error)
+                self._failed(work, f"its writer crashes with {type(error).__name__}. This is a bug in plasmatui")
                 if work.closing:
                     break
                 continue
@@ -279,12 +289,12 @@ class SqliteJournal:
             self._pending.extendleft(reversed(work.rows))
             self._operations, self._in_write = self._unwritten_operations(), {}
 
-    def _failed(self, work: _Work, error: Exception) -> None:
+    def _failed(self, work: _Work, reason: str) -> None:
         self._put_back(work)
         with self._wake:
             self._writing = 0.0
             was = self.problem
-            self.problem = f"the journal {self._path} is not kept: {error}"
+            self.problem = f"the journal {self._path} is not kept: {reason}"
             self._trim()
         if self.problem != was:
             self._tell(self.problem)

@@ -103,6 +103,22 @@ async def test_the_latest_record_of_an_operation_wins(tmp_path: Path) -> None:
     await journal.close()
 
 
+async def test_a_bug_in_the_writer_is_reported_and_loses_nothing(tmp_path: Path) -> None:
+    said: list[str] = []
+    logged = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: logged.append(context["exception"]))
+    journal = await opened(tmp_path / "journal.db", said)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sqlite, "_commit", lambda *_: {}["hunter2"])
+        journal.add_event(*line(1))
+        assert not await journal.flush()
+        await until(lambda: bool(said and logged))
+    await until(lambda: not journal.problem)
+    assert "crashes with KeyError" in said[0]
+    assert (len(logged), len(await journal.events("n1", 0, 10))) == (1, 1)
+    await journal.close()
+
+
 async def test_a_killed_writer_leaves_what_was_flushed(tmp_path: Path) -> None:
     """`flush` is what an intent waits for: another process sees it at once, whatever happens to this one."""
     path = tmp_path / "journal.db"

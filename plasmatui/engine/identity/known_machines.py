@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.base.cards import hardware_macs
 from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.state.store import Store
@@ -253,13 +254,13 @@ class KnownMachines:
 
     def _update_all_findings(self) -> None:
         self.close()
-        self._update_timer = None
         due, self._nodes_with_finding = (
             self.identity_evidence.take_affected() | self._nodes_with_finding | self._alive_while_off.keys(),
             set(),
         )
         for node in sorted(due & self._store.nodes.keys()):
-            self._update_finding(node)
+            with CatchCrashes(BackgroundJob("identity check", node, is_monitoring=True)):
+                self._update_finding(node)
 
     def _update_finding(self, node: str) -> None:
         kind, now = FINDINGS[FINDING], time.time()

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from plasmatui import units
+from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
 from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.server.session import Session
@@ -297,10 +298,11 @@ class NotesAndLocks:
             if state.lock is None or not state.lock.until:
                 continue
             if state.lock.until <= now:
-                self._store.audit(
-                    "", node, "the lock ended", "done", before=describe_lock(state.lock), after="unlocked"
-                )
-                self._set_lock_locally(node, None, "")
+                with CatchCrashes(BackgroundJob("lock expiry", node)):
+                    self._store.audit(
+                        "", node, "the lock ended", "done", before=describe_lock(state.lock), after="unlocked"
+                    )
+                    self._set_lock_locally(node, None, "")
             else:
                 ends.append(state.lock.until)
         if ends:

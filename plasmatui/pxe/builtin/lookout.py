@@ -11,6 +11,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.base.cards import is_empty_bridge, read_card
 from plasmatui.inventory.inventory import Inventory, Pxe
 from plasmatui.pxe.builtin.child import NO_PRIVILEGE
@@ -82,7 +83,9 @@ class Lookout:
             request.unlink(missing_ok=True)
         is_due = not self.has_looked(max(self._requested, self._needed_since(mode, inventory, site, order_began)))
         if is_due and (self._task is None or self._task.done()):
-            self._task = asyncio.create_task(self.look(mode, inventory, site), name="survey")
+            self._task = start_supervised(
+                BackgroundJob("survey of the network"), lambda: self.look(mode, inventory, site)
+            )
 
     def _needed_since(self, mode: Mode, inventory: Inventory, site: Site, order_began: float) -> float:
         """Return the Unix time since which a survey must have ended."""

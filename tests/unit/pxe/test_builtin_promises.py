@@ -9,6 +9,7 @@ import os
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -477,3 +478,16 @@ async def test_a_bug_of_ours_is_a_fault_and_dnsmasq_is_started_again(network: Ne
             assert "crashed with KeyError" in network.status.faults[0].cause
         await asyncio.sleep(60)
         assert (network.status.ready, network.status.faults) == (True, ())
+
+
+async def test_a_crashing_survey_is_repeated_slowly_and_logged_once(network: Network) -> None:
+    logged = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: logged.append(context))
+    await network.edit()
+    async with network.serving():
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("plasmatui.pxe.builtin.lookout.Lookout.look", look := AsyncMock(side_effect=KeyError))
+            patch.setattr("plasmatui.pxe.builtin.lookout.Lookout.has_looked", lambda *_: False)
+            await asyncio.sleep(100)
+        assert (len(logged), network.status.ready) == (1, True)
+        assert 1 < look.await_count < 10
