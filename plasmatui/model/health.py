@@ -214,6 +214,7 @@ class NodeSystem(msgspec.Struct, frozen=True):
         unreadable: a line for each source that could not be read.
         unreached: ports of voters that it needs and does not reach, each with the fault.
         disks: their health at the last reading of SMART. Empty if that is not read.
+        ssh_address, ssh_port: where SSH reaches the installed system. After a login, they include what ssh_config says.
     """
 
     node: str
@@ -236,6 +237,8 @@ class NodeSystem(msgspec.Struct, frozen=True):
     file_systems: tuple[str, ...] = ()
     unreadable: tuple[str, ...] = ()
     disks: tuple[DiskHealth, ...] = ()
+    ssh_address: str = ""
+    ssh_port: int = 0
 
     @property
     def unexcused(self) -> tuple[str, ...]:

@@ -17,6 +17,7 @@ from plasmatui.model.health import (
     MISSED_UPDATE,
     NODE_DOWN,
     POWER_LOST,
+    RESOURCES_LOW,
     UNIT_FAILED,
 )
 from plasmatui.model.operation import (
@@ -380,7 +381,7 @@ ACTIONS: Final = {
     "certificate-ends-soon": "Renew the certificate.",
     MISSED_UPDATE: "Check that the flake is up to date.",
     GENERATION_DRIFT: "Decide which generation to keep. Someone may be testing this one.",
-    "resources-low": "Reduce its load, or free memory or disk space.",
+    RESOURCES_LOW: "Reduce its load, or free memory or disk space.",
     "peer-unreachable": "Check the firewalls and routes of both nodes.",
 }
 """What to do about a finding that has no diagnosis, by its id. For these findings, the catalogue's definition and

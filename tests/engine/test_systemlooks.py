@@ -8,6 +8,7 @@ import json
 import time
 from collections.abc import Sequence
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -45,6 +46,7 @@ class FakeHost:
     """Answers the commands of a look."""
 
     node = "n"
+    target = SimpleNamespace(address="192.0.2.7", port=2222)
 
     def __init__(self) -> None:
         self.state = state(OLD, OLD, OLD)
@@ -183,6 +185,7 @@ async def test_who_cannot_be_asked_is_unknown_and_its_findings_stay(
     hosts.system("n2").state = "no NixOS"
     await looks.check_machines(("n1", "n2"))
     assert store.systems["n1"].problem == "n1: connection refused"
+    assert (store.systems["n1"].ssh_address, store.systems["n1"].ssh_port) == ("192.0.2.7", 2222)
     assert findings(store, "n1") == ["generation-drift"]
     assert "cannot be read" in store.systems["n2"].problem
 

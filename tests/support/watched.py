@@ -50,6 +50,7 @@ class Machine:
 
     def __init__(self, name):
         self.node = name
+        self.target = SimpleNamespace(address=name, port=22)
         self.power = Power.ON
         self.bmc_answers = True
         self.answers = True

@@ -10,8 +10,8 @@ from textual import events
 
 from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.health import HealthLook, NodeServices, ServiceState
-from plasmatui.model.node import ConsoleState, Finding, NodeState, PowerState, StageState
+from plasmatui.model.health import HealthLook, NodeServices, NodeSystem, ServiceState
+from plasmatui.model.node import BmcState, ConsoleState, Finding, Node, NodeState, PowerState, StageState
 from plasmatui.model.operation import (
     IdentifyOrder,
     InstallOrder,
@@ -23,7 +23,17 @@ from plasmatui.model.operation import (
     ReprovisionOrder,
     RollbackOrder,
 )
-from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
+from plasmatui.model.words import (
+    BmcStatus,
+    ConsoleStatus,
+    Health,
+    Lifecycle,
+    OperationState,
+    Power,
+    PowerAction,
+    Severity,
+    Stage,
+)
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.paths import state_root
 from plasmatui.report.node_summary import last_event_text
@@ -31,6 +41,7 @@ from plasmatui.report.operation import group_by_failure_reason
 from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.ui.dialogs.order import ANSWERED
 from plasmatui.ui.dialogs.running import ChangedDialog
+from plasmatui.ui.nodes.facts import details
 from tests.ui.fake import NOW, FakeWorld
 
 ON = PowerState(Power.ON, NOW - 60)
@@ -339,3 +350,17 @@ def test_no_text_has_a_placeholder_or_a_hole_for_the_name_of_its_node():
 
 def test_only_a_delay_of_many_seconds_is_marked():
     assert (describe_if_slow(0.1, 0.04), describe_if_slow(30, 10)) == ("", "3.0x usual")
+
+
+async def test_pane_of_a_node_without_a_bmc_has_no_dashes_and_shows_where_ssh_goes(cockpit):
+    world = FakeWorld((Node("spare"),))
+    world.states["spare"] = NodeState("spare", bmc=BmcState(BmcStatus.NONE), health=Health.OK)
+    async with cockpit(world, (120, 40), grid=True) as ui:
+        detail = ui.main.view.detail
+        await ui.settle(lambda: "state" in detail.pane.text)
+        assert [line.split()[0] for line in detail.pane.text.strip().splitlines()] == ["state"]
+        world.push(systems=(NodeSystem("spare", NOW, ssh_address="192.0.2.7", ssh_port=2222),))
+        await ui.settle(lambda: "address 192.0.2.7 SSH port 2222" in " ".join(detail.pane.text.split()))
+        rows = [line.plain.split() for line in details(ui.context, "spare")]
+        assert ["addresses", "SSH", "192.0.2.7"] in rows
+        assert not [row for row in rows if "-" in row]

@@ -9,6 +9,7 @@ sensors too.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import importlib
 import time
 from collections import Counter
@@ -52,7 +53,7 @@ from plasmatui.model.event import FactsSeen
 from plasmatui.model.evidence import failed_services, unless_future
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import SystemFacts, SystemKind
-from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, UNIT_FAILED, JoinSeen, NodeSystem
+from plasmatui.model.health import MIRROR_DEGRADED, RESOURCES_LOW, SOURCE_UNREADABLE, UNIT_FAILED, JoinSeen, NodeSystem
 from plasmatui.model.parts import Defect
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
@@ -448,6 +449,9 @@ class SystemMonitor:
             return
         if not system.problem and not self._store.states[node].runs_installer:
             system = msgspec.structs.replace(system, disks=self.disk_monitor.disk_health_of(node))
+        with contextlib.suppress(CommandError):  # it has no address
+            target = self._hosts().system(node).target
+            system = msgspec.structs.replace(system, ssh_address=clean_line(target.address), ssh_port=target.port)
         self._store.update_system(system)
         if result.inspection is None:
             self._machine_monitor.life_signs.note_failed_login(
@@ -693,5 +697,5 @@ def _evidence_by_finding(system: NodeSystem, *, is_staged: bool) -> dict[str, tu
     }
     if system.usage is not None:
         not_full = tuple(disk for disk in system.usage.disks if disk.free >= MIN_FREE_FRACTION * disk.size)
-        evidence["resources-low"] = shortage_lines(msgspec.structs.replace(system.usage, disks=not_full))
+        evidence[RESOURCES_LOW] = shortage_lines(msgspec.structs.replace(system.usage, disks=not_full))
     return evidence

@@ -221,7 +221,7 @@ class NodeActions:
         texts = {
             "name": node_set,
             "BMC address": _lines(node.bmc_address for node in nodes),
-            "address": _lines(map(address_of, nodes)),
+            "address": _lines(address_of(context, each) for each in names),
             "MAC": _lines(mac for node in nodes for mac in node.macs),
             "row": _lines(map(self._main.view.row_text, names)),
             "problem, for a ticket": ticket_text(context, names),

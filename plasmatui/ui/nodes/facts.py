@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.facts import SystemKind
-from plasmatui.model.node import ConsoleState, Node, NodeState
+from plasmatui.model.node import ConsoleState, NodeState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import sign_of, style_of
@@ -20,6 +20,7 @@ from plasmatui.ui.context import Context
 from plasmatui.ui.health import lines as healthlines
 from plasmatui.ui.nodes.activity import pane_parts, shown_activity
 
+_SSH_PORT = 22
 WAITED = 3
 """Pods or jobs that are named while a node is being emptied."""
 
@@ -82,9 +83,17 @@ def console_notice(context: Context, name: str) -> tuple[list[str], bool]:
     return [f"The console is not open ({console.finding or state.bmc.finding or console.status}).", *why, then], True
 
 
-def address_of(node: Node) -> str:
-    """Return the address that the screen shows and copies."""
+def address_of(context: Context, name: str) -> str:
+    """Return the address that the screen shows and copies: the one that SSH uses, if the engine has tried to log in."""
+    node, system = context.store.nodes[name], context.store.systems.get(name)
+    if system is not None and system.ssh_address:
+        return system.ssh_address
     return node.production_ip or node.provisioning_ip or node.outside_address
+
+
+def _unusual_ssh_port(context: Context, name: str) -> str:
+    system = context.store.systems.get(name)
+    return f"SSH port {system.ssh_port}" if system is not None and system.ssh_port not in (0, _SSH_PORT) else ""
 
 
 def overview(context: Context, name: str) -> list[TextLine]:
@@ -102,7 +111,7 @@ def overview(context: Context, name: str) -> list[TextLine]:
         *_system_rows(context, name),
         *(row for row in healthlines.fact_rows(context, name) if row[0] not in left_out),
         *_known_row("machine", node.profile, place, model, state.facts.serial),
-        *_known_row("address", address_of(node), *node.macs[:1]),
+        *_known_row("address", address_of(context, name), _unusual_ssh_port(context, name), *node.macs[:1]),
         *_bmc(context, name),
         *(("note", [(f"{note.by}: ", "role-muted"), (note.text, "")]) for note in state.notes),
     ]
@@ -167,6 +176,8 @@ def details(context: Context, name: str) -> list[TextLine]:
     node, state, now = context.store.nodes[name], context.store.state(name), context.clock()
     glyph = context.glyphs
     addresses = {"provisioning": node.provisioning_ip, "production": node.production_ip}
+    if address_of(context, name) not in addresses.values():
+        addresses["SSH"] = address_of(context, name)
     rows: list[tuple[str, list[TextPart]]] = [
         *_known_row("profile", node.profile, "voter" if node.voter else "", separator=" "),
         *_known_row("MAC", *node.macs, separator=", "),
