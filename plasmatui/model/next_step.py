@@ -14,7 +14,7 @@ class Basis(msgspec.Struct, frozen=True):
     Attributes:
         evidence: its evidence.
         is_same_fact: the step's fact says no more than its headline.
-        has_own_fix: it has a remedy that says more than the step's `what`.
+        has_own_fix: the step's `what` is its remedy, so a view that shows that remedy leaves `what` out.
     """
 
     evidence: tuple[str, ...] = ()

@@ -91,7 +91,12 @@ def _without_serial(fault: Fault, shown: str) -> Fault:
 
 def remedy_unless_replaced(finding: Finding) -> str:
     """Return the remedy of a finding or a failed operation, or "" if its next step replaces it."""
-    return "" if finding.id in ACTIONS or finding.id in (RUN_FAILED, RUN_LEFT_PROCESSES) else finding.remedy
+    return "" if is_remedy_replaced(finding.id) else finding.remedy
+
+
+def is_remedy_replaced(id_: str) -> bool:
+    """Whether the next step for this finding or error has advice of its own."""
+    return id_ in ACTIONS or id_ in (RUN_FAILED, RUN_LEFT_PROCESSES)
 
 
 def _evidence_lines(state: NodeState, fault: Fault, now: float, *, is_alone: bool) -> tuple[str, ...]:

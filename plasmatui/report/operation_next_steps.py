@@ -22,11 +22,13 @@ from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALL
 from plasmatui.model.retries import can_start_anew
 from plasmatui.model.retry_evidence import has_booted_since, has_stopped_halfway, is_cause_gone, unread_changes
 from plasmatui.model.traits import Subject
-from plasmatui.report.operation import awaits_answer, failure_reason
+from plasmatui.report.fault_text import is_remedy_replaced
+from plasmatui.report.operation import awaits_answer, failure_reason, remedy_in_operation
 
 MAX_QUOTED_OUTPUT_LINES = 3
 
-_FIX_CAUSE_ADVICE = "Fix the cause."
+FIX_CAUSE_ADVICE = "Fix the cause."
+"""What a step says only if no remedy is known."""
 
 
 def command_step(order: Order, node: str, why: str = "") -> Run:
@@ -118,10 +120,23 @@ def step_after_failed_operation(
     if not has_stopped_halfway(state, failure):
         return _step_when_retry_would_redo_work(state, failure, recipe)
     if not is_cause_gone(state, failure):
-        return _manual_step_then_retry(state, failure, recipe, _FIX_CAUSE_ADVICE)
+        return with_remedy(_manual_step_then_retry(state, failure, recipe, ""), remedy_of_failure(state.name, failure))
     if unread_changes(state, failure):
         return _manual_step_then_retry(state, failure, recipe, f"Check that {state.name} is healthy again.")
     return retry_command(failure)
+
+
+def with_remedy(step: ByHand, remedy: str) -> ByHand:
+    """Return a step that says to fix the cause: by the `remedy` of its finding or failure, if that is known."""
+    if not remedy:
+        return replace(step, what=FIX_CAUSE_ADVICE)
+    return replace(step, what=remedy.replace("NODE", step.nodes[0]), basis=replace(step.basis, has_own_fix=True))
+
+
+def remedy_of_failure(node: str, failure: FailedOperation) -> str:
+    """Return the remedy for the error that an operation had on a node, or "" if its next step says it better."""
+    row = failure.row_of(node)
+    return "" if row is None or is_remedy_replaced(row.error) else remedy_in_operation(failure.number, row)
 
 
 def _manual_step(node: str, failure: FailedOperation, what: str, recipe: Recipe, *notes: str) -> ByHand:
@@ -148,8 +163,8 @@ def _step_when_retry_would_redo_work(state: NodeState, failure: FailedOperation,
     if failure.changes_system and failure.has_turned_back(node):
         return step_after_rollback(node, failure)
     if failure.wipes and state.holds_system:
-        what = f"{_FIX_CAUSE_ADVICE} Retry only if you still want to overwrite its data."
-        return _manual_step(node, failure, what, recipe, f"{node} still has its installed system.")
+        notes = f"{node} still has its installed system.", "Retry only if you still want to overwrite its data."
+        return with_remedy(_manual_step(node, failure, "", recipe, *notes), remedy_of_failure(node, failure))
     if Subject.BOOT in failure.traits.subjects and state.holds_system and is_up(state):
         return _manual_step(node, failure, if_needed, recipe, f"{node} is running its installed system.")
     if node in failure.achieved:
@@ -158,15 +173,15 @@ def _step_when_retry_would_redo_work(state: NodeState, failure: FailedOperation,
         return _step_after_failed_command(node, failure)
     if failure.kind == "reboot" and has_booted_since(state, failure):
         return _manual_step_then_retry(state, failure, recipe, if_needed, f"{node} has booted since.")
-    return _manual_step_then_retry(state, failure, recipe, f"{_FIX_CAUSE_ADVICE} {if_needed}")
+    return with_remedy(_manual_step_then_retry(state, failure, recipe, "", if_needed), remedy_of_failure(node, failure))
 
 
 def step_after_rollback(node: str, failure: FailedOperation) -> ByHand:
     """Return the manual step for a node whose change was rolled back. It offers no retry, which would activate the
     rejected system again."""
     if node not in failure.went_back:
-        what = _FIX_CAUSE_ADVICE
-    elif failed_by_power_loss(node, failure):
+        return with_remedy(_manual_step(node, failure, "", FAILED_UPDATE), remedy_of_failure(node, failure))
+    if failed_by_power_loss(node, failure):
         what = "Check its power before you try again."
     elif failure.kind == "update":
         what = "Correct the configuration before the next update."
@@ -194,5 +209,5 @@ def _step_after_failed_command(node: str, failure: FailedOperation) -> ByHand:
         what = "A reboot will kill these processes, so check that they are idle."
         reboot = Run("reboot", (node,), ("--override", HazardKind.BUSY.value))
         return replace(_manual_step(node, failure, what, AFTER_COMMAND, *_unstarted_nodes_notes(failure)), then=reboot)
-    step = _manual_step(node, failure, f"{_FIX_CAUSE_ADVICE} A retry will run the command again.", AFTER_COMMAND)
+    step = _manual_step(node, failure, f"{FIX_CAUSE_ADVICE} A retry will run the command again.", AFTER_COMMAND)
     return replace(step, then=retry_command(failure))

@@ -37,15 +37,18 @@ from plasmatui.model.repairs import (
 from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.why_off import bmc_lines
 from plasmatui.model.words import BmcStatus
-from plasmatui.report.fault_text import build_fault_text
+from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced
 from plasmatui.report.faults import are_monitoring_crashes
 from plasmatui.report.operation_next_steps import (
+    FIX_CAUSE_ADVICE,
     command_step,
     error_id_on_node,
     failure_evidence_of,
     failure_sentence,
     recipe_after_failure,
+    remedy_of_failure,
     retry_command,
+    with_remedy,
 )
 from plasmatui.report.switch_ports import describe_last_known_ports
 from plasmatui.units import first_few
@@ -53,7 +56,6 @@ from plasmatui.units import first_few
 MAX_REPAIRS_PER_DAY: Final = 3
 """If a fault returns after this many repairs within a day, a manual step is recommended instead of the same command."""
 
-_FIX_CAUSE_ADVICE: Final = "Fix the cause."
 _POSSIBLE_CABLE_CAUSES: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
 
 
@@ -69,7 +71,7 @@ def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | No
             state, [each for each in judge(state).faults if each.finding.id in treatment.findings]
         )
         if cause is Cause.UNIT and _has_no_unit_to_start(state):
-            return replace(of_parts, what=_FIX_CAUSE_ADVICE)
+            return replace(of_parts, what=FIX_CAUSE_ADVICE)
         return replace(of_parts, then=by_hand.then)
     explained = _step_refined_by_finding(state, cause, by_hand)
     if explained is None and failure is not None:
@@ -150,7 +152,7 @@ def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) ->
     kind = kind_of(stopped.finding.id)
     if kind is None or kind.recipe is None:  # another generation may help
         return None
-    return replace(by_hand, what=_FIX_CAUSE_ADVICE, recipe=kind.recipe, basis=replace(by_hand.basis, has_own_fix=True))
+    return with_remedy(replace(by_hand, recipe=kind.recipe), remedy_unless_replaced(stopped.finding))
 
 
 def _step_refined_by_failure(
@@ -165,13 +167,12 @@ def _step_refined_by_failure(
             fact=failure_sentence(failure),
             basis=failure_evidence_of(node, failure),
             notes=(f"{node} is in the installer, and still has its installed system.",),
-            what=_FIX_CAUSE_ADVICE,
             recipe=recipe_after_failure(failure),
         )
         if is_rented:  # `recover` leaves an installer through the BMC
-            what = "Fix the cause. To boot its system, reset it in the provider's control panel."
-            return replace(step, what=what, then=None)
-        return step
+            notes = (*step.notes, "To boot that system, reset it in the provider's control panel.")
+            step = replace(step, notes=notes, then=None)
+        return with_remedy(step, remedy_of_failure(node, failure))
     if cause is Cause.OUT_OF_REACH and not failure.wipes:
         return replace(by_hand, then=retry_command(failure))
     return None
@@ -187,7 +188,7 @@ def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: By
     notes = [f"{node} is out of service."]
     if state.units_down.others:
         notes.append(f"Failed units: {first_few(state.units_down.others)}.")
-    return replace(step, notes=tuple(notes))
+    return with_remedy(replace(step, notes=tuple(notes)), remedy_of_failure(node, failure))
 
 
 def _command_unless_tried(state: NodeState, cause: Cause, treatment: Treatment, by_hand: ByHand) -> NextStep:
@@ -256,17 +257,18 @@ def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand
     text = build_fault_text(state, alike)
     most_urgent = min(alike, key=lambda each: urgency_of(each.part))
     repair = repair_of(most_urgent.part)
-    what = ACTIONS.get(id_, _FIX_CAUSE_ADVICE) if repair is None else repair.what
+    what = ACTIONS.get(id_, "") if repair is None else repair.what
     if are_monitoring_crashes(alike):
         what = FOR_CRASHED_CHECK.replace("NODE", state.name)
-    return ByHand(
+    step = ByHand(
         what,
         manual_section_for_fault(most_urgent),
         (state.name,),
         tuple(each.part.name for each in alike if each.part and each.part.name),
         fact=f"{state.name}: {text.fact}.",
-        basis=Basis(text.details, id_, has_own_fix=id_ not in ACTIONS),
+        basis=Basis(text.details, id_),
     )
+    return step if what else with_remedy(step, text.remedy)
 
 
 def manual_section_for_fault(fault: Fault) -> Recipe:

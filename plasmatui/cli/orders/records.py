@@ -14,6 +14,7 @@ from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.hazards import is_skip_for_lost_storage
 from plasmatui.model.messages import group_messages
+from plasmatui.model.next_step import ByHand
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
 from plasmatui.model.order import traits_of
@@ -98,7 +99,9 @@ def print_outcome(
 
 def _print_remedies(record: OperationRecord, situation: NextStepAdvisor) -> None:
     def is_advised(node: NodeRecord) -> bool:
-        state = situation.state_by_node.get(node.node)
+        state, step = situation.state_by_node.get(node.node), situation.next_step(node.node)
+        if isinstance(step, ByHand) and step.basis.has_own_fix and not node.machine_fault:
+            return True  # the step is printed with its remedy
         return state is not None and diagnosis_replaces_remedy(state, node, record.end)
 
     failed = (node for node in record.nodes if node.state is OperationState.FAILED and node.remedy)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from plasmatui.cli.hints import pasteable
 from plasmatui.cli.output import clean, note
 from plasmatui.cli.sets import fold
@@ -64,6 +66,8 @@ def _line(
         if len(nodes) == 1:
             stopped = describe_failures_from_finding(state, situation.failed_operations, problem.finding.id)
     rest = without_shown_facts(step, (problem.finding.id,), (problem.operation,))
+    if isinstance(step, ByHand) and isinstance(rest, ByHand) and problem.operation:
+        rest = replace(rest, what=step.what)  # no other line has the operation's remedy
     if isinstance(step, ByHand) and rest is not step and (problem.operation or not evidence):
         evidence = step.basis.evidence or evidence
     if problem.source is ProblemSource.NODE and problem.finding.id in quoted:

@@ -30,7 +30,7 @@ from plasmatui.report.problems import list_problems
 from plasmatui.report.repair_next_steps import step_for_cause
 from plasmatui.storage.disk_contents import DiskContents
 from plasmatui.storage.zfs import parse_zfs_faults
-from tests.support.states import STOPPED, failure, node
+from tests.support.states import STOPPED, failure, finding, node
 from tests.unit.report.test_next_steps import site, stuck
 
 
@@ -131,7 +131,8 @@ def test_every_step_by_hand_says_what_to_do():
 
 
 def test_general_step_is_omitted_below_a_specific_fix():
-    step = site(node("n1", "clock-skew")).next_step("n1")
+    step = site(node("n1", replace(finding("clock-skew"), remedy="Set the clock of NODE."))).next_step("n1")
+    assert step.what == "Set the clock of n1."
     assert without_shown_facts(step, ("clock-skew",)).what == ""
 
 

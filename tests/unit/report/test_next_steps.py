@@ -12,6 +12,7 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind, WorkloadFacts
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
+from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.next_step import ByHand, Run, Wait
@@ -31,6 +32,7 @@ from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
+from plasmatui.report.fault_text import without_shown_facts
 from plasmatui.report.next_step_text import describe_next_step, next_step_json
 from plasmatui.report.next_steps import NextStepAdvisor
 from plasmatui.report.operation_next_steps import error_id_on_node, step_while_running
@@ -288,7 +290,7 @@ def test_rented_server_that_a_failed_installation_has_left_in_the_installer_is_r
     state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
     entries = {"n1": Node("n1", outside_address="203.0.113.7")}
     step = NextStepAdvisor({"n1": state}, (), {}, (failure("install"),), NOW, entries).next_step("n1")
-    assert (step.what.endswith("reset it in the provider's control panel."), step.then) == (True, None)
+    assert (step.notes[-1].endswith("reset it in the provider's control panel."), step.then) == (True, None)
 
 
 def test_installer_that_a_failed_installation_has_left_is_not_taken_for_a_persons():
@@ -306,7 +308,22 @@ def test_cause_that_a_retry_would_meet_again_is_removed_by_hand_first():
     ):
         step = site(state, failed=(failure(kind, error),)).step_after_operation(7)
         assert isinstance(step, ByHand)
-        assert ("Fix the cause." in describe_next_step(step), step.then.line) == (True, "ops retry 7")
+        assert step.then.line == "ops retry 7"
+
+
+@pytest.mark.parametrize(
+    ("state", "failed", "what"),
+    [
+        (node("n1"), failure("drain", "migration-failed"), (FINDINGS | FAILURES)["migration-failed"].remedy),
+        (node("n1"), failure("update", "bootloader-failed", not_back=("n1",)), FINDINGS["bootloader-failed"].remedy),
+        (node("n1", flags=("cordoned",)), failure("reboot", "activation-failed"), FINDINGS["activation-failed"].remedy),
+        (node("n1"), failure("backup", "of-a-later-version"), "Fix the cause."),
+    ],
+)
+def test_step_is_the_remedy_of_a_failure_unless_none_is_known_or_a_view_has_shown_it(state, failed, what):
+    step = site(state, failed=(failed,)).next_step("n1")
+    assert step.what == what.replace("NODE", "n1").replace("NUMBER", "7")
+    assert without_shown_facts(step, operations=(7,)).what == ("Fix the cause." if what == "Fix the cause." else "")
 
 
 @pytest.mark.parametrize(
@@ -465,7 +482,7 @@ def test_retry_is_a_command_only_if_it_finishes_work_whose_cause_was_seen_to_be_
 def test_undrain_is_a_command_only_if_the_cause_is_gone_or_undrain_checks_it(failed, known, is_proposed):
     step = site(node("n1", flags=("cordoned",), **known), failed=failed).next_step("n1")
     assert gist(step) == ("undrain n1" if is_proposed else "by hand, undrain n1")
-    assert ("Fix the cause." in describe_next_step(step)) is not is_proposed
+    assert ("n1 is out of service." in describe_next_step(step)) is not is_proposed
     assert ("a.service" in describe_next_step(step)) is ("units_down" in known)
 
 
