@@ -251,7 +251,7 @@ def _describe_reboot(glyph: Glyphs, known: Consequences) -> str:
     if known.reboots is Reboot.UNKNOWN:
         return "will reboot only if needed."
     if parts:
-        return f"will not reboot, so these changes take effect only at its next boot: {parts}."
+        return f"will keep running without a reboot, so these changes take effect only at its next boot: {parts}."
     if known.restarts:
         restarts = (
             _join_with_and(known.restarts)

@@ -133,7 +133,7 @@ LINUX = (Change("Linux", "6.12.41", "6.12.58"), Change("initrd"))
         (
             Consequences(boot_changes=LINUX[:1], packages=1, growth=2000, way_back=WayBack.NONE, no_way_back="why"),
             [
-                "Reboots It will not reboot, so these changes take effect only at its next boot: "
+                "Reboots It will keep running without a reboot, so these changes take effect only at its next boot: "
                 "Linux 6.12.41 -> 6.12.58.",
                 "Changes 1 package; +2 kB",
                 "Rollback It has NO ROLLBACK: why.",

@@ -47,7 +47,11 @@ class OrderOptions:
 
     def refusal(self, plan: Plan) -> str:
         """Return why the guards refuse a plan in spite of the overrides, or ""."""
-        return "" if self.override_quorum or plan.verdict.lets_one_pass(self.override) else plan.refused
+        return "" if self.overrides(plan) else plan.refused
+
+    def overrides(self, plan: Plan) -> bool:
+        """Whether the overrides let a plan run even if the guards refuse it."""
+        return bool(self.override_quorum) or plan.verdict.lets_one_pass(self.override)
 
     @property
     def unattended(self) -> bool:

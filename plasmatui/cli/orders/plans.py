@@ -40,7 +40,7 @@ def print_plan(plan: Plan, options: OrderOptions) -> None:
     if options.as_json:
         print_json(_json(plan))
     else:
-        result(coloured(plan_lines(plan, steps=options.steps)))
+        result(coloured(plan_lines(plan, steps=options.steps, is_overridden=options.overrides(plan))))
 
 
 def _json(plan: Plan) -> dict[str, Any]:
@@ -113,7 +113,7 @@ def _disk_json(disk: Disk) -> dict[str, Any]:
     }
 
 
-def plan_lines(plan: Plan, *, steps: bool = False) -> list[TextLine]:
+def plan_lines(plan: Plan, *, steps: bool = False, is_overridden: bool = False) -> list[TextLine]:
     """Return the lines of the screen's dialog, what they do not say, and the steps. Unless `steps` asks for all of it,
     a plan that would fill more than a screen has only these lines and what changes."""
     body = [
@@ -123,6 +123,7 @@ def plan_lines(plan: Plan, *, steps: bool = False) -> list[TextLine]:
         *report.full_step_lines(plan),
     ]
     summary = plan_summary_lines(PLAIN_GLYPHS, plan, every_disk=True, every_reason=True, whole=steps)
+    summary += _refusals(plan, is_overridden=is_overridden)
     whole = _lines(plan, summary, body)
     if steps or len(whole) <= SCREEN or not report.affected_nodes(plan):
         return whole
@@ -137,8 +138,7 @@ def plan_lines(plan: Plan, *, steps: bool = False) -> list[TextLine]:
 
 
 def _lines(plan: Plan, summary: list[TextLine], body: list[TextLine]) -> list[TextLine]:
-    lines = [*summary, *_refusals(plan)]
-    lines += [text_line(), text_line((clean(plan.cli), "")), *body, *report.inventory_diff_lines(plan)]
+    lines = [*summary, text_line(), text_line((clean(plan.cli), "")), *body, *report.inventory_diff_lines(plan)]
     if not report.affected_nodes(plan):
         lines.append(text_line((f"nothing to do: {_left_out(plan)}", "")))
     elif plan.confirm >= 3:
@@ -146,9 +146,12 @@ def _lines(plan: Plan, summary: list[TextLine], body: list[TextLine]) -> list[Te
     return lines
 
 
-def _refusals(plan: Plan) -> list[TextLine]:
+def _refusals(plan: Plan, *, is_overridden: bool) -> list[TextLine]:
     why, *advice = plan.verdict.lines or (plan.refused,)
-    refusals = filter(None, (plan.locked, why and f"Quorum guard refuses: {why}"))
+    guard = f"Quorum guard refuses: {why}"
+    if is_overridden:
+        guard, advice = f"Quorum guard overridden: {why}", []
+    refusals = filter(None, (plan.locked, why and guard))
     lines = [text_line((f"{PLAIN_GLYPHS['error']} {text}", "bold role-error")) for text in refusals]
     return [*lines, *(text_line((f"  {text}", "")) for text in advice)]
 
@@ -159,14 +162,15 @@ def _targets(plan: Plan) -> list[TextLine]:
     return labelled_lines({"Targets": [[(" ".join(names), "bold")]]}) if plan.confirm >= 2 and names[1:] else []
 
 
-def _asked(plan: Plan) -> list[TextLine]:
+def _asked(plan: Plan, options: OrderOptions) -> list[TextLine]:
     """Return the plan in short. What will happen stands last, next to the question; a wipe names every disk."""
     if isinstance(plan.order, UpdateOrder | RollbackOrder):  # their steps are always the same, and many
         body = detail_lines(plan, short=len(report.affected_nodes(plan)) > FEW_NODES)
     else:
         body = report.short_step_lines(plan)
     body += [*report.inventory_diff_lines(plan), *_targets(plan)]
-    return [*body, *plan_summary_lines(PLAIN_GLYPHS, plan, every_disk=True), *_refusals(plan)]
+    body += plan_summary_lines(PLAIN_GLYPHS, plan, every_disk=True)
+    return [*body, *_refusals(plan, is_overridden=options.overrides(plan))]
 
 
 def _left_out(plan: Plan) -> str:
@@ -217,7 +221,7 @@ def confirm(plan: Plan, options: OrderOptions) -> None:
         _confirm_loss(plan, options)
     elif not options.yes:
         _require_terminal(plan, "add --yes to confirm, or --plan to see what it would do")
-        note(f"{clean(plan.cli)}\n{coloured(_asked(plan))}")
+        note(f"{clean(plan.cli)}\n{coloured(_asked(plan, options))}")
         if not click.confirm("Continue?", default=False, err=True):
             raise Failure(FAILED, "not confirmed; nothing was done")
     else:
@@ -248,7 +252,7 @@ def _confirm_loss(plan: Plan, options: OrderOptions) -> None:
             f"see what it does with --plan, then confirm with --confirm {_quoted(plan.phrase)}",
         )
     _require_terminal(plan, f"see what it does with --plan, then confirm with --confirm {_quoted(plan.phrase)}")
-    note(f"{clean(plan.cli)}\n{coloured(_asked(plan))}")
+    note(f"{clean(plan.cli)}\n{coloured(_asked(plan, options))}")
     warning = "Everything on these disks will be lost" if _wipes(plan) else "This cannot be undone"
     typed = click.prompt(f"{warning}. Type {plan.phrase!r} to continue", default="", err=True, show_default=False)
     if str(typed).strip() != plan.phrase:

@@ -3,9 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.cli.orders.plans import SCREEN, plan_lines
+from plasmatui.cli.orders.options import OrderOptions
+from plasmatui.cli.orders.plans import SCREEN, _asked, plan_lines
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.consequences import Consequences, Reboot, SharedDetail, WayBack
+from plasmatui.model.consequences import Change, Consequences, GuardVerdict, Reboot, SharedDetail, WayBack
 from plasmatui.model.operation import NodePlan, Pace, Plan, PowerOrder, Step, Summary, UpdateOrder
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Power, PowerAction
@@ -83,3 +84,18 @@ def test_every_power_plan_begins_with_a_verb():
     plans = [replace(update_of(1), order=PowerOrder(action)) for action in PowerAction]
     verbs = [shown(plan)[0].partition(" node001.")[0] for plan in plans]
     assert verbs == ["Power on", "Power off", "Shut down", "Power-cycle", "Reset"]
+
+
+@pytest.mark.parametrize(("override", "verdict"), [("", "refuses"), ("sim", "overridden")])
+def test_question_says_whether_the_guard_refuses_or_is_overridden(override, verdict):
+    reasons = ("That leaves 1 of 3 voters, and quorum needs 2.", "To force it, add --override-quorum.")
+    plan = replace(update_of(1), refused=" ".join(reasons), verdict=GuardVerdict(lines=reasons))
+    text = "\n".join(text for line in _asked(plan, OrderOptions(override_quorum=override)) for text, _ in line.parts)
+    assert f"Quorum guard {verdict}: {reasons[0]}" in text
+    assert (reasons[1] in text) == (not override)
+
+
+def test_nodes_that_do_not_reboot_get_a_sentence_that_fits_each_of_them():
+    plan, known = update_of(2), Consequences(boot_changes=(Change("Linux", "6.12.58", "6.12.41"),))
+    text = " ".join(shown(replace(plan, nodes=tuple(replace(node, consequences=known) for node in plan.nodes))))
+    assert "Each node will keep running without a reboot, so these changes" in text
