@@ -62,7 +62,8 @@ _VERDICT_BY_UNLOCK_METHOD: Final = {
     UnlockMethod.LUKS_PASSPHRASE: AutoRestartAssessment(
         WillRestart.NO,
         "its disk needs a passphrase",
-        "run `systemd-cryptenroll --tpm2-device=auto DEVICE`, after reading its risk in "
+        # Since systemd 258, the key is bound to no PCR by default.
+        "run `systemd-cryptenroll --tpm2-device=auto --tpm2-pcrs=7 DEVICE`, after reading its risk in "
         "`plasmatui help encryption unlock-with-a-tpm`",
     ),
     UnlockMethod.ZFS_PASSPHRASE: AutoRestartAssessment(

@@ -17,6 +17,8 @@ _NOISE_RE: Final = re.compile(
             r"^Warning: Identity file .* not accessible",
             r"^Pseudo-terminal will not be allocated",
             r"^Warning: Permanently added ",
+            # ssh 10.1 and later, at each login to a server that has no such key exchange
+            r"^\*\* .*(?:post-quantum key exchange|store now, decrypt later|openssh\.com/pq\.html)",
             r"^(?:\S*/)?ssh-copy-id: (?:INFO|WARNING): ",
             r"^\(if you think this is a mistake",
             r"^Number of key\(s\) added: ",

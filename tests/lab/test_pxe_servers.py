@@ -105,7 +105,8 @@ def kea(directory: Path, monkeypatch: pytest.MonkeyPatch, text: str = INVENTORY)
         lambda text: text.replace("/var/lib/kea", str(directory)),
     )
     monkeypatch.setenv("KEA_LOCKFILE_DIR", "none")
-    monkeypatch.setenv("KEA_PIDFILE_DIR", str(directory))
+    for kind in ("PIDFILE", "DHCP_DATA", "LOG_FILE"):  # since 2.6.3, Kea writes only into these directories
+        monkeypatch.setenv(f"KEA_{kind}_DIR", str(directory))
     return ["kea-dhcp4", "-c", str(files["kea-dhcp4.conf"])]
 
 

@@ -46,6 +46,20 @@ def test_recorded_failures_of_nix(version: str) -> None:
     assert explain_failure(1, recorded.nix(version, "/lab/nonexist")).id == "install-flake-missing"
 
 
+WEAK_KEY_EXCHANGE_WARNING = """\
+** WARNING: connection is not using a post-quantum key exchange algorithm.
+** This session may be vulnerable to "store now, decrypt later" attacks.
+** The server may need to be upgraded. See https://openssh.com/pq.html
+"""
+
+
+@pytest.mark.parametrize("error", ["", "root@192.0.2.1: Permission denied (publickey).", "** cannot load the kernel"])
+def test_warning_of_openssh_10_is_neither_cause_nor_evidence(error: str) -> None:
+    plain, warned = (explain_failure(1, text, Stage.KEXEC) for text in (error, WEAK_KEY_EXCHANGE_WARNING + error))
+    assert (warned.message, warned.evidence) == (plain.message, plain.evidence)
+    assert error in " ".join(warned.evidence)
+
+
 @pytest.mark.parametrize(("log", "end"), [("", ""), ("\n       > gcc: error: boom", ": gcc: error: boom")])
 def test_reason_of_a_failed_build_is_given_once(log: str, end: str) -> None:
     reason = "Reason: builder failed with exit code 1."
