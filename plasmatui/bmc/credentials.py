@@ -9,6 +9,7 @@ import weakref
 from dataclasses import dataclass
 from typing import Final
 
+from plasmatui.base.shared_tasks import result_of
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.inventory.secrets import Secret, SecretError
 
@@ -51,9 +52,9 @@ async def reveal_secret(secret: Secret) -> str:
         task = asyncio.create_task(asyncio.to_thread(secret.reveal), name=f"secret {secret.origin}")
         task.add_done_callback(_mark_exception_retrieved)
         fetch = fetches[secret] = _SecretFetch(task, now)
-    # Shielded: one cancelled caller must not cancel it for the others.
+    # One cancelled caller must not cancel it for the others.
     async with asyncio.timeout(SECRET_READ_TIMEOUT):
-        return await asyncio.shield(fetch.task)
+        return await result_of(fetch.task)
 
 
 async def read_password(target: BmcTarget, where: str) -> str:

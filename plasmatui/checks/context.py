@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from plasmatui.base.shared_tasks import result_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.answers import NodeAnswer
 from plasmatui.model.boot import SourceState
@@ -68,7 +69,7 @@ class CheckContext:
         task = self._task_by_key.get(key)
         if task is None:
             task = self._task_by_key[key] = asyncio.create_task(work(), name=f"check {key}")
-        result: T = await asyncio.shield(task)
+        result: T = await result_of(task)
         return result
 
     async def close(self) -> None:

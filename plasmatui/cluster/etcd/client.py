@@ -19,6 +19,7 @@ from typing import Any, Final, TypeAlias
 import httpx
 
 from plasmatui.base import sent
+from plasmatui.base.shared_tasks import result_of
 from plasmatui.base.tls import causes, verified
 from plasmatui.cluster.certificate import end as certificate_end
 from plasmatui.cluster.endpoint import Endpoint, Route
@@ -328,7 +329,7 @@ class EtcdClient:
         self._sending.add(sending)
         sending.add_done_callback(forget)
         try:
-            return await asyncio.shield(sending)
+            return await result_of(sending)
         except asyncio.CancelledError:
             wanted = False
             if sending.done() and not sending.cancelled() and sending.exception() is None:

@@ -13,6 +13,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from plasmatui.base.shared_tasks import result_of
 from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
@@ -78,7 +79,7 @@ class PendingPlans:
             self.drop_superseded(request.order, request.nodes, by=session.id.user)
         planning = self._newest_by_client[session.id.number] = _PlanningJob(request, planner, show_progress)
         try:
-            return await asyncio.shield(planning.task)
+            return await result_of(planning.task)
         finally:
             if self._newest_by_client.get(session.id.number) is planning:
                 del self._newest_by_client[session.id.number]

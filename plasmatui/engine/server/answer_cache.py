@@ -7,6 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
+from plasmatui.base.shared_tasks import result_of
 from plasmatui.engine.interfaces import ProblemError
 
 T = TypeVar("T")
@@ -41,7 +42,7 @@ class CachedAnswer(Generic[T]):
             task = self._task = asyncio.create_task(self._compute_and_note_time(), name=self._name)
         try:
             async with asyncio.timeout(self._timeout):
-                return await asyncio.shield(task)
+                return await result_of(task)
         except TimeoutError:
             text = f"{self._name} was not checked within {self._timeout:g} s. The check continues, so ask again later."
             raise ProblemError("timeout", text) from None

@@ -253,6 +253,22 @@ def test_escapes_cut_anywhere_and_endless_strings() -> None:
     assert reader.feed(b"\nPXE-E53: No boot filename\n", None)[0].code == "PXE-E53"
 
 
+def test_context_that_systemd_258_announces_changes_no_signal() -> None:
+    context = (  # as systemd 262 has printed it before its getty
+        b"\x1b]3008;start=74d45d1a18994418acca1ce42bea1944;user=root;hostname=node01;"
+        b"machineid=0123456789abcdef0123456789abcdef;bootid=ba12c07f19f943789417bbcbcf8c7abb;pid=46;pidfdid=88192;"
+        b"comm=(agetty);servicename=console-getty.service;invocationid=b310cebfc7cf444d9936799f5d0ae829;"
+        b"type=service\x1b\\"
+    )
+
+    def signals(data: bytes) -> list[tuple[object, str]]:
+        reader = ConsoleReader("n", "c")
+        found = [signal for byte in data for signal in reader.feed(bytes([byte]), None)]
+        return [(signal.kind, signal.evidence.text) for signal in (*found, *reader.flush())]
+
+    assert signals(context + b"node01 login: ") == signals(b"node01 login: ") != []
+
+
 def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("plasmatui.watch.console.reader._SEEN_CAP", 64)
     reader = ConsoleReader("n", "c")
