@@ -64,7 +64,6 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         self.task_errors: list[BaseException] = []
         self._last_crash_file = ""
         self._crashes = CrashTracker(self._show_crashing_tasks, self._save_task_crash)
-        self._crashes.install()
         self._held_toasts = HeldToasts()
         self.crash_lines: tuple[str, ...] = ()
 
@@ -83,6 +82,9 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
 
     def get_default_screen(self) -> Screen[object]:
         return MainScreen(id="main")
+
+    def on_load(self) -> None:
+        self._crashes.install()  # before the first screen, whose tasks inherit it
 
     def on_mount(self) -> None:
         self.theme_changed_signal.subscribe(self, self._theme_changed, immediate=True)
