@@ -75,7 +75,11 @@ def test_only_real_work_blocks_a_reboot(container):
     ]
     for command in ("systemctl reboot", "systemctl reboot --check-inhibitors=no"):  # the node has no polkit
         refused = container.lab.run(*SSH, command)
-        assert (refused.returncode, refused.stderr.strip()) == (1, "Call to Reboot failed: Access denied")
+        assert refused.returncode == 1
+        assert refused.stderr.strip().removeprefix("Call to Reboot failed: ") in (
+            "Access denied",  # systemd 257
+            "Operation denied due to active block inhibitor",  # 262
+        )
 
     container.ssh("systemctl stop 'work-[dszw]*' nixos-upgrade; systemctl stop systemd-logind")
     assert blockers() is None  # its inhibitors outlast it
