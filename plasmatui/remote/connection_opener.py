@@ -337,6 +337,7 @@ class ConnectionOpener:
             return connection, checker.accepted_key(connection)
         except ConnectError:
             connection.abort()
+            await connection.wait_closed()  # or the event loop later drops whatever has reused the socket's number
             raise
 
     async def _can_openssh_log_in(self, target: SshTarget, error: ConnectError) -> bool:
