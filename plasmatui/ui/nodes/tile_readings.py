@@ -6,17 +6,18 @@ So a reading is on all tiles or on none, and stands in the same column on each.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Final
 
 from textual.geometry import Size
 
 from plasmatui import units
+from plasmatui.model.node import NodeState
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.system_labels import describe_workloads
-from plasmatui.ui.context import Context
 from plasmatui.ui.health.spark import percent_spark
-from plasmatui.ui.nodes.activity import Line, Shown, ShownActivity, labelled, sensor_parts, shown_activity
+from plasmatui.ui.nodes.activity import Line, Shown, ShownActivity, labelled, sensor_parts
 
 _MIN_CHART: Final = 3
 _VALUE_WIDTH: Final = len("100%")
@@ -35,15 +36,12 @@ class Widest:
     work: int = 0
 
 
-def widest_texts(context: Context) -> Widest:
-    usage = sensors = work = 0
-    for name in context.store.nodes:
-        shown = shown_activity(context, name)
-        if shown.cpu or shown.memory:
-            usage = _USAGE_WIDTH
-        sensors = max(sensors, _length(sensor_parts(shown)[:1]))
-        work = max(work, len(describe_workloads(context.store.state(name))))
-    return Widest(usage, sensors, work)
+def widest_texts(readings: Collection[ShownActivity], states: Iterable[NodeState]) -> Widest:
+    return Widest(
+        _USAGE_WIDTH if any(each.cpu or each.memory for each in readings) else 0,
+        max((_length(sensor_parts(each)[:1]) for each in readings), default=0),
+        max((len(describe_workloads(state)) for state in states if state.facts.workloads), default=0),
+    )
 
 
 def has_labels(room: Size) -> bool:

@@ -13,12 +13,13 @@ from textual.timer import Timer
 from textual.widget import Widget
 
 from plasmatui.model.activity import Activity
+from plasmatui.model.health import GroupState
 from plasmatui.report.conditions import URGENT_CONDITIONS, Condition, NodeActivity
 from plasmatui.report.lines import TextPart, text_line
 from plasmatui.report.system_labels import revision_of
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes import columns
-from plasmatui.ui.nodes.activity import shown_activity
+from plasmatui.ui.nodes.activity import ShownActivity, shown_activity
 from plasmatui.ui.nodes.faces import face_of
 from plasmatui.ui.nodes.panes import Panes
 from plasmatui.ui.nodes.room import (
@@ -85,7 +86,9 @@ class NodesView(FilteringView):
         self.conditions: dict[str, Condition] = {}
         self._work: Mapping[str, NodeActivity] = {}
         self._activity: Mapping[str, Activity] = {}
+        self._readings: dict[str, ShownActivity] = {}
         self._widest = Widest()
+        self._raft_groups: tuple[GroupState, ...] = ()
         self._order: list[str] = []
         self._groups: list[Group] = []
         self._lingering: frozenset[str] = frozenset()
@@ -226,8 +229,7 @@ class NodesView(FilteringView):
             self.cells.set_layout(arrange(self._groups, *self._room))
             if self.cells.cells.shape.has_words:
                 self._renew_tiles()
-            else:
-                self._entitle()
+            self._entitle()
 
     def notice_room(self) -> Region | None:
         """Notices stand over the logs, or over the console if the logs have too few lines."""
@@ -331,9 +333,18 @@ class NodesView(FilteringView):
         self.panes.console.redraw()
 
     def _renew_tiles(self) -> None:
-        self._widest = widest_texts(self.context)
-        self.cells.renew(self._order)
-        self._entitle()
+        """Bring readings and durations up to date. A healthy node's tile has no duration, so most need no new face."""
+        store, before = self.context.store, self._readings
+        self._readings = {name: shown_activity(self.context, name) for name in store.nodes}
+        widest = widest_texts(self._readings.values(), store.states.values())
+        if widest != self._widest or store.groups is not self._raft_groups:
+            self._widest, self._raft_groups, before = widest, store.groups, {}
+            self._entitle()
+        self.cells.renew(
+            name
+            for name, readings in self._readings.items()
+            if self.conditions.get(name) is not Condition.HEALTHY or readings != before.get(name)
+        )
 
     def _take_activity(self) -> None:
         if self.table.order_by in columns.OF_ACTIVITY:

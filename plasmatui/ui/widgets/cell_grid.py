@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import ClassVar
+from operator import attrgetter
+from typing import ClassVar, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -19,7 +20,7 @@ from textual.strip import Strip
 
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextPart
-from plasmatui.ui.widgets.cell_layout import CellLayout, Shape
+from plasmatui.ui.widgets.cell_layout import CellLayout, Label, Shape
 from plasmatui.ui.widgets.drawing import Styles, fit
 
 
@@ -42,6 +43,18 @@ class Face(msgspec.Struct, frozen=True):
     lines: tuple[tuple[TextPart, ...], ...] = ()
 
 
+class _Piece(NamedTuple):
+    """A part of a line, with its first column and the one after its last."""
+
+    x: int
+    end: int
+    segments: list[Segment]
+
+
+def _piece(x: int, segments: list[Segment]) -> _Piece:
+    return _Piece(x, x + sum(cell_len(segment.text) for segment in segments), segments)
+
+
 class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
     """`face_of` returns the face of a node, for the layout in `cells`."""
 
@@ -62,6 +75,8 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         self._face_of = face_of
         self._glyphs = glyphs
         self._faces: dict[str, Face] = {}
+        self._drawn: dict[str, list[_Piece]] = {}
+        """The lines of each cell. A cursor key draws two cells again, and takes the rest of their rows from here."""
         self._cursor = ""
         self._marks: frozenset[str] = frozenset()
         self._styles = Styles(self)
@@ -70,6 +85,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         if layout != self.cells:
             self.cells = layout
             self._faces.clear()
+            self._drawn.clear()
             self.virtual_size = Size(0, layout.height)
             self.refresh()
             self.call_after_refresh(self._show_cursor)
@@ -82,6 +98,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             if face == before:
                 continue
             self._faces[name] = face
+            self._drawn.pop(name, None)
             if len(face.lines) == len(before.lines) and replace(before, lines=face.lines) == face:
                 with_new_readings += self._changed_lines(name, before, face)
             else:
@@ -110,10 +127,16 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             self.scroll_to_region(area, animate=False, force=True, immediate=True)
 
     def _draw(self, names: Iterable[str]) -> None:
-        tops = {self.cells.places[name][1] for name in names if name in self.cells.places}
-        if tops and self.display:
-            top, lines = self.scroll_offset.y, self.cells.shape.lines
-            self.refresh(*(Region(0, y - top, self.size.width, lines) for y in tops))
+        layout, top = self.cells, self.scroll_offset.y
+        regions = []
+        for name in names:
+            self._drawn.pop(name, None)
+            if name in layout.places:
+                x, y = layout.places[name]
+                # The brackets of the cursor stand on both sides of a sign.
+                regions.append(Region(x - 1, y - top, layout.cell + 2, layout.shape.lines))
+        if regions and self.display:
+            self.refresh(*regions)
 
     def on_click(self, event: events.Click) -> None:
         if name := self.cells.at(event.x, event.y + self.scroll_offset.y):
@@ -125,30 +148,29 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
     def notify_style_update(self) -> None:
         super().notify_style_update()
         self._styles.clear()
+        self._drawn.clear()
 
     def render_line(self, y: int) -> Strip:
         y += self.scroll_offset.y
         layout, base = self.cells, self._styles.base()
-        pieces = [
-            (
-                label.x,
-                [
-                    Segment(
-                        fit(label.text, cell_len(label.text)), self._styles["role-muted" if label.number else "bold"]
-                    )
-                ],
-            )
-            for label in layout.labels_at(y, top=y == self.scroll_offset.y)
-        ]
+        pieces = [self._label(label) for label in layout.labels_at(y, top=y == self.scroll_offset.y)]
         for line in range(layout.shape.lines):
-            pieces += [self._cell(name, line) for name in layout.rows.get(y - line, ())]
+            pieces += [(self._drawn.get(name) or self._lines_of(name))[line] for name in layout.rows.get(y - line, ())]
         segments, end = [], 0
-        for x, piece in sorted(pieces, key=lambda each: each[0]):
-            if x > end:
-                segments.append(Segment(" " * (x - end), base))
-            segments += piece
-            end = max(x, end) + sum(cell_len(segment.text) for segment in piece)
+        for piece in sorted(pieces, key=attrgetter("x")):
+            if piece.x > end:
+                segments.append(Segment(" " * (piece.x - end), base))
+            segments += piece.segments
+            end = piece.end if piece.x >= end else end + piece.end - piece.x
         return Strip(segments, end).crop_extend(0, self.size.width, base)
+
+    def _label(self, label: Label) -> _Piece:
+        style = self._styles["role-muted" if label.number else "bold"]
+        return _piece(label.x, [Segment(fit(label.text, cell_len(label.text)), style)])
+
+    def _lines_of(self, name: str) -> list[_Piece]:
+        lines = self._drawn[name] = [_piece(*self._cell(name, line)) for line in range(self.cells.shape.lines)]
+        return lines
 
     def _cell(self, name: str, line: int) -> tuple[int, list[Segment]]:
         """Return a line of a cell, and the column where it begins."""
@@ -173,7 +195,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         else:
             ground = "cursor" if here else ""
             parts = self._single_line(name, face, here=here, marked=marked)
-        return x, [Segment(text, self._on(ground, style)) for text, style in parts]
+        return x, list(Segment.simplify(Segment(text, self._on(ground, style)) for text, style in parts if text))
 
     def _on(self, ground: str, style: str) -> Style:
         """Return a style on the background of a component class."""
