@@ -418,6 +418,8 @@ class FakeWorld:
         if isinstance(body, wire.ConsoleHistory):
             data = self.recording.get(body.node, b"")
             return wire.ConsoleChunk(body.offset, data[body.offset : body.offset + body.length])
+        if isinstance(body, wire.ConsoleAt):
+            return wire.ConsoleChunk(0, b"")
         if isinstance(body, wire.ConsolePen):
             return self.pen(engine, body)
         if isinstance(body, wire.CancelOperation):
