@@ -312,7 +312,7 @@ _SETTING: Final = re.compile("profile|template|class|flavou?r|image|pass|secret|
 
 def name_in(record: Fields, *wanted_first: str) -> str:
     """Return the machine's name in a record: a host name if there is one, else any other name."""
-    names = [(key, value) for key, value in record.items() if isinstance(value, Word) and value]
+    names = [(key, value.strip()) for key, value in record.items() if isinstance(value, Word) and value]
     for wanted in wanted_first or ("host", "name"):
         for key, value in names:
             means = concepts(key)

@@ -94,6 +94,11 @@ def test_white_space_changes_no_list(change: str, tmp_path: Path) -> None:
                 assert (case.stem, name, found) == (case.stem, name, machines_of(text, tmp_path))
 
 
+def test_spaces_around_a_name_do_not_count(tmp_path: Path) -> None:
+    found, _ = machines_of('[{"name": " n1 ", "bmc": "192.0.2.1"}, {"name": "n2", "bmc": "192.0.2.2"}]', tmp_path)
+    assert [machine.name for machine in found] == ["n1", "n2"]
+
+
 def test_half_of_a_surrogate_pair_becomes_text_that_can_be_printed() -> None:
     assert read_documents("x", r'["\ud83d\udda5", "\ud83d"]') == [["🖥", "?"]]
 

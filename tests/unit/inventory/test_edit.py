@@ -303,12 +303,14 @@ def test_a_password_stays_masked_when_its_anchor_moves(tmp_path: Path) -> None:
     assert "marker" not in editor.edit().diff()
 
 
-@pytest.mark.parametrize("lost", ["flake: /srv/provisioning   # the end\n", "    unit: 23+\n", "    bmc: 10.0.10.50\n"])
+@pytest.mark.parametrize(
+    "lost", ["flake: /srv/provisioning   # the end\n", "    ignore_sensors: FAN1\n", "    bmc: 10.0.10.50\n"]
+)
 @pytest.mark.parametrize("name", ["node02", "worker03"])
 def test_an_edit_that_loses_another_line_is_refused(
     inventory: Path, monkeypatch: pytest.MonkeyPatch, name: str, lost: str
 ) -> None:
-    inventory.write_text(TEXT.replace("  last: ", "  spare:\n    unit: 23+\n  last: "))
+    inventory.write_text(TEXT.replace("  last: ", "  spare:\n    ignore_sensors: FAN1\n  last: "))
     for module, function in ((document, "_run"), (edit, "_with_range_split")):
         real = getattr(module, function)
         monkeypatch.setattr(module, function, lambda *a, real=real, **k: real(*a, **k).replace(lost, ""))

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import copy
 import json
-import os
 from dataclasses import replace
 from pathlib import Path
 from random import Random
@@ -19,7 +18,8 @@ from plasmatui.inventory.ranges import expand
 from plasmatui.inventory.text.edit import Editor, checked
 from tests.support.yaml_spellings import Speller
 
-FILES = int(os.environ.get("PLASMATUI_LAB_EDITED_FILES", "25"))
+FILES = 25
+"""Drawn files for each method. Raise it for a run after a change of the editor."""
 NEW_MAC = "52:54:00:ff:ff:0f"
 
 

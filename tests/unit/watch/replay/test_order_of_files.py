@@ -45,12 +45,16 @@ def test_a_download_belongs_to_the_machine_that_had_the_address_then(tmp_path):
         assert [finding.id for finding in boots[MAC][-1].findings] == ["kernel-missing"]
 
 
-def test_a_server_that_started_again_in_another_file_is_not_down(tmp_path):
-    died = "Nov 21 09:00:00 vm in.tftpd[8]: cannot bind to local IPv4 socket: Address already in use\n"
-    serves = "Nov 21 09:30:00 vm in.tftpd[9]: RRQ from 10.0.100.60 filename undionly.kpxe\n"
-    asks = f"Nov 21 10:00:00 vm dhcpd[7]: DHCPDISCOVER from {MAC} via eth0\n"
-    results = []
-    for older, newer in ("ab", "ba"):
-        paths = written(tmp_path, **{older: died, newer: serves, "c": asks + lease("10:00:00", MAC)})
-        results.append({name: [each.id for each in boots[-1].findings] for name, boots in found_in(paths).items()})
-    assert results[0] == results[1]
+@pytest.mark.parametrize("names", ["ab", "ba"])
+def test_a_server_that_started_again_in_another_file_is_not_down(tmp_path, names):
+    console = BUNDLES.parent / "consoles" / "bios-no-dhcp.raw"
+    lines = ("Not configured to listen on any interfaces!", "exiting.")
+    died = "".join(f"Nov 21 09:00:00 vm dhcpd[6]: {line}\n" for line in lines)
+    older, newer = written(tmp_path, **dict(zip(names, (died, lease("09:30:00", LAPTOP)), strict=True)))
+
+    def blames_the_failed_start(*logs: Path) -> bool:
+        return lines[0] in repr(found_in([console, *logs])["bios-no-dhcp"][-1].findings)
+
+    assert blames_the_failed_start(older)
+    assert not blames_the_failed_start(older, newer)
+    assert not blames_the_failed_start(newer, older)
