@@ -99,11 +99,8 @@ class Unit:
     def is_running(self) -> bool:
         """Whether the unit has processes, or will have without further ado: it is up, starting, waiting for its
         restart, or still stopping. Otherwise it `is_stopped` or `has_crashed`."""
-        return self.active_state not in (
-            "inactive",
-            "failed",
-            "unknown",
-        )  # old versions say "unknown" for a missing one
+        # Old versions of systemd say "unknown" for a missing unit.
+        return self.active_state not in ("inactive", "failed", "unknown")
 
     @property
     def is_inactive(self) -> bool:

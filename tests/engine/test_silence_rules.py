@@ -10,11 +10,12 @@ import pytest
 from plasmatui.cluster.health import HealthChecks
 from plasmatui.cluster.result import ServiceHealth
 from plasmatui.engine.health.unreachable_nodes import UnreachableNodes
-from plasmatui.model.command import CommandError
+from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.words import Health, Power
 from plasmatui.operations.recover import unresponsive_node
 from plasmatui.operations.recover.unresponsive_node import Liveness, LivenessReading
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.login_shell import CommandNotRunError, ShellGreetingError
 from tests.support.states import BOOTED, DEAD_BMC, booting, finding, node
 from tests.support.stepwork import StepWork, answer
 
@@ -97,6 +98,10 @@ def boot(**fields):
     [
         ({"login": None}, Liveness.ACCEPTS_LOGIN),
         ({"login": ConnectError("x", "", ConnectFailure.DENIED)}, Liveness.LOCKED_OUT),
+        ({"login": ConnectError("x", "", ConnectFailure.WAITING)}, Liveness.LOCKED_OUT),
+        ({"login": CommandNotRunError("n1", Completed(1, b"This account is not available.\n"))}, Liveness.LOCKED_OUT),
+        ({"login": ShellGreetingError("n1", "root", "Welcome")}, Liveness.ACCEPTS_LOGIN),
+        ({"login": CommandError("ssh-timeout", "its programs hang")}, Liveness.UNRESPONSIVE),
         ({"login": ConnectError("x", "", ConnectFailure.SILENT)}, Liveness.UNRESPONSIVE),
         ({"service": {"status": Health.FAILED}}, Liveness.RUNS_WITHOUT_SSH),
         ({"service": {"status": Health.OK, "askable": False}}, Liveness.UNRESPONSIVE),
@@ -111,12 +116,8 @@ async def test_node_is_dead_only_if_it_is_off_or_its_boot_has_ended(monkeypatch,
     site = StepWork().site
     site.bmcs.controller().power = AsyncMock(return_value=seen.get("power", Power.ON))
     site.boots.current_boot.return_value = seen.get("boot")
-    answer(
-        monkeypatch,
-        unresponsive_node,
-        retry_while_inconclusive=seen.get("login", CommandError("ssh-lost", "")),
-        is_locked_in_initrd=False,
-    )
+    site.hosts().system().require_working_shell = AsyncMock(side_effect=seen.get("login", CommandError("ssh-lost", "")))
+    answer(monkeypatch, unresponsive_node, is_locked_in_initrd=False)
     answer(monkeypatch, HealthChecks, node=(ServiceHealth("n1", "iam", **seen.get("service", {})),))
     signs = await unresponsive_node.read_liveness("n1", site)
     assert (signs.liveness, signs.refuses_connections) == (life, False)

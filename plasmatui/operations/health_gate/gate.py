@@ -387,7 +387,7 @@ async def _run_user_checks(work: NodeWork) -> str:
 
 
 def _is_down(unit: Unit | None) -> bool:
-    return unit is not None and (unit.active_state == "failed" or unit.is_restarting_after_crash)
+    return unit is not None and (unit.has_failed or unit.is_restarting_after_crash)
 
 
 async def _gate_failure_error(
