@@ -8,7 +8,7 @@ out=$(realpath "$1")
 # shellcheck disable=SC2016
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-echo "deb [signed-by=$keyring] ${mirror:-http://deb.debian.org/debian} testing main" >"$out/apt/sources.list"
+echo "deb [signed-by=$keyring] $mirror testing main" >"$out/apt/sources.list"
 : >"$out/apt/status"
 # In a container, the hooks delete the host's downloaded packages, which another apt may be installing.
 cat >"$out/apt/apt.conf" <<END
