@@ -93,7 +93,8 @@ def main() -> None:
     parser.add_argument("--update", action="store_true")
     options = parser.parse_args()
     width, height = (int(number) for number in options.size.split("x"))
-    with tempfile.TemporaryDirectory(prefix="pt-") as directory:
+    # The engine may still be writing its last files.
+    with tempfile.TemporaryDirectory(prefix="pt-", ignore_cleanup_errors=True) as directory:
         for name in ("CONFIG_HOME", "STATE_HOME", "CACHE_HOME", "RUNTIME_DIR"):
             os.environ[f"XDG_{name}"] = directory
         os.environ |= {"COLORTERM": "truecolor", "TERM": "xterm-256color"}

@@ -147,6 +147,14 @@ async def test_cursor_marks_mouse_and_counts_work_in_the_grid(cockpit) -> None:
         assert view.grid.order[:2] == ["node077", "node001"], "grouped by state, the urgent ones first"
 
 
+async def test_the_table_opens_at_the_node_that_was_selected_in_the_grid(cockpit) -> None:
+    async with cockpit(fleet(100), grid=True) as ui:
+        for key, node in (("end", "node100"), ("home", "node001"), ("end", "node100")):
+            await ui.press(key, "T")
+            assert node in ui.main.view.grid.in_sight()
+            await ui.press("T")
+
+
 async def test_the_table_shows_who_is_not_updated_and_is_kept(cockpit, tmp_path: Path) -> None:
     world = fleet(12)
     world.states["node002"] = replace(world.states["node002"], facts=facts("0badc0d", 2))

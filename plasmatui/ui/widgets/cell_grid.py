@@ -122,7 +122,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             self._show_cursor()
 
     def _show_cursor(self) -> None:
-        if self._cursor in self.cells.places and self.size.height:
+        if self._cursor in self.cells.places and 0 < self.size.height < self.cells.height:
             area = Region(0, self.cells.places[self._cursor][1], 1, self.cells.shape.lines)
             self.scroll_to_region(area, animate=False, force=True, immediate=True)
 

@@ -317,7 +317,7 @@ class NodeGrid(ScrollView, can_focus=True):
 
     def _show_cursor(self) -> None:
         place = self._place.get(self._cursor or "")
-        if place is None:
+        if place is None or not self.display:  # `on_resize` catches up when it is shown
             return
         shown = max(1, self.size.height - 1)
         top = self.scroll_offset.y
