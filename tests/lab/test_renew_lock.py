@@ -113,7 +113,7 @@ async def test_input_with_uncommitted_changes_is_reported_unless_nix_locks_it(si
     _, note = await lock_flake_for_order(UpdateOrder(), ("n1",), site)
 
     problem = flake_lock_update.why_lock_not_renewed(renewed)
-    if lock.exists():  # nix 2.8 and Lix pin such an input by its content
+    if lock.exists():  # nix 2.8 pins such an input by its content
         assert (note, problem, version_in(renewed.flake.reference)) == ("", "", "edited")
     else:
         assert "input nixpkgs. Commit the changes" in note
