@@ -57,7 +57,7 @@ def test_example_loads(place, tmp_path):
         assert len(read_bundle(tmp_path).files) == len(data["files"])
     else:
         file.write_text(text + "".join(f"{key}: {value}\n" for key, value in REST.items() if key not in data))
-        assert load(file).nodes
+        assert bool(load(file).nodes) is (data.get("nodes") != {})
         report = check(file, [KEYS])
         assert "built-in-profiles" not in [result.id for result in report.results]
         without_effect = re.compile("no effect|no node has")
