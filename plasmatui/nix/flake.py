@@ -1,6 +1,6 @@
 """Commands that evaluate and build the flake on this host, and copy results to nodes.
 
-Outputs: nix manual, "nix3-build", "nix3-eval", "nix3-flake-metadata"; tested with nix 2.8, 2.26 and 2.34.
+Outputs: nix manual, "nix3-build", "nix3-eval", "nix3-flake-metadata"; tested with nix 2.8, 2.26, 2.34 and 2.35.
 """
 
 from __future__ import annotations

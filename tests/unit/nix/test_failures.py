@@ -34,7 +34,7 @@ def test_recorded_failures(file: str, run: str, stage: Stage, finding: str, tell
     assert telling in failure.evidence[0]
 
 
-@pytest.mark.parametrize("version", ["2.26.3", "2.34.8"])
+@pytest.mark.parametrize("version", ["2.26.3", "2.34.8", "2.35.2"])
 def test_recorded_failures_of_nix(version: str) -> None:
     failure = explain_failure(1, recorded.nix(version, '"node99"'))
     assert failure.id == "install-flake-missing"
@@ -83,7 +83,7 @@ def test_impure_configuration_is_pointed_to_the_inventory(error: str, is_impure:
     assert ("`policy.nix_options: [--impure]`" in explain_failure(1, f"error: {error}").remedy) is is_impure
 
 
-@pytest.mark.parametrize("version", ["2.26.3", "2.34.8"])
+@pytest.mark.parametrize("version", ["2.26.3", "2.34.8", "2.35.2"])
 def test_the_json_of_nix_gives_the_same_answer_as_its_text(version: str) -> None:
     text, records = recorded.nix(version, "#bad --no-link\n"), recorded.nix(version, "#bad --no-link --log-format")
     log = BuildLog()

@@ -49,7 +49,7 @@ def test_vectors() -> None:
 
 
 def test_recorded_answers() -> None:
-    for version in ("2.26.3", "2.34.8"):
+    for version in ("2.26.3", "2.34.8", "2.35.2"):
         found = flake.parse_metadata(recorded.nix_stdout(version, "metadata --json"))
         assert found.modified > 1_700_000_000
         assert found.path.startswith("/nix/store/")
