@@ -182,7 +182,7 @@ async def test_who_cannot_be_asked_is_unknown_and_its_findings_stay(
     hosts.system("n1").state = state(OLD, OLD, NEW)
     await looks.check_machines(("n1",))
     hosts.system("n1").broken = "n1: connection refused"
-    hosts.system("n2").state = "no NixOS"
+    hosts.system("n2").state = "--\nno NixOS"  # the script has run, and printed its separator
     await looks.check_machines(("n1", "n2"))
     assert store.systems["n1"].problem == "n1: connection refused"
     assert (store.systems["n1"].ssh_address, store.systems["n1"].ssh_port) == ("192.0.2.7", 2222)
