@@ -67,6 +67,13 @@ async def test_outage_has_the_nodes_that_fell_silent_together_until_the_network_
     assert await site.outage(NETWORK_CONVERGENCE_SECONDS) == []
 
 
+async def test_first_node_of_an_outage_joins_it_without_waiting_for_its_next_login(site):
+    site.watch.note_failed_login("n1")
+    await asyncio.sleep(5)
+    site.watch.note_failed_login("n2")
+    assert [site[name].signs.outage for name in ("n1", "n2", "n3")] == [1, 1, 0]
+
+
 @pytest.mark.parametrize(("probed_for", "outage"), [(200, []), (20, ["n1", "n2"])])
 async def test_last_round_of_the_probe_decides_whether_a_node_went_with_another(site, probed_for, outage):
     site.watch.note_failed_login("n1")

@@ -184,7 +184,8 @@ class LifeSignMonitor:
         node.unreachable_period = node.unreachable_period or _UnreachablePeriod(
             max(node.last_heard_at, node.came_back_at), time.monotonic()
         )
-        if node.unreachable_period.last_failed_at < node.power_or_boot_changed_at:
+        is_first_failure = node.unreachable_period.last_failed_at < node.power_or_boot_changed_at
+        if is_first_failure:
             self._outages_grouped_at = -math.inf
         node.unreachable_period.last_failed_at = time.monotonic()
         node.unreachable_period.refuses_connections = refuses_connections
@@ -192,6 +193,15 @@ class LifeSignMonitor:
         node.unreachable_period.is_in_initrd = is_in_initrd
         node.unreachable_period.has_failed_operation |= of_operation
         self.publish_life_signs(name)
+        if is_first_failure and (outage := self._store.states[name].signs.outage):
+            self._publish_outage(outage)
+
+    def _publish_outage(self, outage: int) -> None:
+        """Show an outage also on the nodes that fell silent first, whose next login may be a minute away."""
+        for name, node in list(self._nodes.items()):
+            state, silence = self._store.states.get(name), node.unreachable_period
+            if state is not None and silence is not None and silence.outage_number == outage != state.signs.outage:
+                self.publish_life_signs(name)
 
     def note_probe_round(self, name: str) -> None:
         """Note that a node's change probe has just reported, so that an outage can only have begun later."""
