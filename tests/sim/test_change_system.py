@@ -345,7 +345,8 @@ def test_keep_going_updates_the_others_behind_a_new_canary(rack, operator):
 @pytest.mark.parametrize("refused", ["timer", "trial", "boot entry"])
 def test_update_whose_activation_never_began_rejects_nothing_and_rolls_nothing_back(rack, node, monkeypatch, refused):
     system, options = system_of(rack, node), {"reboot": RebootRule.INSTEAD} if refused == "boot entry" else {}
-    before = system.current, system.profile, list(marks(rack, node).values()).count("rejected")
+    assert update(rack, node, next_boot=True).state is DONE  # a staged system must stay staged
+    before = system.current, system.profile, system.chosen, list(marks(rack, node).values()).count("rejected")
     faults, activate_argv = rack.rack.rack.machines[node].faults, trial_commands.activate_argv
     if refused == "timer":
         rack.rack.fault(node, "run-full")
@@ -357,7 +358,8 @@ def test_update_whose_activation_never_began_rejects_nothing_and_rolls_nothing_b
     assert row.error == "activation-refused", row.message
     assert "could not start: Failed to start transient" in row.message
     assert "go-back" not in [step.id for step in row.steps]
-    assert (system.current, system.profile, list(marks(rack, node).values()).count("rejected")) == before
+    rejected = list(marks(rack, node).values()).count("rejected")
+    assert (system.current, system.profile, system.chosen, rejected) == before
     assert not [unit.name for unit in system.units.all() if unit.name.startswith("plasmatui-")]
     assert not Operator(rack).states()[node].flags
 

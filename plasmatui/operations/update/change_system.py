@@ -399,18 +399,15 @@ async def _undo_preparations(work: NodeWork, change: SystemChange, error: NodeFa
 
     No other activation is tried, because the same lock, check or lack of space would refuse it.
     """
-    old = change.old
+    profile, found = TargetSystem(change.old.default, change.old.number), change.facts_at_start
+    if found is not None and found.generation and not work.history.started_at("reboot"):
+        profile = TargetSystem(found.profile, found.generation)  # a staged system is still the boot loader's default
     try:
         if work.history.started_at("arm"):
             await disarm_rollback_timer(work)
         if work.history.started_at("boot-once") or work.history.started_at("switch"):
             await require_no_foreign_change(work, change)
-            await run_with_retries(
-                system_host(work),
-                point_profile_argv(TargetSystem(old.default, old.number)),
-                timeout=QUERY_TIMEOUT,
-                check=True,
-            )
+            await run_with_retries(system_host(work), point_profile_argv(profile), timeout=QUERY_TIMEOUT, check=True)
     except (CommandError, NodeFailedError) as failure:
         work.log(failure.message)
     state = "nothing was changed on it"
