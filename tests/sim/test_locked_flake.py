@@ -91,18 +91,20 @@ def test_update_builds_with_progress_and_lists_each_distinct_system(rack):
 
 
 def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monkeypatch):
-    lock, copy_flake = rack.rack.rack.provisioning.flake / "flake.lock", flake_locking._copy_without_lock_file
+    lock, copy_flake = rack.rack.rack.provisioning.flake / "flake.lock", flake_locking.copy_flake
     nodes = {"root": {"inputs": {"nixpkgs": "nixpkgs"}}, "nixpkgs": {"locked": {"rev": "abcdef012345"}}}
 
-    def copy_with_newer_inputs(flake, target):  # the simulated nix fetches nothing
-        reference = copy_flake(flake, target)
+    def copy_with_newer_inputs(flake, source, target, files):  # the simulated nix fetches nothing
+        reference = copy_flake(flake, source, target, files)
+        if files != {"flake.lock": None}:
+            return reference
         (target / "flake.lock").write_text(json.dumps({"root": "root", "nodes": nodes}))
         newer = toyflake.load(target)
         newer.version = "25.11.20260101.abcdef0"
         toyflake.save(target, newer)
         return reference
 
-    monkeypatch.setattr(flake_locking, "_copy_without_lock_file", copy_with_newer_inputs)
+    monkeypatch.setattr(flake_locking, "copy_flake", copy_with_newer_inputs)
     operator, order = Operator(rack), UpdateOrder(drain=False, settle=6, soak=1, renew_lock=True)
     rack.rack.fault("node02", "update-crash-loop")
     plan = operator.plan(order, "node02")

@@ -192,10 +192,10 @@ def fail_an_update(planted_site, monkeypatch):
     journalctl, site = table._TABLE["journalctl"], planted_site.site
 
     async def leaky_journal(call):
-        code = await journalctl(call)
-        if "--lines=3" in call.argv:
-            call.write(f"{planted_site.secret('journal')}\n".encode())
-        return code
+        if "--lines=3" in call.argv:  # the newest entry comes first
+            entry = {"__REALTIME_TIMESTAMP": "1", "MESSAGE": planted_site.secret("journal")}
+            call.write(f"{json.dumps(entry)}\n".encode())
+        return await journalctl(call)
 
     monkeypatch.setitem(table._TABLE, "journalctl", leaky_journal)
     release(site, 2)

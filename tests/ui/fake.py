@@ -408,6 +408,8 @@ class FakeWorld:
         if isinstance(body, wire.ListAudit):
             return wire.Audit(self.audit)
         if isinstance(body, wire.ConsoleOpen):
+            if body.node not in self.states:
+                raise EngineError(wire.Problem("unknown-node", f"the inventory has no node {body.node}"))
             engine.open.add(body.node)
             data = self.recording.get(body.node, b"")
             offset = max(0, len(data) - body.history)
